@@ -21,6 +21,7 @@
 #include "shuffle/sources_sinks/workers.h"
 #include "shuffle/tables/stage_reasons.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/data_path/network.h"
 
 enum {
     WAIT_MIN_MS = 1000, /* how long records must stand still before their stage is stalled */
@@ -54,28 +55,48 @@ static bool describe_peer_wait(
 
 /* ---- sources ---- */
 
-/* True if the source is waiting for this stream, because the stream has no credit or is ending. */
+/* True if the source is waiting for this stream, which has no credit or link, or is ending. */
 static bool is_awaited(const struct shuffle_outstream *out)
 {
     if (out->no_credit.is_running && out->source->input.announced_bytes > 0) {
         return true;
     }
     return out->state != SHUFFLE_OUT_DONE && out->acked_records < out->routed_records &&
-           (out->full != NULL || out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING);
+           (out->full != NULL || out->state == SHUFFLE_OUT_WANTED || out->is_leaving ||
+                   out->source->state == SHUFFLE_SOURCE_DRAINING);
 }
 
-/* Returns the first stream whose records are making no progress, or NULL. */
+/* Returns a stream whose records are making no progress, or NULL. A stream on a full connection is
+ * the last choice. */
 static const struct shuffle_outstream *find_stalled_stream(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {
+    const struct shuffle_outstream *congested = NULL;
+
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
 
-        if (is_awaited(out) && is_stalled_since(st, out->progress_ms)) {
+        if (!is_awaited(out) || !is_stalled_since(st, out->progress_ms)) {
+            continue;
+        }
+        if (shuffle_network_path_of(st, out) != SHUFFLE_PATH_FULL) {
             return out;
         }
+        congested = out;
     }
-    return NULL;
+    return congested;
+}
+
+/* Finds a connection in the condition `path` that holds up a stream of the source. */
+static bool find_connection(const struct shuffle_streams *st, const struct shuffle_source *source,
+        enum shuffle_path path, struct shuffle_reason *why)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (shuffle_network_path_of(st, source->streams[i]) == path) {
+            return shuffle_network_describe(st, path, source->streams[i]->sink.node, why);
+        }
+    }
+    return false;
 }
 
 /* A stage that has lost its last sink is not cut, so no epoch would report the loss. */
@@ -102,6 +123,9 @@ static bool find_stall(const struct shuffle_streams *st, const struct shuffle_so
                                                 ? SHUFFLE_WAIT_SINK_NOT_READING
                                                 : SHUFFLE_WAIT_SINK_UNREACHABLE;
 
+        if (shuffle_network_describe(st, shuffle_network_path_of(st, out), out->sink.node, why)) {
+            return true;
+        }
         if (source->is_handle) {
             return describe_peer_wait(code, out->sink.node, why);
         }
@@ -129,23 +153,58 @@ static void note_progress(const struct shuffle_streams *st, struct shuffle_sourc
 static bool find_overdue_commit(const struct shuffle_streams *st,
         const struct shuffle_source *source, struct shuffle_reason *why)
 {
-    return st->now_ms >= source->stall.progress_ms + shuffle_demand_interval_ms(st, source) +
-                                 OVERDUE_MS &&
+    uint64_t due_ms = source->stall.progress_ms + shuffle_demand_interval_ms(st, source);
+    uint64_t congested;
+
+    if (st->now_ms < due_ms + OVERDUE_MS) {
+        return false;
+    }
+    /* A commit needs the answers of other nodes, so any full connection can delay it. */
+    congested = shuffle_members_find_congested(&st->members, st->now_ms);
+    if (congested != 0 && st->now_ms < due_ms + SHUFFLE_CONGESTED_ANSWER_MS) {
+        return shuffle_network_describe(st, SHUFFLE_PATH_FULL, congested, why);
+    }
+    return find_connection(st, source, SHUFFLE_PATH_FULL, why) ||
            shuffle_reason_set(why, SHUFFLE_WAIT_CLUSTER, 0,
                    "waiting for an overdue commit of stage %s; a sink or a disk may be slow",
                    source->stage->name);
+}
+
+/* A stuck connection replaces the reasons that are only its symptoms. If the cluster knows more,
+ * for example that a node is down or a link is broken, its reason is kept. */
+static bool find_stuck_connection(const struct shuffle_streams *st,
+        const struct shuffle_source *source, struct shuffle_reason *why)
+{
+    struct shuffle_reason known;
+
+    if (!find_connection(st, source, SHUFFLE_PATH_STUCK, why)) {
+        return false;
+    }
+    if (!shuffle_stage_why_waiting(st, source->stage, &known)) {
+        return true;
+    }
+    if (known.code == SHUFFLE_WAIT_DISCONNECTED) {
+        return shuffle_reason_set(
+                why, known.code, known.node, "%s; " SHUFFLE_NETWORK_ADVICE, known.text);
+    }
+    return known.code == SHUFFLE_WAIT_SINK_SYNCING || known.code == SHUFFLE_WAIT_SOURCE_UNMARKED ||
+           known.code == SHUFFLE_WAIT_NETWORK_FULL;
 }
 
 /* If the established source is stalled, fills in `why` and returns true. */
 static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle_source *source,
         struct shuffle_reason *why)
 {
+    if (find_stuck_connection(st, source, why)) {
+        return true;
+    }
     if (source->mode->is_exactly_once) {
         return shuffle_stage_why_waiting(st, source->stage, why) ||
                find_lost_sink(st, source, why) || shuffle_open_send_why_unlisted(st, source, why) ||
                find_overdue_commit(st, source, why);
     }
-    return find_stall(st, source, why);
+    return find_stall(st, source, why) ||
+           (source->is_handle && find_connection(st, source, SHUFFLE_PATH_FULL, why));
 }
 
 /* Ends the stall of a source whose records move again. If the stall was reported, they must first
@@ -169,18 +228,37 @@ static bool is_meant_to_wait(const struct shuffle_source *source)
            (source->is_handle && source->opening.waits_for.code != SHUFFLE_WAIT_OPENING);
 }
 
-/* If the source is waiting, adds its stage to `found`, and tells its program once the stall has
- * lasted long enough, or at once if a sink cannot store records. */
-static void update_source(
-        struct shuffle_streams *st, struct shuffle_source *source, struct stage_reasons *found)
+static bool is_network(const struct shuffle_reason *why)
+{
+    return why->code == SHUFFLE_WAIT_NETWORK_FULL || why->code == SHUFFLE_WAIT_NETWORK_STUCK;
+}
+
+/* A handle whose call times out blames the receiver, so it must learn of the network at once. That
+ * reason must not replace a request to finish, however. */
+static bool is_urgent(const struct shuffle_streams *st, const struct shuffle_source *source,
+        const struct shuffle_reason *why)
+{
+    if (source->is_handle && source->leave.answer_by_ms == 0 &&
+            (is_network(why) || source->stall.is_reported)) {
+        return true;
+    }
+    return shuffle_stage_storage_fault(st, source->stage) != NULL;
+}
+
+/* If the source is waiting, adds its stage to one of the lists, and tells its program once the
+ * wait has lasted long enough, or at once if the reason is urgent. */
+static void update_source(struct shuffle_streams *st, struct shuffle_source *source,
+        struct stage_reasons *found, struct stage_reasons *congested)
 {
     struct bytes stage = bytes_text(source->stage->name);
     struct shuffle_reason why;
 
     note_progress(st, source);
     if (!shuffle_source_is_established(source)) {
-        if (source->opening.waits_for.text[0] != '\0' && !is_meant_to_wait(source)) {
-            stage_reasons_add(found, stage, &source->opening.waits_for);
+        why = source->opening.waits_for;
+        if (why.text[0] != '\0' && !is_meant_to_wait(source)) {
+            stage_reasons_add(
+                    why.code == SHUFFLE_WAIT_NETWORK_FULL ? congested : found, stage, &why);
         }
         return;
     }
@@ -189,13 +267,13 @@ static void update_source(
         return;
     }
     source->stall.found_ms = st->now_ms;
-    stage_reasons_add(found, stage, &why);
+    stage_reasons_add(why.code == SHUFFLE_WAIT_NETWORK_FULL ? congested : found, stage, &why);
     if (source->stall.since_ms == 0) {
         source->stall.since_ms = st->now_ms;
     }
     if (st->now_ms >= source->stall.since_ms + SHUFFLE_STALLED_REPORT_MS ||
-            shuffle_stage_storage_fault(st, source->stage) != NULL) {
-        if (source->is_handle) {
+            is_urgent(st, source, &why)) {
+        if (source->is_handle && !is_network(&why)) {
             (void)shuffle_reason_set(&why, why.code, why.node, "%s",
                     why.code == SHUFFLE_WAIT_SINK_UNREACHABLE
                             ? "that node cannot be reached"
@@ -206,14 +284,25 @@ static void update_source(
     }
 }
 
-/* ---- sinks ---- */
-
-/* True if the source has credit for a frame of the maximum size, or half of a small window. */
-static bool has_credit(const struct shuffle_instream *in)
+static void check_connections(const struct shuffle_streams *st, const struct shuffle_source *source,
+        struct stage_reasons *found, struct stage_reasons *congested)
 {
-    return in->credit_limit - in->received_bytes >=
-           MIN(SHUFFLE_DATA_FRAME_MAX, in->window_bytes / 2);
+    struct shuffle_reason why;
+
+    if (!shuffle_source_is_established(source) || shuffle_source_is_spent(source)) {
+        return;
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        shuffle_network_sample(st, source->streams[i]);
+    }
+    if (find_stuck_connection(st, source, &why)) {
+        stage_reasons_add(found, bytes_text(source->stage->name), &why);
+    } else if (find_connection(st, source, SHUFFLE_PATH_FULL, &why)) {
+        stage_reasons_add(congested, bytes_text(source->stage->name), &why);
+    }
 }
+
+/* ---- sinks ---- */
 
 /* True if the sink's program has yet to handle some records or the end of a source. */
 static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuffle_sink *sink)
@@ -225,11 +314,23 @@ static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuff
         bool is_unacked = in->acked_records < in->received_records;
 
         if (in->waiting.blocks.head != NULL ||
-                (is_unacked && (in->state == SHUFFLE_IN_DRAINED || !has_credit(in)))) {
+                (is_unacked &&
+                        (in->state == SHUFFLE_IN_DRAINED || !shuffle_instream_has_credit(in)))) {
             return true;
         }
     }
     return false;
+}
+
+/* Finds a stuck connection with the peer whose barrier the handle is waiting for. */
+static bool find_cut_alignment(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_reason *why)
+{
+    uint64_t awaited = sink->progress.latest.awaited;
+
+    return shuffle_progress_wait(sink, st->now_ms) == SHUFFLE_PEER_WAIT_BARRIER &&
+           shuffle_streams_path_to(st, awaited) == SHUFFLE_PATH_STUCK &&
+           shuffle_network_describe(st, SHUFFLE_PATH_STUCK, awaited, why);
 }
 
 static void update_sink(
@@ -249,7 +350,9 @@ static void update_sink(
         uint64_t moved_ms = MAX(sink->output.progress_ms, sink->progress.taken_ms + WAIT_MIN_MS);
 
         shuffle_progress_update(st, sink);
-        if (is_stalled_since(st, moved_ms) && is_sink_awaited(st, sink)) {
+        if (find_cut_alignment(st, sink, &why)) {
+            stage_reasons_add(found, bytes_text(sink->stage->name), &why);
+        } else if (is_stalled_since(st, moved_ms) && is_sink_awaited(st, sink)) {
             (void)describe_peer_wait(SHUFFLE_WAIT_SINK_NOT_READING, st->options.id, &why);
             stage_reasons_add(found, bytes_text(sink->stage->name), &why);
         }
@@ -281,10 +384,17 @@ static void update_laminar(struct shuffle_streams *st, struct stage_reasons *fou
 void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
 {
     struct stage_reasons found = {.items = NULL};
+    struct stage_reasons congested = {.items = NULL};
 
     st->now_ms = now_ms;
+    /* A stage keeps its first reason, and a stuck connection causes other waits. */
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        check_connections(st, s, &found, &congested);
+    }
     for (size_t i = 0; i < st->without_epochs.count; i++) {
-        stage_reasons_copy(&found, &st->without_epochs.items[i]);
+        const struct stage_reason *wait = &st->without_epochs.items[i];
+
+        stage_reasons_copy(wait->code == SHUFFLE_WAIT_NETWORK_FULL ? &congested : &found, wait);
     }
     for (const struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
         if (s->mode->is_exactly_once && s->cut.echoes.count > 0 &&
@@ -296,7 +406,7 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
         }
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        update_source(st, s, &found);
+        update_source(st, s, &found, &congested);
     }
     for (struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
         update_sink(st, s, &found);
@@ -304,6 +414,7 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
     update_laminar(st, &found);
     stage_reasons_extend(&st->waits, &found, now_ms, SHUFFLE_STALLED_REPORT_MS, END_MS);
     stage_reasons_update(&st->waits, &found, now_ms);
+    stage_reasons_update(&st->congested, &congested, now_ms);
 }
 
 void shuffle_streams_set_sink_faults(struct shuffle_streams *st, const struct stage_reasons *faults)

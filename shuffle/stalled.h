@@ -3,7 +3,10 @@
  * A stage is stalled if the records of a local source or sink have not moved for a second, or if
  * a source finds no sinks. For exactly-once stages, the node supplies the reasons
  * (`without_epochs`). The program of an established source is sent SHUFFLE_STATE_WAITING after ten
- * seconds of waiting, and SHUFFLE_STATE_ATTACHED when its records move again. */
+ * seconds of waiting, and SHUFFLE_STATE_ATTACHED when its records move again.
+ *
+ * A stage that waits for a full connection (data_path/network.h) is not stalled, but *congested*.
+ * Such stages have a list of their own, so that congestion cannot hide a stall. */
 #pragma once
 
 #include "shuffle/tables/stage_reasons.h"

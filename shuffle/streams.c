@@ -135,6 +135,7 @@ void shuffle_streams_close(struct shuffle_streams *st)
     shuffle_commit_close(st->commit);
     shuffle_placements_close(st);
     stage_reasons_clear(&st->waits);
+    stage_reasons_clear(&st->congested);
     stage_reasons_clear(&st->without_epochs);
     stage_reasons_clear(&st->sink_faults);
     shuffle_partitions_clear(&st->partitions);

@@ -380,7 +380,8 @@ static void put_notes(FILE *out, struct json_object *answer)
     if (json_count(unanswered) > 0) {
         begin_note(out, &has_notes, bytes_text(json_count(unanswered) == 1 ? "node " : "nodes "));
         put_list(out, unanswered);
-        (void)fputs(" did not answer, so the figures may be incomplete\n", out);
+        (void)fprintf(out, " did not answer%s, so the figures may be incomplete\n",
+                json_flag(answer, "is_network_slow") ? " in time over a full connection" : "");
     }
     if (json_flag(answer, "is_truncated")) {
         begin_note(out, &has_notes, bytes_text("the cluster has too many stages or sinks"));

@@ -86,6 +86,27 @@ static bool explain_link(const struct commit *c, uint64_t node, struct shuffle_r
     return true;
 }
 
+/* A node that seems silent is not at fault if its answer is crossing a full connection. The leader
+ * answers only after the running cut, which a full connection with any node can delay. */
+static bool explain_congestion(const struct commit *c, uint64_t now_ms, struct commit_wait wait,
+        struct shuffle_reason *why)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, wait.node);
+    uint64_t asked_ms = c->lead.phase_started_ms;
+    uint64_t congested = 0;
+
+    if (wait.reason == COMMIT_WAIT_LEADER_SILENT) {
+        asked_ms = c->unanswered_since_ms;
+        congested = shuffle_members_find_congested(c->members, now_ms);
+    } else if (wait.reason == COMMIT_WAIT_NODE_SILENT && entry != NULL &&
+               now_ms < entry->congested_until_ms) {
+        congested = wait.node;
+    }
+    return congested != 0 && now_ms < asked_ms + SHUFFLE_CONGESTED_ANSWER_MS &&
+           shuffle_reason_set(why, SHUFFLE_WAIT_NETWORK_FULL, congested,
+                   SHUFFLE_NETWORK_FULL_FORMAT, c->options.id, congested);
+}
+
 /* The advice contains node ids, which can have 20 digits each, and must never be cut short. */
 static void explain_quorum(const struct commit *c, struct shuffle_reason *why)
 {
@@ -120,7 +141,7 @@ bool commit_waiting_explain(const struct commit *c, uint64_t now_ms, struct shuf
     if (wait.reason == COMMIT_WAIT_NONE) {
         return false;
     }
-    if (!explain_link(c, wait.node, why)) {
+    if (!explain_link(c, wait.node, why) && !explain_congestion(c, now_ms, wait, why)) {
         commit_node_wait_describe(wait, why);
     }
     return true;

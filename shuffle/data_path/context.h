@@ -108,6 +108,7 @@ struct shuffle_streams {
     uint32_t last_source_number;
     uint64_t last_sink_number;
     struct stage_reasons waits; /* stages that are stalled, with the reason */
+    struct stage_reasons congested; /* stages that wait for a full connection, which is no stall */
     struct stage_reasons without_epochs; /* exactly-once stages that cannot commit at present */
     struct stage_reasons sink_faults; /* stages in which a sink on any node cannot write */
     struct shuffle_partitions partitions; /* the cluster's table of fixed partitions */

@@ -15,6 +15,7 @@
 #include "shuffle/data_path/sink_streams.h"
 #include "shuffle/data_path/window.h"
 #include "shuffle/tables/member_table.h"
+#include "base/macros.h"
 
 enum {
     SMALL_GRANT_BYTES = 4 << 10,
@@ -533,4 +534,10 @@ void shuffle_instream_check(const struct shuffle_instream *in)
     assert(!in->has_end || in->received_records <= in->total_records);
     assert(in->state != SHUFFLE_IN_DRAINED || in->received_records == in->total_records);
     assert(in->state != SHUFFLE_IN_LOST || in->link == 0);
+}
+
+bool shuffle_instream_has_credit(const struct shuffle_instream *in)
+{
+    return in->credit_limit - in->received_bytes >=
+           MIN(SHUFFLE_DATA_FRAME_MAX, in->window_bytes / 2);
 }

@@ -229,3 +229,6 @@ void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *
 uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max);
 
 void shuffle_instream_check(const struct shuffle_instream *in);
+
+/* True if the source has credit for a frame of the maximum size, or half of a small window. */
+bool shuffle_instream_has_credit(const struct shuffle_instream *in);

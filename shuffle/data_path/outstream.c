@@ -16,6 +16,7 @@
 #include "shuffle/tables/key_owners.h"
 #include "shuffle/tables/member_table.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/data_path/network.h"
 
 enum {
     COPY_MAX_BYTES = 16 << 10, /* A frame up to this size is moved to a smaller block when sent. */
@@ -117,6 +118,9 @@ static void remove_unsent(struct shuffle_outstream *out)
 static void keep_sent(struct shuffle_streams *st, struct shuffle_outstream *out,
         struct block *block, uint64_t first)
 {
+    if (!shuffle_outstream_is_queued(out)) {
+        out->queued_since_ms = st->now_ms;
+    }
     block->owners++;
     block->next_kept = NULL;
     block->first_record = first;
@@ -304,7 +308,7 @@ static void end_credit_wait(const struct shuffle_streams *st, struct shuffle_out
     stage->without_credit_ms += for_ms;
     stage->longest_without_credit_ms = MAX(stage->longest_without_credit_ms, for_ms);
     out->no_credit.is_running = false;
-    if (out->source->is_handle) {
+    if (out->source->is_handle && shuffle_network_path_of(st, out) == SHUFFLE_PATH_CLEAR) {
         shuffle_pair_add_wait(
                 shuffle_pairs_touch(&stage->pairs, out->sink.node, st->now_ms), st->now_ms, for_ms);
     }

@@ -120,11 +120,19 @@ struct shuffle_outstream {
         struct block *merged; /* The block into which acknowledged blocks are merged, or NULL. */
     } kept;
     struct stopwatch no_credit; /* Runs while the stream waits for credit. */
+    uint64_t queued_since_ms; /* Since then, the link has always had a block of this stream. */
+    uint64_t congested_until_ms; /* Until then, the stream waits for a full link (network.c). */
     uint64_t connect_deadline_ms;
     uint64_t retry_ms; /* when to retry a refused or postponed OPEN, or 0 */
     uint64_t records_before_cut; /* the number of records before the running cut */
     uint64_t committed_records; /* exactly-once only */
 };
+
+/* True if the stream's latest block is still in the queue of a link, which is its second owner. */
+static inline bool shuffle_outstream_is_queued(const struct shuffle_outstream *out)
+{
+    return out->kept.first != NULL && out->kept.last->owners > 1;
+}
 
 struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
         struct shuffle_source *source, const struct shuffle_sink_id *sink);

@@ -13,6 +13,7 @@
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/job.h"
 #include "shuffle/tables/stage_reasons.h"
+#include "shuffle/data_path/network.h"
 
 static size_t stage_bucket(struct bytes name)
 {
@@ -196,8 +197,6 @@ static const char *const texts[] = {
         [SHUFFLE_WAIT_NEW_SINKS] = "waiting for the new sinks of stage $S to respond",
         [SHUFFLE_WAIT_BUFFER_FULL] = "waiting for a sink on node $N, whose buffer is full",
         [SHUFFLE_WAIT_PEER_NOT_ACCEPTING] = "waiting for node $N, which is not accepting records",
-        [SHUFFLE_WAIT_NETWORK_FULL] =
-                "waiting for the network: the connection between node $L and node $N is full",
 };
 
 bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
@@ -207,6 +206,9 @@ bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
     char *text = why->text;
     size_t size = 0;
 
+    if (code == SHUFFLE_WAIT_NETWORK_FULL) {
+        return shuffle_network_describe(st, SHUFFLE_PATH_FULL, node, why);
+    }
     assert(code < COUNT_OF(texts) && texts[code] != NULL);
     why->code = (uint8_t)code;
     /* Do not blame a node for a missing connection, because either end may be at fault. */

@@ -201,3 +201,13 @@ bool shuffle_members_was_declared_dead(
 
     return entry != NULL && entry->dead_generation == generation;
 }
+
+uint64_t shuffle_members_find_congested(const struct shuffle_members *m, uint64_t now_ms)
+{
+    for (size_t i = 0; i < m->count; i++) {
+        if (now_ms < m->items[i].congested_until_ms) {
+            return m->items[i].facts.id;
+        }
+    }
+    return 0;
+}

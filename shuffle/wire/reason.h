@@ -78,6 +78,16 @@ enum shuffle_reason_code {
     SHUFFLE_WAIT_NETWORK_STUCK = 81,
 };
 
+/* The sentence of SHUFFLE_WAIT_NETWORK_FULL. Its arguments are the local and the other node. */
+#define SHUFFLE_NETWORK_FULL_FORMAT                                                                \
+    "waiting for the network: the connection between node %" PRIu64 " and node %" PRIu64 " is "    \
+    "full"
+
+enum {
+    /* A full connection explains a missing answer only for this long, so that it hides no fault. */
+    SHUFFLE_CONGESTED_ANSWER_MS = 60000,
+};
+
 /* The condition of a connection to another node. */
 enum shuffle_path {
     SHUFFLE_PATH_CLEAR,

@@ -7,6 +7,7 @@
 #include "node/core/cluster/named_text.h"
 #include "node/core/state/output.h"
 #include "shuffle/data_path/stage.h"
+#include "base/macros.h"
 
 enum {
     LOSS_LOG_MS = 10000,
@@ -183,6 +184,21 @@ static bool is_news(const struct node *n, const struct stage_reason *wait)
            (wait->code == SHUFFLE_WAIT_OTHER_HANDLE && logged->code != wait->code);
 }
 
+/* Logs the congestion that has become ten seconds old since the check at `checked_ms`. */
+static void log_congestion(struct node *n, uint64_t checked_ms)
+{
+    for (size_t i = 0; i < n->streams.congested.count; i++) {
+        const struct stage_reason *wait = &n->streams.congested.items[i];
+        uint64_t due_ms = wait->since_ms + SHUFFLE_STALLED_REPORT_MS;
+
+        if (checked_ms < due_ms && due_ms <= n->now_ms) {
+            node_log(n, NODE_NOTICE, "stage %.*s is %.*s", (int)wait->stage.size,
+                    (const char *)wait->stage.data, (int)wait->text.size,
+                    (const char *)wait->text.data);
+        }
+    }
+}
+
 void node_check_waits(struct node *n)
 {
     const struct stage_reasons *waits = &n->streams.waits;
@@ -191,9 +207,10 @@ void node_check_waits(struct node *n)
     if (n->now_ms < n->waits.check_ms) {
         return;
     }
-    n->waits.check_ms = n->now_ms + WAITS_CHECK_MS;
     check_losses(n);
     shuffle_stalled_update(&n->streams, n->now_ms);
+    log_congestion(n, MAX(n->waits.check_ms, WAITS_CHECK_MS) - WAITS_CHECK_MS);
+    n->waits.check_ms = n->now_ms + WAITS_CHECK_MS;
     for (size_t i = 0; i < waits->count; i++) {
         const struct stage_reason *wait = &waits->items[i];
 

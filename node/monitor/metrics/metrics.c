@@ -597,6 +597,9 @@ static void put_commits(struct writer *w, const struct node *n)
     for (size_t i = 0; i < waiting->count; i++) {
         struct bytes stage = waiting->items[i].stage;
 
+        if (waiting->items[i].code == SHUFFLE_WAIT_NETWORK_FULL) {
+            continue;
+        }
         put(w, "weft_commits_waiting{cluster=\"%s\",stage=\"%.*s\"} 1\n",
                 label(bytes_text(n->options.cluster), cluster), (int)stage.size,
                 (const char *)stage.data);

@@ -261,6 +261,20 @@ static void add_commits(struct json_object *object, const struct node *n)
             object, "trouble", node_find_trouble(n, &why) == COMMIT_TROUBLE_NONE ? "" : why.text);
 }
 
+/* Returns true if answers are missing, and full connections explain all of them. */
+static bool is_network_slow(const struct pipeline_view *view)
+{
+    bool is_incomplete = false;
+
+    for (size_t i = 0; i < view->members_count; i++) {
+        if (!view->members[i].has_answered && !view->members[i].is_congested) {
+            return false;
+        }
+        is_incomplete |= !view->members[i].has_answered;
+    }
+    return is_incomplete;
+}
+
 static void add_unanswered(struct json_object *ids, const struct pipeline_view *view)
 {
     for (size_t i = 0; i < view->members_count; i++) {
@@ -281,6 +295,9 @@ char *pipeline_answer(const struct node *n, const struct pipeline_view *view, st
     json_add_number(object, "now_ms", view->began_ms);
     add_commits(object, n);
     add_unanswered(json_add_array(object, "unanswered"), view);
+    if (is_network_slow(view)) {
+        json_add_flag(object, "is_network_slow", true);
+    }
     json_add_flag(object, "is_truncated", view->is_truncated);
     stages = json_add_array(object, "stages");
     faults = json_add_array(object, "faults");

@@ -54,7 +54,7 @@ static bool has_waited(const struct pipeline_stage *stage, uint64_t duration_ms)
 static bool waits_for_cluster(const struct pipeline_stage *stage)
 {
     return stage->wait.reason.code == SHUFFLE_WAIT_CLUSTER ||
-           stage->wait.reason.code == SHUFFLE_WAIT_DISCONNECTED;
+           pipeline_is_broken_link(stage->wait.reason);
 }
 
 static bool is_gone(enum pipeline_presence presence)
@@ -480,7 +480,7 @@ bool pipeline_describe_failing_keys(
 /* Where the time of the last commit is unknown, an attached source counts as activity. */
 static bool is_active(const struct pipeline_stage *stage)
 {
-    if (stage->reported.progress.batches > 0) {
+    if (stage->reported.progress.batches > 0 || stage->congestion[0] != '\0') {
         return true;
     }
     return stage->last_commit_epoch != 0 ? stage->last_commit_ms <= RECENT_COMMIT_MS
@@ -554,6 +554,8 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         describe_wait(result, n, view, &stage->wait);
     } else if (stage->has_database && stage->has_unknown_backlog && !result->has_sink) {
         say(result, "no worker is running, so the backlog in the database is unknown");
+    } else {
+        say(result, "%s", stage->congestion);
     }
     if (found.sink == NULL && found.fault != FAULT_SOURCE && stage->is_exactly_once &&
             stage->total.sources + stage->total.sinks > 0) {

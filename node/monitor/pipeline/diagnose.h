@@ -18,6 +18,7 @@
  *   behind    a batch has been waiting for more than PIPELINE_BEHIND_MS
  *
  * A few failing keys change no state, so that they cannot hide a worse fault. They are a cause.
+ * The same holds for a full connection.
  *
  * A stage waits only while a program needs it, so a finished job is idle and not stalled. If
  * the last holder of a partition is dead, the job may or may not have finished, so the stage keeps

@@ -292,6 +292,8 @@ static void add_wait(struct listing *l, uint64_t node)
 
     if (pipeline_presence_of(l->n, l->view, node) != PIPELINE_ANSWERED) {
         remedy = "That node is down or does not answer. Start it, or repair its network.";
+    } else if (pipeline_is_broken_link(wait->reason)) {
+        remedy = "Check both nodes, and look for a firewall or a wrong MTU between them.";
     } else if (wait->reason.code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
         remedy = "The job ends only after that source has finished.";
     } else if (l->stage->total.sinks == 0 && l->stage->kept_out_node == 0 &&

@@ -10,6 +10,7 @@
 #include "base/xmalloc.h"
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/summary_json.h"
+#include "shuffle/data_path/network.h"
 
 struct query {
     uint64_t peer;
@@ -89,6 +90,20 @@ static void ask_more(struct node *n, struct node_gathering *g)
     }
 }
 
+/* Gives up the oldest query, unless a full connection delays it and the gathering has time left. */
+static void expire_query(const struct node *n, struct node_gathering *g)
+{
+    struct pipeline_member *member = pipeline_view_member(g->view, g->queries[0].peer);
+    uint64_t end_ms = g->view->began_ms + NODE_GATHER_MS;
+
+    remove_query(g, 0);
+    member->is_congested =
+            shuffle_network_path_with(&n->streams, n->now_ms, member->id) == SHUFFLE_PATH_FULL;
+    if (member->is_congested && n->now_ms < end_ms) {
+        g->queries[g->queries_count++] = (struct query){member->id, end_ms};
+    }
+}
+
 void node_continue_gathering(struct node *n)
 {
     struct node_gathering *g = n->gathering;
@@ -97,7 +112,7 @@ void node_continue_gathering(struct node *n)
         return;
     }
     while (g->queries_count > 0 && n->now_ms >= g->queries[0].until_ms) {
-        remove_query(g, 0);
+        expire_query(n, g);
     }
     ask_more(n, g);
     if (g->queries_count == 0) {

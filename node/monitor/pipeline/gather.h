@@ -3,7 +3,8 @@
  * One gathering runs at a time, and answers all clients that asked before it ended, so the cost does
  * not grow with the number of clients. It has at most NODE_GATHER_QUERIES_MAX queries outstanding,
  * gives up on a member after NODE_GATHER_QUERY_MS, and ends after NODE_GATHER_MS at the latest. Each
- * summary is merged into the view (pipeline/view.h) as it arrives, and is not kept. */
+ * summary is merged into the view (pipeline/view.h) as it arrives, and is not kept.
+ * A member with a full connection gets the whole time. */
 #pragma once
 
 #include "node/core/state/state.h"

@@ -237,10 +237,14 @@ static void correct_wait(struct pipeline_stage *stage, bool has_back_pressure)
 static void complete_stage(
         const struct pipeline_view *view, const struct node *n, struct pipeline_stage *stage)
 {
-    bool has_back_pressure = false;
+    bool has_back_pressure = stage->congestion[0] != '\0';
+    /* A barrier that is missing may have been sent long ago. */
+    bool waits_for_network = has_back_pressure || pipeline_is_broken_link(stage->wait.reason);
 
     for (size_t i = 0; i < stage->peers_count; i++) {
-        note_late_peer(stage, &stage->peers[i]);
+        if (!waits_for_network) {
+            note_late_peer(stage, &stage->peers[i]);
+        }
         has_back_pressure |= is_catching_up(&stage->peers[i]);
     }
     for (size_t i = 0; i < stage->peers_count; i++) {

@@ -13,6 +13,7 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/peers/progress.h"
+#include "shuffle/data_path/network.h"
 
 static const char *const state_names[] = {"unresponsive", "blocking", "crashed", "slow", "unknown",
         "waiting", "running", "leaving", "gone"};
@@ -38,8 +39,11 @@ static void write_stream(
     const struct shuffle_pair *known =
             shuffle_pairs_find(&out->source->stage->pairs, out->sink.node);
     struct shuffle_pair pair = known == NULL ? (struct shuffle_pair){.node = 0} : *known;
-    uint64_t waiting_ms = stopwatch_elapsed_ms(&out->no_credit, n->now_ms);
+    uint64_t waiting_ms = 0;
 
+    if (shuffle_network_path_of(&n->streams, out) == SHUFFLE_PATH_CLEAR) {
+        waiting_ms = stopwatch_elapsed_ms(&out->no_credit, n->now_ms);
+    }
     json_add_number(add_receiver(row, out->sink.node), "wait_percent",
             shuffle_pair_wait_percent(pair, n->now_ms, waiting_ms));
 }

@@ -14,6 +14,7 @@
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/wire/legacy_texts.h"
+#include "base/text/format.h"
 
 enum {
     ENVELOPE_BYTES = 256, /* This is enough for everything in a summary except its rows. */
@@ -40,6 +41,7 @@ static void add_stage(
         struct json_object *row, const struct node *n, const struct shuffle_stage_info *stage)
 {
     const struct stage_reason *wait = stage_reasons_find(&n->streams.waits, stage->name);
+    const struct stage_reason *congestion = stage_reasons_find(&n->streams.congested, stage->name);
     struct shuffle_stage_info counters = *stage;
     struct shuffle_reason job;
 
@@ -60,6 +62,9 @@ static void add_stage(
     }
     if (stage->stage->sink != NULL && shuffle_job_describe_progress(stage->stage->sink, &job)) {
         json_add_text(row, "job", job.text);
+    }
+    if (congestion != NULL) {
+        json_add_bytes(row, "congestion", congestion->text);
     }
     if (wait != NULL) {
         json_add_bytes(row, "obstacle", wait->text);
@@ -249,6 +254,15 @@ static void read_wait(struct pipeline_stage *stage, uint64_t node, struct json_o
     }
 }
 
+static void read_congestion(struct pipeline_stage *stage, struct json_object *row)
+{
+    struct bytes text = json_text(row, "congestion");
+
+    if (text.size > 0 && stage->congestion[0] == '\0') {
+        (void)format_shortened(text, stage->congestion, sizeof(stage->congestion));
+    }
+}
+
 static void read_job(struct pipeline_stage *stage, struct json_object *row)
 {
     struct bytes text = json_text(row, "job");
@@ -294,6 +308,7 @@ static void read_stage(struct pipeline_view *view, struct pipeline_node node,
     stage->is_exactly_once |= bytes_equal_text(json_text(row, "mode"), "exactly-once");
     read_partitions(stage, row);
     read_wait(stage, node.id, row);
+    read_congestion(stage, row);
     read_job(stage, row);
     if (json_flag(row, "slow_sink")) {
         stage->slow_sink_node = node.id;

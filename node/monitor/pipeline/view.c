@@ -330,12 +330,19 @@ const struct pipeline_source *pipeline_find_faulty_source(const struct pipeline_
     return found;
 }
 
+bool pipeline_is_broken_link(struct shuffle_wire_reason reason)
+{
+    return reason.code == SHUFFLE_WAIT_DISCONNECTED ||
+           reason.code == SHUFFLE_WAIT_SINK_UNREACHABLE ||
+           reason.code == SHUFFLE_WAIT_NETWORK_STUCK;
+}
+
 void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64_t duration_ms,
         struct shuffle_wire_reason reason, struct bytes text)
 {
     struct pipeline_wait *wait = &stage->wait;
-    bool is_link = reason.code == SHUFFLE_WAIT_DISCONNECTED;
-    bool has_link = wait->reason.code == SHUFFLE_WAIT_DISCONNECTED;
+    bool is_link = pipeline_is_broken_link(reason);
+    bool has_link = pipeline_is_broken_link(wait->reason);
     bool is_longer = duration_ms > wait->duration_ms;
 
     if (wait->node == 0 || (is_link == has_link ? is_longer : is_link)) {

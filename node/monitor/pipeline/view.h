@@ -143,6 +143,7 @@ struct pipeline_stage {
     uint64_t full_node; /* A node whose sink has detached because it is full, or 0. */
     char full_status[PIPELINE_TEXT_BYTES]; /* That sink's status, with its directory and limit. */
     struct pipeline_wait wait; /* The longest wait. */
+    char congestion[SHUFFLE_REASON_BYTES]; /* A wait for a full connection, or empty. */
     char job[SHUFFLE_REASON_BYTES]; /* The sources that a sink's job still needs, if it knows any. */
     struct pipeline_node *nodes;
     size_t nodes_count;
@@ -159,6 +160,7 @@ struct pipeline_stage {
 struct pipeline_member {
     uint64_t id;
     bool has_answered;
+    bool is_congested; /* Its answer was overdue while a connection with it was full. */
 };
 
 struct pipeline_group_member {
@@ -244,6 +246,9 @@ bool pipeline_sink_needs_attention(const struct pipeline_sink *sink);
 
 /* Returns at most PIPELINE_TEXT_BYTES - 1 bytes of the text, without splitting a character. */
 struct bytes pipeline_cut_text(struct bytes text);
+
+/* Returns true if the reason of a wait names a connection that is missing or stuck. */
+bool pipeline_is_broken_link(struct shuffle_wire_reason reason);
 
 /* Notes that `node` is waiting for the stage. The stage keeps the longest wait, but prefers the
  * reason that names a broken link, because such a link causes other waits. */

@@ -264,6 +264,44 @@ STORY(paced_rounds_of_send_barrier_and_receive_keep_their_rate)
     assert_true(consumer->barriers >= 9);
 }
 
+/* --- waits for the network --- */
+
+STORY(peer_is_not_blamed_for_a_full_connection)
+{
+    open_cluster(3, NEAR_US, 0);
+    world_set_link(w, 2, 1, &(struct world_link){.delay_us = NEAR_US, .bytes_per_s = 300000});
+    record_bytes = 1 << 20;
+    start_senders(2);
+    for (int i = 0; i < 5; i++) {
+        const char *json;
+
+        pass_time(4000);
+        json = expect_answer(w, 3, pipeline, 0, "between node 2 and node 1 is full");
+        assert_contains(json, "\"state\":\"ok\"");
+        assert_int_equal(times(json, "\"note\":null"), 3);
+    }
+    assert_int_equal(logged(1, "has not read") + logged(2, "has not read"), 0);
+}
+
+STORY(alignment_across_a_cut_link_names_the_connection)
+{
+    const char *json;
+
+    open_cluster(3, NEAR_US, WEFT_PEERS_ALIGN);
+    for (uint64_t node = 1; node <= 3; node++) {
+        programs[node].to = 0;
+        programs[node].owed_records = 30;
+        programs[node].round_records = 30;
+    }
+    pass_time(1000);
+    world_set_tcp_cut(w, 1, 2, true);
+    world_set_tcp_cut(w, 2, 1, true);
+    pass_time(10000);
+    json = expect_answer(w, 3, pipeline, 0, "nothing moves on the connection");
+    assert_contains(json, "\"state\":\"stalled\"");
+    assert_null(strstr(json, "its barrier"));
+}
+
 /* --- two handles on one thread --- */
 
 /* Each of two programs sends to the other in the stage that the other does not read. */
