@@ -35,6 +35,7 @@
 #include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/sampling.h"
 #include "shuffle/link/congestion.h"
+#include "shuffle/data_path/network.h"
 
 enum {
     BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* The most memory in free blocks that is cached. */
@@ -378,6 +379,30 @@ void node_begin_draining(struct node *n)
     shuffle_groups_drain(&n->groups, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
 }
 
+/* The time limit of a shutdown does not allow for the network, so the log names that cause. */
+static void log_slow_drain(struct node *n)
+{
+    if (n->now_ms < n->stop_ms + SHUFFLE_DRAIN_MS) {
+        return;
+    }
+    for (size_t i = 0; i < n->streams.members.count; i++) {
+        uint64_t id = n->streams.members.items[i].facts.id;
+        struct shuffle_reason why;
+
+        if (shuffle_network_why_late(&n->streams, n->now_ms, id, &why)) {
+            node_log(n, NODE_NOTICE, "the time for draining ended while %s", why.text);
+            return;
+        }
+        if (shuffle_streams_is_arriving_from(&n->streams, id)) {
+            node_log(n, NODE_NOTICE,
+                    "the time for draining ended while data from node %" PRIu64
+                    " was still crossing the network",
+                    id);
+            return;
+        }
+    }
+}
+
 /* --- state --- */
 
 /* A node that rejoins has a view of the members from before its fault, so it always waits. */
@@ -467,6 +492,7 @@ bool node_advance(struct node *n)
         if ((shuffle_streams_is_idle(&n->streams) && n->groups.first == NULL &&
                     !commit_delays_shutdown(&n->commit)) ||
                 n->life.ticked_ms >= n->stop_ms + SHUFFLE_DRAIN_MS) {
+            log_slow_drain(n);
             publish_left(n);
         }
         break;

@@ -16,6 +16,8 @@
 #include "node/monitor/health/health.h"
 #include "shuffle/link/info.h"
 #include "shuffle/sources_sinks/named_source.h"
+#include "shuffle/data_path/network.h"
+#include "shuffle/link/congestion.h"
 
 /* --- from the pool --- */
 
@@ -217,6 +219,10 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
         break;
     case SHUFFLE_POOL_CONTACT:
         commit_on_contact(&n->commit, n->now_ms, action->peer);
+        if (shuffle_congestion_delays_answers(&n->pool, n->now_ms, action->peer)) {
+            shuffle_network_on_congestion(&n->streams, n->now_ms, action->peer);
+            checkpoint_on_congestion(&n->checkpoint, node_now_us(n), action->peer);
+        }
         break;
     }
     return true;

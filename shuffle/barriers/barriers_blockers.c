@@ -18,12 +18,16 @@
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/tables/cut.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/data_path/network.h"
 
 /* The description that is being built. */
 struct description {
     struct shuffle_streams *st;
     struct shuffle_cut_blockers *blockers;
     size_t size; /* the length of the text so far */
+    uint64_t congested_node; /* A node whose part of the cut is crossing the network, or 0. */
+    uint64_t stuck_node; /* An awaited node whose connection is stuck, or 0. */
+    bool has_fault; /* The cut also waits for something other than a full connection. */
 };
 
 /* Appends an item, separated by a semicolon. An item that does not fit is omitted entirely. */
@@ -49,11 +53,45 @@ static void add_blocker(struct description *desc, const char *format, ...)
     desc->size += (size_t)size;
 }
 
+/* Notes whether the network explains the wait for a node. */
+static void note_connection(struct description *desc, uint64_t node)
+{
+    enum shuffle_path path = shuffle_network_path_with(desc->st, desc->st->now_ms, node);
+
+    if (path == SHUFFLE_PATH_STUCK) {
+        desc->stuck_node = node;
+    } else if (path == SHUFFLE_PATH_FULL || shuffle_streams_is_arriving_from(desc->st, node)) {
+        desc->congested_node = node;
+    } else {
+        desc->has_fault = true;
+    }
+}
+
+static void add_network(struct description *desc)
+{
+    struct shuffle_reason why;
+
+    if (desc->stuck_node != 0) {
+        (void)shuffle_network_describe(desc->st, SHUFFLE_PATH_STUCK, desc->stuck_node, &why);
+        add_blocker(desc, "%s", why.text);
+    } else if (desc->congested_node != 0 && !desc->has_fault) {
+        if (shuffle_network_why_late(desc->st, desc->st->now_ms, desc->congested_node, &why)) {
+            desc->size = 0; /* The other items are only symptoms. */
+            add_blocker(desc, "%s", why.text);
+        } else {
+            add_blocker(desc, "data from node %" PRIu64 " is still crossing the network",
+                    desc->congested_node);
+        }
+        desc->blockers->is_network_slow = true;
+    }
+}
+
 /* Adds the node to the list of blocking nodes, unless it is already listed. */
 static void add_node(struct description *desc, uint64_t node)
 {
     uint64_t *nodes = desc->st->barriers->blockers;
 
+    note_connection(desc, node);
     if (!array_has_u64(nodes, desc->blockers->nodes_count, node)) {
         nodes[desc->blockers->nodes_count++] = node;
     }
@@ -112,23 +150,28 @@ struct backlog {
 };
 
 /* Adds the stream's undelivered records before the cut to `backlog`. */
-static void count_stream(const struct shuffle_streams *st, const struct shuffle_instream *in,
-        struct backlog *backlog)
+static void count_stream(
+        struct description *desc, const struct shuffle_instream *in, struct backlog *backlog)
 {
     uint64_t next = in->received_records;
+    uint64_t unread_bytes;
 
     if (shuffle_instream_is_uncut(in)) {
         return;
     }
-    if (in->mark.cut_id == st->barriers->cut.cut_id) {
+    if (in->mark.cut_id == desc->st->barriers->cut.cut_id) {
         next = in->mark.records_before;
     } else if (in->has_end && in->state == SHUFFLE_IN_OPEN) {
         next = in->total_records;
     }
     if (next > in->received_records) {
         backlog->records += next - in->received_records;
+        note_connection(desc, in->source.node);
+        desc->has_fault |= !shuffle_instream_has_credit(in);
     }
-    backlog->bytes += shuffle_window_bytes_before(in, next - in->delivered_records);
+    unread_bytes = shuffle_window_bytes_before(in, next - in->delivered_records);
+    backlog->bytes += unread_bytes;
+    desc->has_fault |= unread_bytes > 0;
 }
 
 /* Counts the unacknowledged deliveries before the client's MARK, or all of them if it has no MARK
@@ -178,12 +221,13 @@ static void add_sink(struct description *desc, const struct shuffle_sink *sink)
     }
     count_deliveries(sink, &backlog);
     if (sink->cut.state == SHUFFLE_SINK_CUT_MARKED) {
+        desc->has_fault = true;
         if (backlog.bytes == 0) {
             add_blocker(desc, "the sink of %s has not confirmed the checkpoint", sink->stage->name);
         }
     } else {
         for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-            count_stream(desc->st, in, &backlog);
+            count_stream(desc, in, &backlog);
         }
         if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
             backlog.bytes +=
@@ -217,6 +261,7 @@ void shuffle_streams_list_cut_blockers(
             add_sink(&desc, s);
         }
     }
+    add_network(&desc);
 }
 
 uint64_t shuffle_streams_count_parked_bytes(const struct shuffle_streams *st)

@@ -13,6 +13,7 @@
 #include "shuffle/data_path/window.h"
 #include "shuffle/group/exchange.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/data_path/network.h"
 
 enum {
     HEARTBEAT_MS = 500,
@@ -402,7 +403,11 @@ static bool check_peers(struct shuffle_groups *all, struct shuffle_group *g, uin
         }
         shuffle_channel_connect(all->streams, &peer->channel);
         shuffle_channel_grant(all->streams, &peer->channel);
-        peer->silent_ms += elapsed_ms;
+        /* A heartbeat cannot overtake a large record that has begun to arrive. */
+        if (shuffle_network_path_with(all->streams, all->streams->now_ms, peer->channel.node) !=
+                SHUFFLE_PATH_FULL) {
+            peer->silent_ms += elapsed_ms;
+        }
         peer->unlinked_ms = peer->channel.link == 0 ? peer->unlinked_ms + elapsed_ms : 0;
         loss = find_loss(all->streams, peer);
         if (loss != NULL &&
@@ -429,6 +434,18 @@ static bool why_waiting(const struct shuffle_group *g, struct shuffle_reason *wh
     return g->state == SHUFFLE_GROUP_RUNNING && shuffle_exchange_why_waiting(g, why);
 }
 
+/* The awaited member may be late as well, so a wait for the network names both causes. */
+static void add_network_wait(const struct shuffle_streams *st, struct shuffle_reason *why)
+{
+    const struct shuffle_reason member = *why;
+    struct shuffle_reason network;
+
+    if (shuffle_network_why_late(st, st->now_ms, member.node, &network)) {
+        (void)shuffle_reason_set(
+                why, network.code, member.node, "%s; %s", member.text, network.text);
+    }
+}
+
 static void check_group(struct shuffle_groups *all, struct shuffle_group *g, uint64_t elapsed_ms)
 {
     struct shuffle_reason why;
@@ -437,6 +454,7 @@ static void check_group(struct shuffle_groups *all, struct shuffle_group *g, uin
         return;
     }
     if (all->streams->now_ms >= g->waiting_ms + SHUFFLE_GROUP_EXPLAIN_MS && why_waiting(g, &why)) {
+        add_network_wait(all->streams, &why);
         shuffle_group_explain(all, g, &why);
     }
 }

@@ -118,4 +118,5 @@ struct shuffle_cut_blockers {
     char text[SHUFFLE_CUT_TEXT_BYTES]; /* empty if the cut is not waiting for anything */
     const uint64_t *nodes; /* the nodes whose Barrier or MARK is missing; borrowed */
     size_t nodes_count;
+    bool is_network_slow; /* The cut waits only for full connections. */
 };

@@ -17,6 +17,8 @@
 enum {
     /* The time that an automatic attempt allows after `left_ms` for refusals to arrive. */
     ANSWER_MS = 500,
+    /* A report of a full connection is valid for this long. */
+    CONGESTED_MS = 2000,
 };
 
 /* --- Prepare --- */
@@ -371,6 +373,14 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
 
 /* --- abort --- */
 
+static bool is_congested(const struct checkpoint *c, uint64_t now_us, uint64_t id)
+{
+    const struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
+
+    return peer != NULL && peer->congested_us != 0 &&
+           now_us < peer->congested_us + checkpoint_us(CONGESTED_MS);
+}
+
 /* Returns whether the abort counts as a failure of the member. A refusal soon after its previous
  * failure does not, because the cause may be temporary. */
 static bool is_failure(const struct checkpoint *c, uint64_t now_us, uint64_t id)
@@ -556,7 +566,7 @@ void checkpoint_leader_member_changed(struct checkpoint *c, uint64_t now_us, uin
 /* --- deadlines --- */
 
 /* Aborts at the deadline. Only the members that did not reply are blamed, whatever the others
- * reported. */
+ * reported. A member whose reply may be crossing a full connection is not blamed either. */
 static void abort_late(struct checkpoint *c, uint64_t now_us)
 {
     struct checkpoint_lead *lead = &c->lead;
@@ -565,12 +575,20 @@ static void abort_late(struct checkpoint *c, uint64_t now_us)
     size_t count = 0;
 
     for (size_t i = 0; i < members; i++) {
-        if (lead->replies[i] == REPLY_NONE) {
-            ids[count++] = lead->attempt.members[i];
+        uint64_t id = lead->attempt.members[i];
+
+        if (lead->replies[i] != REPLY_NONE) {
+            continue;
+        }
+        if (is_congested(c, now_us, id)) {
+            checkpoint_reason_add(lead->reason, SHUFFLE_NETWORK_FULL_FORMAT, c->options.id, id);
+        } else {
+            ids[count++] = id;
         }
     }
-    assert(count > 0);
-    checkpoint_reason_add_nodes(lead->reason, "no answer from", ids, count);
+    if (count > 0) {
+        checkpoint_reason_add_nodes(lead->reason, "no answer from", ids, count);
+    }
     checkpoint_leader_abort(c, now_us, ids, count, "%s", lead->reason);
     free(ids);
 }

@@ -138,6 +138,8 @@ struct checkpoint_peer {
     unsigned failures;
     /* When the latest of those checkpoints failed. */
     uint64_t failed_us;
+    /* When a connection with the member was last found to be full and moving, or 0. */
+    uint64_t congested_us;
     /* The epochs of the latest failed checkpoints, oldest first. */
     uint64_t failed[CHECKPOINT_FAILED_MAX];
     size_t failed_count;

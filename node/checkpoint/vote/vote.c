@@ -4,6 +4,7 @@
 #include "node/checkpoint/leader/leader.h"
 #include "node/checkpoint/participant/participant.h"
 #include "node/checkpoint/vote/reservation.h"
+#include "node/checkpoint/state/attempt.h"
 
 /* Records the attempt as the highest that this node has acked. Attempts of Weft leaders must be
  * acked in ascending order. LaminarDB leaders are exempt, because they reuse epochs. */
@@ -75,6 +76,18 @@ static void reject_attempt(struct checkpoint *c, uint64_t now_us, const char *er
                     .error = bytes_text(error),
                     .missing = missing,
                     .missing_count = missing_count});
+}
+
+/* Rejects the attempt so that no member is suspended for it. The leader blames the sender of an
+ * empty list of missing nodes, but ignores an id that the attempt does not list. */
+static void reject_without_blame(struct checkpoint *c, uint64_t now_us, const char *error)
+{
+    uint64_t unlisted = UINT64_MAX;
+
+    while (checkpoint_attempt_has(&c->participant.attempt, unlisted)) {
+        unlisted--;
+    }
+    reject_attempt(c, now_us, error, &unlisted, 1);
 }
 
 static void refuse_unreserved(struct checkpoint *c, uint64_t now_us)
@@ -167,9 +180,14 @@ void checkpoint_vote_on_blockers(
 {
     char error[CHECKPOINT_REASON_BYTES] = "";
 
-    if (c->participant.needs_blockers) {
-        checkpoint_reason_add(error, "node %" PRIu64 " did not finish in time%s%s", c->options.id,
-                blockers->text[0] == '\0' ? "" : ": ", blockers->text);
+    if (!c->participant.needs_blockers) {
+        return;
+    }
+    checkpoint_reason_add(error, "node %" PRIu64 " did not finish in time%s%s", c->options.id,
+            blockers->text[0] == '\0' ? "" : ": ", blockers->text);
+    if (blockers->is_network_slow) {
+        reject_without_blame(c, now_us, error);
+    } else {
         reject_attempt(c, now_us, error, blockers->nodes, blockers->nodes_count);
     }
 }

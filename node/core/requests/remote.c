@@ -15,6 +15,7 @@
 #include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/pipeline/summary_json.h"
 #include "node/monitor/sampling/sampling.h"
+#include "shuffle/data_path/network.h"
 
 enum {
     ANSWER_MS = 3000, /* A query needs a timeout, because earlier releases never answer. */
@@ -95,6 +96,14 @@ void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)
     free(json);
 }
 
+static const char *explain_silence(const struct node *n, uint64_t peer)
+{
+    if (shuffle_network_path_with(&n->streams, n->now_ms, peer) == SHUFFLE_PATH_FULL) {
+        return "the connection with it is full, so the network was too slow";
+    }
+    return "it is busy or down, or runs an older version of Weft";
+}
+
 void node_expire_queries(struct node *n)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
@@ -102,10 +111,8 @@ void node_expire_queries(struct node *n)
         struct error err;
 
         if (node_is_waiting(n, i, LOCAL_WAIT_NODE) && n->now_ms >= c->wait_until_ms) {
-            (void)error_set(&err, ERR_IO,
-                    "node %" PRIu64
-                    " did not answer: it is busy or down, or runs an older version of Weft",
-                    c->wait_node);
+            (void)error_set(&err, ERR_IO, "node %" PRIu64 " did not answer: %s", c->wait_node,
+                    explain_silence(n, c->wait_node));
             node_end_waiting(n, i, 1, report_error(err.text));
         }
     }

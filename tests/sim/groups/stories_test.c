@@ -708,3 +708,23 @@ TEST(premature_final_mark_does_not_excuse_a_loss)
     world_set_tcp_cut(s.w, 3, 2, false);
     close_story(&s);
 }
+
+TEST(wait_at_a_barrier_names_a_full_or_stuck_connection)
+{
+    struct story s;
+
+    open_story(&s, 2);
+    start(&s, 1, 2, NULL);
+    start(&s, 2, 2, NULL);
+    world_run(s.w, EXPLAINED_MS);
+    world_set_link(s.w, 2, 1, &(struct world_link){.delay_us = 500, .bytes_per_s = 20000});
+    member_send(s.on[2], 0, 20, 30000);
+    member_meet(s.on[1], 1, SHUFFLE_MEET_BARRIER);
+    world_run(s.w, OUTAGE_MS);
+    expect_wait(s.on[1], SHUFFLE_WAIT_NETWORK_FULL, "is full");
+    world_set_tcp_cut(s.w, 2, 1, true);
+    world_run(s.w, OUTAGE_MS);
+    expect_wait(s.on[1], SHUFFLE_WAIT_NETWORK_STUCK, "a wrong MTU");
+    world_heal(s.w);
+    close_story(&s);
+}
