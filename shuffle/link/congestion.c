@@ -75,6 +75,16 @@ static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *lin
     link->confirmed_ms = pool->now_ms;
 }
 
+/* True if an answer to the peer may have to wait. A PONG then reaches the peer one round trip
+ * sooner than if the peer had to ask for it. */
+static bool has_backlog_for(const struct shuffle_pool *pool, uint64_t peer)
+{
+    const struct shuffle_link *link = shuffle_link_find(pool, shuffle_pool_link_to(pool, peer));
+
+    return link != NULL && shuffle_link_has_output(link) &&
+           pool->now_ms > link->queued_since_ms + DRAIN_MAX_MS;
+}
+
 void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     struct shuffle_remote *remote;
@@ -84,10 +94,11 @@ void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link 
     }
     remote = shuffle_link_remote(pool, link);
     remote->heard_until_ms = pool->now_ms + 2 * (uint64_t)CONFIRM_MS;
-    if (shuffle_input_held_bytes(link) < PIECE_MIN_BYTES) {
+    if (shuffle_input_held_bytes(link) >= PIECE_MIN_BYTES) {
+        remote->arriving_until_ms = pool->now_ms + SILENT_MS;
+    } else if (!has_backlog_for(pool, link->peer)) {
         return;
     }
-    remote->arriving_until_ms = pool->now_ms + SILENT_MS;
     if (pool->now_ms >= link->confirmed_ms + CONFIRM_MS) {
         confirm_progress(pool, link);
     }
