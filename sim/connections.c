@@ -1,11 +1,13 @@
 /* Simulated TCP connections: ordered bytes, resent across cuts, with a bounded buffer at
- * each end. There is no congestion control. */
+ * each end. Connections compete for bandwidth only if their node has an uplink (uplink.c). */
 #include "sim/internal.h"
 
 #include "base/macros.h"
+#include "shuffle/link/congestion.h"
 
 enum {
     SEGMENT_MAX_BYTES = 16 * 1024,
+    STALLED_BYTES = 16 * 1024, /* An uplink stops serving a connection with this much overdue. */
     RETRY_US = 800000, /* The retransmission timeout for a connect or for data. */
 };
 
@@ -66,6 +68,7 @@ static void schedule(struct world *w, uint64_t due_us, world_handler *handler,
 static void add_end(struct world_node *n, struct world_endpoint *end)
 {
     end->node = n->number;
+    end->unsent_limit = SHUFFLE_UNSENT_FIRST_BYTES;
     end->next = n->ends;
     n->ends = end;
 }
@@ -104,6 +107,7 @@ void world_connect(struct world *w, struct world_node *from, uint32_t link, cons
     uint64_t address = world_address_of(w, to);
     /* The delay to a free address does not matter. */
     uint64_t target = w->at[address] != 0 ? w->at[address] : from->number;
+    uint64_t queued_us = world_uplink_delay_us(w, from->number) + world_uplink_delay_us(w, target);
 
     c->next = w->conns;
     w->conns = c;
@@ -113,7 +117,7 @@ void world_connect(struct world *w, struct world_node *from, uint32_t link, cons
             (struct world_endpoint){.conn = c, .address = address, .node = target, .is_read = true};
     add_end(from, &c->ends[0]);
     schedule(w,
-            w->now_us + world_delay_us(w, from->number, target) +
+            w->now_us + queued_us + world_delay_us(w, from->number, target) +
                     world_delay_us(w, target, from->number),
             on_answer, &c->ends[0], 0);
 }
@@ -123,6 +127,7 @@ void world_connect(struct world *w, struct world_node *from, uint32_t link, cons
 static void drop_output(struct world_endpoint *end)
 {
     world_bytes_drop(&end->outbound, byte_queue_size(&end->outbound));
+    end->unsent_bytes = 0;
     end->arrived_bytes = 0;
     end->unacked_bytes = 0;
 }
@@ -151,14 +156,38 @@ static void send_reset(struct world *w, struct world_endpoint *to)
 
 /* --- bytes ----------------------------------------------------------------------------- */
 
+static size_t count_unacked(const struct world *w, const struct world_endpoint *end)
+{
+    return is_unreachable(w, world_peer_endpoint(end)) ? end->unacked_bytes : 0;
+}
+
+bool world_is_stalled(const struct world *w, const struct world_endpoint *end)
+{
+    return end->arrived_bytes + count_unacked(w, end) >= STALLED_BYTES;
+}
+
 size_t world_send_space(const struct world *w, const struct world_endpoint *end)
 {
-    size_t used = byte_queue_size(&end->outbound);
+    size_t used = byte_queue_size(&end->outbound) + count_unacked(w, end);
+    size_t space = used < w->options.buffer_bytes ? w->options.buffer_bytes - used : 0;
+    /* Linux reports room to a blocked writer only when half of the limit has left. */
+    size_t threshold = end->blocked_us != 0 ? end->unsent_limit / 2 : end->unsent_limit;
 
-    if (is_unreachable(w, world_peer_endpoint(end))) {
-        used += end->unacked_bytes;
+    if (!world_has_uplinks(w)) {
+        return space;
     }
-    return used < w->options.buffer_bytes ? w->options.buffer_bytes - used : 0;
+    if (end->unsent_bytes >= threshold) {
+        return 0;
+    }
+    return MIN(space, end->unsent_limit - end->unsent_bytes);
+}
+
+void world_wake_writer(struct world *w, const struct world_endpoint *end)
+{
+    if (end->has_output && end->state == WORLD_END_UP &&
+            (!world_has_uplinks(w) || world_send_space(w, end) > 0)) {
+        world_wake(w, w->nodes[end->node]);
+    }
 }
 
 /* Moves the bytes that have arrived into the peer's receive buffer, as far as they fit. */
@@ -180,9 +209,7 @@ static void deliver(struct world *w, struct world_endpoint *end)
         return;
     }
     end->unacked_bytes = 0;
-    if (end->has_output && end->state == WORLD_END_UP) {
-        world_wake(w, w->nodes[end->node]);
-    }
+    world_wake_writer(w, end);
 }
 
 /* Data that is blocked by a cut is retransmitted before any later data. */
@@ -207,14 +234,13 @@ static void on_arrival(struct world *w, const struct world_event *event)
     }
 }
 
-/* Schedules the arrival of the next bytes. */
-static void transmit(struct world *w, struct world_endpoint *end, size_t bytes)
+void world_transmit(struct world *w, struct world_endpoint *end, size_t bytes, uint64_t from_us)
 {
     uint64_t to = world_peer_endpoint(end)->node;
     uint64_t bytes_per_s = world_link_of(w, end->node, to)->bytes_per_s;
     uint64_t due_us;
 
-    end->free_us = MAX(end->free_us, w->now_us);
+    end->free_us = MAX(end->free_us, from_us);
     if (bytes_per_s > 0) {
         end->free_us += bytes * 1000000 / bytes_per_s;
     }
@@ -223,16 +249,21 @@ static void transmit(struct world *w, struct world_endpoint *end, size_t bytes)
     schedule(w, end->due_us, on_arrival, end, bytes);
 }
 
-/* Transmits the data in segments of random size, which may combine or split frames. */
+/* Without an uplink, the data leaves at once, in segments of random size that may split frames. */
 void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes)
 {
     world_bytes_add(&end->outbound, bytes);
+    if (world_has_uplinks(w)) {
+        end->unsent_bytes += bytes.size;
+        world_uplink_send(w, end);
+        return;
+    }
     while (bytes.size > 0) {
         size_t most = world_random(w, 3) == 0 ? 64 : SEGMENT_MAX_BYTES;
         size_t size = 1 + (size_t)world_random(w, most - 1);
 
         size = MIN(size, bytes.size);
-        transmit(w, end, size);
+        world_transmit(w, end, size, w->now_us);
         bytes = bytes_skip(bytes, size);
     }
 }
@@ -241,7 +272,7 @@ void world_shutdown_output(struct world *w, struct world_endpoint *end)
 {
     if (!end->has_ended) {
         end->has_ended = true;
-        transmit(w, end, 0);
+        world_transmit(w, end, 0, w->now_us);
     }
 }
 

@@ -96,6 +96,13 @@ struct world_endpoint {
     uint64_t retry_at_us; /* The time of the next retransmission after a cut. */
     bool has_ended;
 
+    /* These are used only with an uplink. */
+    size_t unsent_bytes; /* Bytes of `outbound` that have not entered the uplink's queue. */
+    size_t unsent_limit; /* The socket option TCP_NOTSENT_LOWAT. */
+    uint64_t blocked_us; /* When the node began to wait for room, or 0. */
+    bool is_sending; /* The endpoint waits for its turn at the uplink, or for a retry. */
+    struct world_endpoint *next_sender;
+
     /* Data that has been received, but that the node has not read yet. */
     struct byte_queue inbound;
     bool is_at_end;
@@ -105,7 +112,7 @@ struct world_endpoint {
 struct world_conn {
     struct world_conn *next;
     struct world_endpoint ends[2]; /* ends[0] has connected to ends[1]. */
-    size_t events; /* The pending events that refer to this connection. */
+    size_t events; /* The pending events and the uplinks that refer to this connection. */
 };
 
 /* --- nodes --- */
@@ -148,6 +155,14 @@ struct world_traffic {
     uint64_t bytes; /* Headers are not counted. */
 };
 
+struct world_uplink {
+    uint64_t free_us; /* When the queue is empty. */
+    uint64_t busy_us; /* The total time that its packets have needed. */
+    /* The endpoints that wait for their turn. */
+    struct world_endpoint *first;
+    struct world_endpoint *last;
+};
+
 struct world_node {
     struct node core; /* Valid while `is_up`. */
     struct world *world;
@@ -181,6 +196,7 @@ struct world_node {
     struct world_packet *socket[WORLD_SOCKET_MAX];
     size_t socket_count;
     struct world_endpoint *ends;
+    struct world_uplink uplink;
     /* The data of the latest read, which the core borrows until it has no more actions. */
     uint8_t *input;
     struct world_program *first_client; /* The list of connected programs. */
@@ -424,6 +440,20 @@ uint64_t world_address_of(const struct world *w, const struct addr *addr);
 void world_send(
         struct world *w, struct world_node *from, const struct addr *to, struct bytes datagram);
 
+/* --- uplink.c --- */
+
+static inline bool world_has_uplinks(const struct world *w)
+{
+    return w->options.uplink.bytes_per_s > 0;
+}
+
+/* Returns the time until the node's queue is empty, which is 0 without an uplink. */
+uint64_t world_uplink_delay_us(const struct world *w, uint64_t node);
+/* Adds a datagram to the node's queue, if it has one. Returns false if the queue is full. */
+bool world_uplink_send_datagram(struct world *w, uint64_t node, size_t bytes);
+/* Sends the endpoint's `unsent_bytes` as its turns come. */
+void world_uplink_send(struct world *w, struct world_endpoint *end);
+
 /* --- connections.c --- */
 
 struct world_endpoint *world_peer_endpoint(const struct world_endpoint *end);
@@ -431,6 +461,12 @@ void world_connect(struct world *w, struct world_node *from, uint32_t link, cons
 /* Returns the free space in the endpoint's send buffer. */
 size_t world_send_space(const struct world *w, const struct world_endpoint *end);
 void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes);
+/* Schedules the arrival of the endpoint's next bytes, which leave their host at `from_us`. */
+void world_transmit(struct world *w, struct world_endpoint *end, size_t bytes, uint64_t from_us);
+/* Returns true if a cut or a full receive buffer keeps the endpoint from sending more. */
+bool world_is_stalled(const struct world *w, const struct world_endpoint *end);
+/* Wakes the endpoint's node if it can write more output. */
+void world_wake_writer(struct world *w, const struct world_endpoint *end);
 /* Shuts down the sending side after the bytes that have been written. */
 void world_shutdown_output(struct world *w, struct world_endpoint *end);
 /* Removes the bytes that the node has read from the endpoint's receive buffer. */

@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/macros.h"
+#include "shuffle/link/congestion.h"
 
 enum {
     PIECES_MAX = 64, /* The most buffers that one write gathers. */
@@ -262,16 +263,40 @@ static struct bytes join_pieces(
     return bytes_of(w->scratch, size);
 }
 
-static void write_link(struct world *w, struct world_node *n, struct world_endpoint *end)
+/* Gathers up to `most` bytes, and returns how many of them the socket has accepted. */
+static size_t write_some(
+        struct world *w, struct world_node *n, struct world_endpoint *end, size_t most)
 {
     struct bytes pieces[PIECES_MAX];
-    size_t count =
-            shuffle_pool_output(&n->core.pool, end->link, pieces, PIECES_MAX, WORLD_READ_BYTES);
+    size_t count = shuffle_pool_output(&n->core.pool, end->link, pieces, PIECES_MAX, most);
     struct bytes bytes = join_pieces(w, pieces, count, world_send_space(w, end));
 
     world_write(w, end, bytes);
     shuffle_pool_written(&n->core.pool, world_clock_ms(n), end->link, bytes.size);
     end->has_output = shuffle_pool_has_output(&n->core.pool, end->link);
+    return bytes.size;
+}
+
+/* With an uplink, this adjusts the unsent limit at the same points as shuffle/link/tcp_uv.c. */
+static void write_link(struct world *w, struct world_node *n, struct world_endpoint *end)
+{
+    size_t written;
+
+    if (!world_has_uplinks(w)) {
+        (void)write_some(w, n, end, WORLD_READ_BYTES);
+        return;
+    }
+    if (end->blocked_us != 0) {
+        end->unsent_limit = shuffle_congestion_adjust_limit(
+                end->unsent_limit, (w->now_us - end->blocked_us) / 1000, end->unsent_bytes == 0);
+        end->blocked_us = 0;
+    }
+    written = write_some(w, n, end, MIN(end->unsent_limit, WORLD_READ_BYTES));
+    if (world_send_space(w, end) == 0) {
+        end->blocked_us = w->now_us;
+    } else if (written >= end->unsent_limit / 8 * 7 && end->unsent_bytes == 0) {
+        end->unsent_limit = shuffle_congestion_adjust_limit(end->unsent_limit, 0, true);
+    }
 }
 
 /* Writes to one connection. Returns false if no connection has both output and buffer space. */

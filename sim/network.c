@@ -136,11 +136,13 @@ bool world_plan_delivery(struct world *w, uint64_t from, uint64_t to, size_t siz
     struct world_pair *pair = pair_of(w, from, to);
     uint64_t from_us;
 
-    if ((link->datagram_max_bytes > 0 && size > link->datagram_max_bytes) ||
+    if (!world_uplink_send_datagram(w, from, size) ||
+            (link->datagram_max_bytes > 0 && size > link->datagram_max_bytes) ||
             is_lost(w, link, &pair->is_in_burst) ||
             !enqueue_datagram(w, link, &pair->free_us, size, &from_us)) {
         return false;
     }
+    from_us += world_uplink_delay_us(w, from);
     *due_us = from_us + delay_us(w, link);
     if (world_random_bool(w, link->reordered)) {
         *due_us += link->reorder_us;

@@ -86,6 +86,13 @@ struct world_link {
     uint64_t bytes_per_s; /* The bandwidth of each connection. */
 };
 
+/* The bottleneck through which each node sends all its connections and datagrams (sim/uplink.c).
+ * With an uplink, nodes also apply the unsent limit of shuffle/link/congestion.h. */
+struct world_uplink_options {
+    uint64_t bytes_per_s; /* The bandwidth, or 0 if the nodes have no uplinks. */
+    uint64_t queue_us; /* The size of the queue, as the time that it needs to drain. */
+};
+
 enum world_fault {
     WORLD_KILL, /* The process is killed, and its host resets the connections. */
     WORLD_LOSE, /* The host is lost, with all programs on it. */
@@ -105,6 +112,7 @@ struct world_options {
      * a large cluster. */
     size_t seeds;
     struct world_link link; /* The initial link between every pair of nodes. */
+    struct world_uplink_options uplink; /* This is no fault, so world_end_faults keeps it. */
     size_t buffer_bytes; /* The buffer size of each socket, in each direction. */
     size_t zones; /* Consecutive nodes share one of that many zones, from 0 to 4. */
     /* Makes gossip as large as in a cluster that has run for a month. Ids have 32 scattered bits
