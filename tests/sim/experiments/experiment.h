@@ -78,6 +78,8 @@ extern const struct experiment checkpoint_experiments[]; /* P8, P9, P13 */
 extern const struct experiment commit_experiments[]; /* P14, P15, P17 */
 extern const struct experiment group_experiments[]; /* P18 */
 extern const struct experiment peer_experiments[]; /* P27, P28 */
+extern const struct experiment full_stage_experiments[]; /* P9 and P14 on full links */
+extern const struct experiment full_mesh_experiments[]; /* P18 and P27 on full links */
 extern const struct experiment packet_experiments[]; /* no IP fragments */
 extern const struct experiment traffic_experiments[];
 

@@ -34,6 +34,8 @@ static const struct experiment *const groups[] = {
         commit_experiments,
         group_experiments,
         peer_experiments,
+        full_stage_experiments,
+        full_mesh_experiments,
         packet_experiments,
         traffic_experiments,
 };

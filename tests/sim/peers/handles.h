@@ -13,7 +13,7 @@
 #define HANDLES_STAGE "mesh"
 
 enum {
-    HANDLES_NODES_MAX = 8,
+    HANDLES_NODES_MAX = 30,
 };
 
 struct handle;
