@@ -17,6 +17,8 @@ enum {
     REPLYING_MS = 500,
     /* The number of candidates that a node probes in advance. Any other is probed when it leads. */
     CANDIDATES_MAX = 32,
+    /* The most probes that are excused between two replies. They add three seconds. */
+    EXCUSED_MAX = 12,
 };
 
 /* --- choosing the nodes to probe --- */
@@ -199,7 +201,21 @@ void commit_probes_on_reply(struct commit *c, uint64_t from)
 
     if (link != NULL) {
         link->unanswered = 0;
+        link->excused = 0;
         link->has_replied = true;
         link->is_reported = false;
+    }
+}
+
+void commit_probes_excuse(struct commit *c, uint64_t id)
+{
+    struct commit_link *link = commit_links_find(c, id);
+
+    if (link == NULL || commit_link_is_broken(link)) {
+        return;
+    }
+    while (link->unanswered > 1 && link->excused < EXCUSED_MAX) {
+        link->unanswered--;
+        link->excused++;
     }
 }

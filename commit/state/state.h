@@ -354,6 +354,8 @@ struct commit_link {
     uint64_t id;
     /* The number of probes since the latest reply. Counting stops once the link is broken. */
     unsigned unanswered;
+    /* The number of further probes since that reply, which are not held against the node. */
+    unsigned excused;
     bool has_replied;
     /* The link has been broken ever since a time at which this node was in use. */
     bool is_reported;

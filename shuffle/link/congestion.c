@@ -89,6 +89,9 @@ void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link 
 {
     struct shuffle_remote *remote;
 
+    if (link->state == SHUFFLE_LINK_GREETING) {
+        (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_HALF_CONTACT, NULL);
+    }
     if (link->outgoing || link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
         return;
     }
@@ -111,6 +114,22 @@ void shuffle_congestion_on_pong(struct shuffle_pool *pool, struct shuffle_link *
     remote->was_stuck = false;
     if (pool->now_ms < remote->heard_until_ms) {
         (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_CONTACT, NULL);
+    } else if (has_backlog_for(pool, link->peer) && remote->accepted_count == 0) {
+        (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_HALF_CONTACT, NULL);
+    }
+}
+
+/* The link names its peer only after further round trips, so the peer is guessed from its host. */
+void shuffle_congestion_on_accepted(struct shuffle_pool *pool, const struct addr *from)
+{
+    for (size_t i = 0; i < pool->peers.count; i++) {
+        const struct shuffle_remote *remote = pool->peers.items[i];
+
+        if (remote->state == SHUFFLE_REMOTE_LINKED && remote->accepted_count == 0 &&
+                addr_same_host(&remote->reached, from)) {
+            shuffle_pool_emit(pool, SHUFFLE_POOL_HALF_CONTACT)->action.peer = remote->id;
+            return;
+        }
     }
 }
 

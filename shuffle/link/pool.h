@@ -115,6 +115,8 @@ enum shuffle_pool_action_type {
     SHUFFLE_POOL_REFUSED,
     /* Both connections with `peer` have just proved to work (shuffle/link/congestion.h). */
     SHUFFLE_POOL_CONTACT,
+    /* `peer` lacks one of its two connections, but a handshake or a full connection advances. */
+    SHUFFLE_POOL_HALF_CONTACT,
 };
 
 /* An action for the adaptor or the owner. Only the fields listed next to its type are set.
