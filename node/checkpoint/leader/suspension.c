@@ -57,7 +57,11 @@ void checkpoint_suspension_reset_failures(struct checkpoint *c, uint64_t id)
 
 void checkpoint_suspension_readmit(struct checkpoint *c, struct checkpoint_peer *peer)
 {
-    if (peer->is_suspended && peer->checkpoints_to_skip == 0) {
+    char reason[CHECKPOINT_REASON_BYTES] = "";
+
+    /* Without a majority, no checkpoint would ever begin for the member to skip. */
+    if (peer->is_suspended &&
+            (peer->checkpoints_to_skip == 0 || checkpoint_peers_is_minority(c, reason))) {
         /* One more failure suspends the member again. */
         peer->failures = c->options.patience - 1;
         checkpoint_suspension_set(c, peer, false);

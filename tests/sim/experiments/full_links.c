@@ -48,6 +48,7 @@ void full_links_open(struct full_links *f, struct trial *t, bool has_large_recor
     *f = (struct full_links){
             .t = t, .nodes = trial_row(t)->nodes, .settings = *harness_settings(500, NULL)};
     f->settings.streams.window_bytes = WINDOW_BYTES;
+    f->settings.checkpoint.expect = (uint32_t)f->nodes;
     if (below(f, 4) == 0) {
         f->settings.keys = harness_keys();
     }

@@ -196,9 +196,6 @@ static void run_commits(struct trial *t, bool has_large_records)
     struct recvs all;
 
     full_links_open(f, t, has_large_records);
-    for (uint64_t node = 1; node <= f->nodes; node++) {
-        world_node_at(f->w, node)->settings.checkpoint.expect = (uint32_t)f->nodes;
-    }
     recvs_open(&all, f->w);
     full_links_settle(f);
     start_commits(&s);

@@ -72,6 +72,19 @@ F_TEST(a_member_that_answers_no_probe_stays_suspended)
     assert_true(f_is_suspended(f, 2));
 }
 
+F_TEST(a_member_that_the_majority_needs_skips_no_checkpoint)
+{
+    struct fixture *f = *state;
+
+    start(f, f_laminar(2));
+    f->cp.peers[0].checkpoints_to_skip = 1;
+    f_run(f, 2 * CHECKPOINT_UNPROBED_MS);
+    assert_true(f_is_suspended(f, 2));
+    f->cp.options.expect = 3;
+    f_run(f, CHECKPOINT_PROBE_MS);
+    assert_false(f_is_suspended(f, 2));
+}
+
 /* Member 2 has a stream with node 77, which the leader does not know yet. */
 F_TEST(a_refusal_that_names_an_unlisted_node_is_no_failure)
 {
