@@ -453,15 +453,16 @@ POOL_TEST(the_connector_pings_when_it_only_listens)
     assert_int_equal(wire->pipe[0].size, heard + 13);
 }
 
-POOL_TEST(frame_that_arrives_slowly_is_confirmed_once_a_second)
+POOL_TEST(frame_that_arrives_slowly_is_confirmed_four_times_a_second)
 {
     struct net *net = begin_9();
     struct wire *wire = weft_connects(net);
     size_t heard = wire->pipe[1].size;
 
     peer_writes(net, wire, "00001000 32");
+    stranger_says_bytes(net, wire, bytes_of((const uint8_t[100]){0}, 100));
     for (int i = 0; i < 6; i++) {
-        net_advance(net, 500);
+        net_advance(net, 125);
         peer_writes(net, wire, "00");
     }
     net_advance(net, 3000);
