@@ -10,7 +10,11 @@
  * times a second, and makes sure that its own connection carries something too. A node has
  * *contact* with a peer when it gets a PONG, and the peer's connection has just brought some bytes.
  * This proves as much as the answer to a message: both connections work, and the peer's process
- * runs. The acknowledgements of TCP would not prove that, because a frozen process has a kernel. */
+ * runs. The acknowledgements of TCP would not prove that, because a frozen process has a kernel.
+ * A node whose own queue for the peer has a backlog also answers small messages with a PONG.
+ *
+ * A handshake crosses full queues several times before contact is possible. Each of its steps is
+ * reported as *half contact*, which earns the peer a limited amount of patience. */
 #pragma once
 
 #include "shuffle/wire/reason.h"
