@@ -228,6 +228,8 @@ void shuffle_instream_report(
         grant.stored = (uint32_t)(in->received_records - in->acked_records);
         grant.pace_serial = in->pace.serial;
         grant.pace_limit = in->pace.limit;
+        grant.held_record = in->pace.held_record;
+        grant.start_limit = in->pace.start_limit;
     }
     shuffle_send(st, link, SHUFFLE_TAG_GRANT, &grant);
 }

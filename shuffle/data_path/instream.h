@@ -29,6 +29,8 @@ struct shuffle_instream_pace {
     /* The total bytes of this stream that were delivered to the receiving peer. */
     uint64_t charged_bytes;
     uint64_t limit;
+    uint64_t held_record;
+    uint32_t start_limit;
     uint32_t serial;
 };
 

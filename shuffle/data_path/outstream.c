@@ -555,11 +555,17 @@ bool shuffle_outstream_has_credit(
     return has_credit(st, out, out->full != NULL ? out->full->size : filling_bytes(out));
 }
 
+static bool is_at_pace(const struct shuffle_outstream *out)
+{
+    return (out->pace_limit != 0 && out->sent_bytes >= out->pace_limit) ||
+           (out->held_record != 0 && out->sent_records + 1 >= out->held_record);
+}
+
 /* If the sending peer has reached its pacing limit, starts to count the time as a wait for
  * credit. */
 static void note_pace_wait(const struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    if (out->pace_limit != 0 && out->sent_bytes >= out->pace_limit) {
+    if (is_at_pace(out)) {
         stopwatch_start(&out->no_credit, st->now_ms);
     }
 }
@@ -572,12 +578,13 @@ void shuffle_outstream_renew_pace(struct shuffle_streams *st, struct shuffle_out
     }
     out->pace_serial = grant->pace_serial;
     out->pace_limit = grant->pace_limit;
-    if (out->sent_bytes < out->pace_limit && out->full == NULL &&
-            out->source->input.announced_bytes == 0) {
+    out->held_record = grant->held_record;
+    if (!is_at_pace(out) && out->full == NULL && out->source->input.announced_bytes == 0) {
         end_credit_wait(st, out);
     }
     shuffle_notify(st, out->source->program.client, SHUFFLE_TAG_CREDIT,
-            &(struct shuffle_wire_credit){.node = out->sink.node, .bytes = out->pace_limit});
+            &(struct shuffle_wire_credit){
+                    out->sink.node, out->pace_limit, grant->start_limit, out->held_record});
 }
 
 /* Sends a block of records as DATA, and keeps it if it may have to be resent. */

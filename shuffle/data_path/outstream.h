@@ -87,6 +87,7 @@ struct shuffle_outstream {
     uint64_t progress_ms; /* when `acked_records` last increased */
     uint64_t credit_limit; /* the limit for `sent_bytes` */
     uint64_t pace_limit; /* A voluntary limit on `sent_bytes` from the receiving peer, or 0. */
+    uint64_t held_record; /* The first record that the pace holds back, counted from 1, or 0. */
     uint32_t pace_serial;
     /* The total credit returned to the sink's node. It has already been subtracted from
      * `credit_limit`. */

@@ -105,6 +105,8 @@ struct shuffle_sink_peers {
 struct shuffle_sink_accounts {
     bool are_kept; /* False for an ordinary sink, and for a handle of release 0.9. */
     bool are_paced;
+    bool start_small;
+    bool count_records; /* A CREDIT has had `held_record`, so the program has begun to read. */
     /* Sorted by node. An account is omitted if both its `bytes` and its `window` are 0. */
     struct shuffle_wire_credit *items;
     size_t count;

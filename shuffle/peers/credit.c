@@ -59,35 +59,51 @@ static void store_account(struct shuffle_sink *sink, struct shuffle_wire_credit 
     }
 }
 
-/* Converts the sender's pacing window into a byte offset in this stream. Bytes that are still
+/* Converts the sender's pacing window into positions in this stream. Bytes that are still
  * outstanding from the sender's earlier streams are deducted, so that opening a new stream does not
- * reset the window. The limit is at least 1, so that every stream can send its first record. */
+ * reset the window. Every stream can send its first record. */
 static void set_pace(struct shuffle_instream *in, struct shuffle_wire_credit account)
 {
-    uint64_t allowed_bytes = in->pace.charged_bytes + account.window;
+    const struct shuffle_sink_accounts *all = &in->sink->accounts;
+    size_t peers = MAX(in->sink->peers.count, 1);
 
-    in->pace.limit = MAX(allowed_bytes, account.bytes + 1) - account.bytes;
+    in->pace.start_limit = 0;
+    in->pace.held_record = 0;
+    if (account.window == 0) {
+        account.window = (uint32_t)(SHUFFLE_PACE_START_BYTES / peers);
+        if (all->count_records) {
+            account.held_record = 1;
+        } else if (all->start_small) {
+            in->pace.start_limit = (uint32_t)MAX(SHUFFLE_PACE_SMALL_START_BYTES / peers, 1);
+        }
+    }
+    if (account.held_record != 0) {
+        in->pace.held_record = MAX(in->acked_records + account.held_record, 2);
+    }
+    in->pace.limit =
+            MAX(in->pace.charged_bytes + account.window, account.bytes + 1) - account.bytes;
     in->pace.serial++;
 }
 
-static void renew_pace(struct shuffle_streams *st, const struct shuffle_sink *sink,
-        struct shuffle_wire_credit account)
+/* Renews the limits of that node's streams, or of all streams if `node` is 0. */
+static void renew_pace(struct shuffle_streams *st, const struct shuffle_sink *sink, uint64_t node)
 {
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->source.node != account.node || !in->is_from_handle || in->has_end) {
+        if ((node != 0 && in->source.node != node) || !in->is_from_handle || in->has_end) {
             continue;
         }
-        set_pace(in, account);
+        set_pace(in, account_of(sink, in->source.node));
         if (in->link != 0) {
             shuffle_instream_report(st, in, in->link);
         }
     }
 }
 
-void shuffle_credit_enable(struct shuffle_sink *sink, bool is_paced)
+void shuffle_credit_enable(struct shuffle_sink *sink, uint32_t flags)
 {
     sink->accounts.are_kept = true;
-    sink->accounts.are_paced = is_paced;
+    sink->accounts.are_paced = (flags & SHUFFLE_GRANT_PACED) != 0;
+    sink->accounts.start_small = (flags & SHUFFLE_GRANT_SMALL_START) != 0;
 }
 
 void shuffle_credit_close(struct shuffle_sink *sink)
@@ -100,9 +116,6 @@ void shuffle_credit_on_stream_added(struct shuffle_instream *in)
     struct shuffle_wire_credit account = account_of(in->sink, in->source.node);
 
     in->is_held = account.bytes >= SHUFFLE_SENDER_WINDOW_BYTES;
-    if (account.window == 0) {
-        account.window = (uint32_t)(SHUFFLE_PACE_START_BYTES / MAX(in->sink->peers.count, 1));
-    }
     if (in->sink->accounts.are_paced) {
         set_pace(in, account);
     }
@@ -134,9 +147,13 @@ bool shuffle_credit_receive(
     }
     account.bytes -= credit.bytes;
     account.window = credit.window;
+    account.held_record = credit.held_record;
     store_account(sink, account);
-    if (credit.window != 0) {
-        renew_pace(st, sink, account);
+    if (credit.held_record != 0 && !sink->accounts.count_records) {
+        sink->accounts.count_records = true;
+        renew_pace(st, sink, 0); /* Senders whose turn has not come must now wait longer too. */
+    } else if (credit.window != 0) {
+        renew_pace(st, sink, credit.node);
     }
     return true;
 }

@@ -11,14 +11,18 @@
  *
  * A handle may also *pace* its senders, which means that it asks them to obey much smaller windows
  * (clients/c/peers/peer_pace.h). The nodes do not enforce these windows. They only convert each
- * window into a byte offset in the sender's stream, and forward that offset to the sending
- * handle. */
+ * window into positions in the sender's stream, in bytes and in records, and forward those to the
+ * sending handle.
+ *
+ * Until the program begins to read, its speed is unknown, so its handle asks for a *small start*.
+ * This limit has a field of its own, because a send that is about to time out may exceed it. */
 #pragma once
 
 #include "shuffle/data_path/sink_state.h"
 
-/* Starts tracking each sender's outstanding bytes. The handle must have promised to send CREDIT. */
-void shuffle_credit_enable(struct shuffle_sink *sink, bool is_paced);
+/* Starts tracking each sender's outstanding bytes. The handle must have promised to send CREDIT.
+ * `flags` are those of its GRANT. */
+void shuffle_credit_enable(struct shuffle_sink *sink, uint32_t flags);
 
 void shuffle_credit_close(struct shuffle_sink *sink);
 

@@ -289,7 +289,7 @@ void shuffle_sink_on_handle_flags(
 {
     shuffle_progress_on_flags(sink, flags);
     if ((flags & SHUFFLE_GRANT_PER_SENDER) != 0) {
-        shuffle_credit_enable(sink, (flags & SHUFFLE_GRANT_PACED) != 0);
+        shuffle_credit_enable(sink, flags);
     }
     if ((flags & SHUFFLE_GRANT_REPORTS) != 0) {
         shuffle_progress_invite(st, sink);

@@ -133,7 +133,7 @@ static const struct field *layout_of(uint8_t tag)
         LAYOUT(DATA, data, U32(stream), U64(first), BYTES(records));
         LAYOUT(GRANT, grant, U32(stream), U64(taken), U64(limit), OPTIONAL, U8(is_paused),
                 U32(record_max), U32(interval_ms), U32(flags), U32(stored), U32(pace_serial),
-                U64(pace_limit));
+                U64(pace_limit), U64(held_record), U32(start_limit));
         LAYOUT(NEED, need, U32(stream), U64(limit), OPTIONAL, U64(returned));
         LAYOUT(MARK, mark, U32(stream), U64(records_before), U64(cut_id), U64(epoch), U64(flags),
                 BYTES(header));
@@ -158,7 +158,7 @@ static const struct field *layout_of(uint8_t tag)
         LAYOUT(SENDER, sender, U64(node), U8(has_envelopes), OPTIONAL, U64(incarnation));
         LAYOUT(PEERS, peers, U64(self), BYTES(nodes));
         LAYOUT(ROSTER, roster, BYTES(sinks));
-        LAYOUT(CREDIT, credit, U64(node), U64(bytes), OPTIONAL, U32(window));
+        LAYOUT(CREDIT, credit, U64(node), U64(bytes), OPTIONAL, U32(window), U64(held_record));
         LAYOUT(AREA, area, CODE(code, SHUFFLE_AREA_WANT, SHUFFLE_AREA_RECALL), U32(bytes),
                 OPTIONAL);
         LAYOUT(SHARED, shared, U32(offset), U32(bytes), OPTIONAL);

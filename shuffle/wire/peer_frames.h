@@ -25,6 +25,7 @@ enum {
     /* The node holds a sender back once it has delivered this many bytes without getting CREDIT. */
     SHUFFLE_SENDER_WINDOW_BYTES = 1 << 20,
     SHUFFLE_PACE_START_BYTES = 16 << 10, /* All senders of a paced handle share this at first. */
+    SHUFFLE_PACE_SMALL_START_BYTES = 256, /* The senders that can afford to wait share only this. */
 };
 
 /* A receiver skips an envelope of any other kind. */
@@ -84,11 +85,15 @@ struct shuffle_wire_roster {
 };
 
 /* CREDIT returns a part of one sender's window to the node. When the node sends it to a handle's
- * source, `bytes` is instead the size of the stream at which the receiver wants sends to wait. */
+ * source, `bytes` is instead the size of the stream at which the receiver wants sends to wait, and
+ * `window` is the `start_limit` of the GRANT. */
 struct shuffle_wire_credit {
     uint64_t node;
     uint64_t bytes;
     uint32_t window; /* Unless it is 0, the sender should get only this far ahead of its credit. */
+    /* The first record that should wait, counted from 1, or 0 for none. A sink counts from the
+     * records that it has acknowledged, and a source from the start of its stream. */
+    uint64_t held_record;
 };
 
 /* What a handle's program is waiting for. */

@@ -300,6 +300,8 @@ enum shuffle_grant_flag {
     SHUFFLE_GRANT_PACED = 1024,
     /* From a handle's sink: the end of the connection will not be a crash. */
     SHUFFLE_GRANT_EXITING = 2048,
+    /* From a paced handle's sink: its senders should begin with a small start. */
+    SHUFFLE_GRANT_SMALL_START = 4096,
 };
 
 /* How a peer stops, as the flags of a GRANT between nodes report it (shuffle/peers/leave.h). */
@@ -335,6 +337,8 @@ struct shuffle_wire_grant {
      * Each renewal of that limit has a new serial number. Both are 0 without a pace. */
     uint32_t pace_serial;
     uint64_t pace_limit;
+    uint64_t held_record; /* The first record that should wait, counted from 1, or 0 for none. */
+    uint32_t start_limit; /* The small start (shuffle/peers/credit.h) in bytes, or 0 for none. */
 };
 
 /* NEED asks for more credit: the next record can only be sent once the stream's limit reaches

@@ -216,7 +216,7 @@ int peer_sink_leave(struct peer_sink *sink, struct error *err)
  * its flow-control state for that sender. */
 static void close_account(struct peer_sink *sink, const struct peer_queue *q)
 {
-    const struct shuffle_wire_credit rest = {q->node, q->received_bytes - q->credited_bytes, 0};
+    const struct shuffle_wire_credit rest = {q->node, q->received_bytes - q->credited_bytes, 0, 0};
 
     if (q->received_bytes > 0 && peer_sink_has_credit(sink)) {
         peer_socket_queue(&sink->socket, SHUFFLE_TAG_CREDIT, &rest);
