@@ -242,6 +242,11 @@ static struct peer_plan make_plan(struct peer_handle *h, struct peer_call *call,
     return peer_flow_plan(&wait);
 }
 
+static bool may_borrow(const struct peer_queue *q)
+{
+    return !q->is_paused && peer_queue_is_full(q);
+}
+
 /* Gives *loans* (credit for unread messages) to the senders that are blocked, at the times set by
  * the plan. Returns when the next loan is due. */
 static uint64_t lend(struct peer_handle *h, const struct peer_plan *plan, uint64_t now_ms)
@@ -252,14 +257,14 @@ static uint64_t lend(struct peer_handle *h, const struct peer_plan *plan, uint64
         struct peer_queue *q = h->sink.inbox.queues[i];
         uint64_t due_ms = plan->loan_ms;
 
-        if (q->is_paused || !peer_queue_is_full(q)) {
+        if (!may_borrow(q)) {
             continue;
         }
         if (peer_sources_is_backed_up(&h->sources, q->node)) {
             due_ms = plan->mutual_loan_ms;
         }
         if (now_ms >= due_ms) {
-            peer_sink_lend(&h->sink, q);
+            peer_sink_lend(&h->sink, q, h->sink.inbox.options == 0);
         } else {
             next_ms = MIN(next_ms, due_ms);
         }
@@ -299,14 +304,56 @@ static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_
     return PEER_CALL_SLEEPS;
 }
 
+/* No loan is postponed beyond half of the call's timeout, because the call may depend on it. */
+static uint64_t count_postponed_loans(const struct peer_handle *h, const struct peer_call *call)
+{
+    uint64_t halfway_ms = call->deadline_ms - (uint64_t)MAX(call->timeout_ms, 0) / 2;
+    uint64_t debt_bytes = 0;
+
+    for (size_t i = 0; i < h->sink.inbox.count; i++) {
+        const struct peer_queue *q = h->sink.inbox.queues[i];
+
+        if (may_borrow(q) && q->credited_bytes > q->taken_bytes) {
+            debt_bytes = MAX(debt_bytes, q->credited_bytes - q->taken_bytes);
+        }
+    }
+    return peer_flow_postponed_loans(debt_bytes, halfway_ms - MIN(h->blocked_ms, halfway_ms));
+}
+
+static void lend_during_visit(struct peer_handle *h, const struct peer_call *call, uint64_t now_ms)
+{
+    bool is_forwarding = h->is_working && call->kind == PEER_CALL_SEND;
+    bool is_early = h->lent_ms == h->blocked_ms; /* No loan has been due in this wait. */
+    uint64_t postponed = is_early && !is_forwarding ? count_postponed_loans(h, call) : 0;
+    bool is_due =
+            now_ms >= peer_flow_visit_loan_ms(h->blocked_ms, h->lent_ms, is_forwarding, postponed);
+
+    for (size_t i = 0; i < h->sink.inbox.count; i++) {
+        struct peer_queue *q = h->sink.inbox.queues[i];
+        uint64_t loan_bytes = q->received_bytes - q->credited_bytes;
+
+        if (!may_borrow(q)) {
+            continue;
+        }
+        if (is_due && postponed > 0) {
+            q->promised_bytes = q->received_bytes + postponed * loan_bytes;
+        }
+        if (is_due || (is_early && q->credited_bytes < q->promised_bytes)) {
+            peer_sink_lend(&h->sink, q, true);
+        }
+    }
+    if (is_due) {
+        h->lent_ms = now_ms;
+    }
+    peer_sink_write(&h->sink);
+}
+
 /* The bytes read here are tracked in `visited_bytes` and exempt from the inbox limit. Otherwise
  * they could make a later call on `h` give up because its inbox is full. */
 void peer_calls_visit(struct peer_handle *h, const struct peer_call *call)
 {
     const struct peer_inbox *in = &h->sink.inbox;
-    bool is_forwarding = h->is_working && call->kind == PEER_CALL_SEND;
     size_t queued_bytes = in->queued_bytes;
-    struct peer_plan plan;
 
     /* A node of release 0.9 has no per-sender flow control, so reading would fill the inbox. */
     if (h->sink.state != PEER_SINK_ATTACHING && !peer_sink_has_credit(&h->sink)) {
@@ -319,9 +366,7 @@ void peer_calls_visit(struct peer_handle *h, const struct peer_call *call)
         return;
     }
     note_blocked(h, h->served_ms);
-    plan.loan_ms = peer_flow_visit_loan_ms(h->blocked_ms, h->lent_ms, is_forwarding);
-    plan.mutual_loan_ms = plan.loan_ms;
-    (void)lend(h, &plan, h->served_ms);
+    lend_during_visit(h, call, h->served_ms);
 }
 
 /* --- steps --- */

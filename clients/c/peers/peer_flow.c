@@ -112,12 +112,20 @@ struct peer_plan peer_flow_plan(const struct peer_wait *wait)
     return plan;
 }
 
+uint64_t peer_flow_postponed_loans(uint64_t debt_bytes, uint64_t spare_ms)
+{
+    uint64_t wait_ms = MIN(MAX(spare_ms, LONG_MS), STUCK_MS);
+
+    return MIN(debt_bytes / SHUFFLE_SENDER_WINDOW_BYTES, wait_ms / LONG_MS - 1);
+}
+
 /* `is_forwarding` means that the blocked call is sending while the program processes a record from
  * this handle. Such a wait is probably ordinary back-pressure, so the first loan is delayed. */
-uint64_t peer_flow_visit_loan_ms(uint64_t blocked_ms, uint64_t lent_ms, bool is_forwarding)
+uint64_t peer_flow_visit_loan_ms(
+        uint64_t blocked_ms, uint64_t lent_ms, bool is_forwarding, uint64_t postponed)
 {
     if (is_forwarding) {
         return MAX(lent_ms + LONG_MS, blocked_ms + STUCK_MS);
     }
-    return lent_ms + LONG_MS;
+    return lent_ms + (1 + postponed) * LONG_MS;
 }

@@ -12,6 +12,11 @@
  *    continues. A loan would not help, because the blocked send itself has to return.
  *  - If none of these is possible and no data moves, the call gives up with WEFT_AGAIN.
  *
+ * This policy is complete, although it does not suit every program. A relay sees the same events
+ * when its worker has paused as when it is part of a deadlocked batch, so no local rule can serve
+ * both. Exact detection would have to know the waits on the program's own queues, locks and event
+ * loops, which Weft cannot see. Other programs need one of the manual's safe shapes.
+ *
  * _peers/flow.py is the counterpart in Python. Times are monotonic milliseconds. */
 #pragma once
 
@@ -67,5 +72,14 @@ struct peer_plan {
 
 struct peer_plan peer_flow_plan(const struct peer_wait *wait);
 
+/* Returns how many of its first loans a wait on another handle postpones, because `debt_bytes` of
+ * earlier loans are still unread. The first loan is not postponed beyond `spare_ms` of waiting.
+ *
+ * A wait that ends by itself in that time lends nothing, so loans do not add up. A longer wait may
+ * be a deadlock. It therefore *promises* the postponed loans, and later waits grant them at once,
+ * unless the sender has had that much credit in the meantime. */
+uint64_t peer_flow_postponed_loans(uint64_t debt_bytes, uint64_t spare_ms);
+
 /* Returns when the next loan is due for a handle whose thread is blocked on another handle. */
-uint64_t peer_flow_visit_loan_ms(uint64_t blocked_ms, uint64_t lent_ms, bool is_forwarding);
+uint64_t peer_flow_visit_loan_ms(
+        uint64_t blocked_ms, uint64_t lent_ms, bool is_forwarding, uint64_t postponed);

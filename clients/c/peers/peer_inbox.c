@@ -186,7 +186,7 @@ void peer_inbox_push_notice(
 
 static bool is_credit_due(const struct peer_queue *q)
 {
-    return q->taken_bytes >= q->credited_bytes + PEER_CREDIT_STEP_BYTES ||
+    return q->earned_bytes >= q->credited_bytes + PEER_CREDIT_STEP_BYTES ||
            (q->received_bytes > 0 && peer_pace_is_outdated(&q->pace, q->taken_bytes));
 }
 
@@ -198,7 +198,7 @@ struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct 
     if (!is_credit_due(q)) {
         return credit;
     }
-    credit.bytes = MAX(q->taken_bytes, q->credited_bytes) - q->credited_bytes;
+    credit.bytes = MAX(q->earned_bytes, q->credited_bytes) - q->credited_bytes;
     q->credited_bytes += credit.bytes;
     if (peer_inbox_paces(in)) {
         credit.window = peer_pace_renew(&q->pace, q->taken_bytes, q->credited_bytes);
@@ -207,16 +207,44 @@ struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct 
 }
 
 /* A loan comes without a pacing limit, because a limit would block the sender again. */
-struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q)
+struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q, bool is_gradual)
 {
     struct shuffle_wire_credit credit = {.node = q->node};
 
     if (q->received_bytes >= q->credited_bytes + PEER_CREDIT_STEP_BYTES) {
         credit.bytes = q->received_bytes - q->credited_bytes;
         q->credited_bytes = q->received_bytes;
+        if (is_gradual) {
+            q->earned_bytes = q->received_bytes;
+        }
         q->pace.limit = 0;
     }
     return credit;
+}
+
+static bool can_use_credit(const struct peer_queue *q)
+{
+    return !q->is_paused && q->received_bytes >= q->earned_bytes + PEER_CREDIT_STEP_BYTES;
+}
+
+/* Divides credit equally among the senders. A sender without a loan needs its share too, because
+ * in a handle without options its messages come after the whole backlog. */
+static void share_credit(struct peer_inbox *in, uint64_t bytes)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < in->count; i++) {
+        count += can_use_credit(in->queues[i]);
+    }
+    bytes /= MAX(count, 1);
+    for (size_t i = 0; i < in->count; i++) {
+        struct peer_queue *q = in->queues[i];
+
+        if (can_use_credit(q)) {
+            q->earned_bytes = MIN(q->earned_bytes + bytes, q->received_bytes);
+            in->owes_credit |= is_credit_due(q);
+        }
+    }
 }
 
 /* True if an unpaused sender's unread backlog is more than twice its pacing window. */
@@ -324,7 +352,12 @@ static void take_records(struct peer_inbox *in, struct peer_queue *q)
     if (peer_inbox_paces(in)) {
         taken_bytes = plan_paced_turn(in, q, taken_bytes);
     }
+    if (q->earned_bytes > q->taken_bytes) {
+        share_credit(
+                in, MIN(taken_bytes - chunk->taken_bytes, q->earned_bytes - q->taken_bytes) / 2);
+    }
     q->taken_bytes += taken_bytes - chunk->taken_bytes;
+    q->earned_bytes = MAX(q->earned_bytes, q->taken_bytes);
     in->taken_bytes += taken_bytes - chunk->taken_bytes;
     chunk->taken_bytes = taken_bytes;
     in->owes_credit |= is_credit_due(q);

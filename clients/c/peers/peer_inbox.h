@@ -34,6 +34,9 @@ struct peer_queue {
     uint64_t received_bytes;
     uint64_t taken_bytes;
     uint64_t credited_bytes; /* Exceeds `taken_bytes` if unread messages were credited. */
+    /* The credit that is due. It equals `taken_bytes`, except after a gradual loan. */
+    uint64_t earned_bytes;
+    uint64_t promised_bytes; /* The offset at which the postponed loans end (peer_flow.h). */
     uint64_t turn; /* The inbox's `clock` when this queue's latest turn began. */
     uint64_t receive; /* The inbox's `receives` when the latest paced turn began. */
     struct peer_pace pace;
@@ -98,8 +101,11 @@ void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms);
  * are both 0. */
 struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct peer_queue *q);
 
-/* Returns a *loan*, which is credit for messages that the program has not read yet. */
-struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q);
+/* Returns a *loan*, which is credit for messages that the program has not read yet. The sender
+ * normally gets no further credit until the program has read them. After a *gradual* loan, the
+ * senders share credit for half of what the program reads, so they slow down but do not stop.
+ * Not every loan is gradual, because the backlog of an aligned relay would then keep growing. */
+struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q, bool is_gradual);
 
 static inline bool peer_inbox_paces(const struct peer_inbox *in)
 {

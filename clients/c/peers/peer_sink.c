@@ -79,9 +79,9 @@ static void queue_credit(struct peer_sink *sink, struct shuffle_wire_credit cred
     }
 }
 
-void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q)
+void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q, bool is_gradual)
 {
-    queue_credit(sink, peer_inbox_take_loan(q));
+    queue_credit(sink, peer_inbox_take_loan(q, is_gradual));
 }
 
 /* Queues the CREDIT frames that are due. While this peer is stopping, it also gives credit for
@@ -92,7 +92,7 @@ static void queue_due_credit(struct peer_sink *sink)
 
     if (is_stopping(sink) && !peer_inbox_is_full(in)) {
         for (size_t i = 0; i < in->count; i++) {
-            peer_sink_lend(sink, in->queues[i]);
+            peer_sink_lend(sink, in->queues[i], false);
         }
     }
     if (in->owes_credit) {

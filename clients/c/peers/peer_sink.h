@@ -69,7 +69,7 @@ void peer_sink_advance(struct peer_sink *sink);
 void peer_sink_write(struct peer_sink *sink);
 
 /* Queues a CREDIT frame for a sender's unread messages. Call peer_sink_write() to send it. */
-void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q);
+void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q, bool is_gradual);
 
 /* Starts the graceful departure of an attached sink. A second call does nothing. */
 int peer_sink_leave(struct peer_sink *sink, struct error *err);

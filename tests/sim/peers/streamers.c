@@ -231,8 +231,8 @@ static void check_memory(const struct streamers *all, const struct streamer *s)
     expect(s, sink->inbox.queued_bytes <= limit, "has too much in its inbox");
     for (size_t i = 0; i < sink->inbox.count; i++) {
         const struct peer_queue *q = sink->inbox.queues[i];
-        /* The renewal of a pace also returns the credit for everything that has been taken. */
-        bool is_renewed = q->pace.window_bytes != 0 && q->credited_bytes == q->taken_bytes;
+        /* The renewal of a pace also returns the credit for everything that has been earned. */
+        bool is_renewed = q->pace.window_bytes != 0 && q->credited_bytes == q->earned_bytes;
 
         expect(s,
                 is_stopping || !q->is_paused || is_renewed ||

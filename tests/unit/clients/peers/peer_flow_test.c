@@ -10,7 +10,8 @@ enum {
 };
 
 static const struct peer_call other_send = {.kind = PEER_CALL_SEND};
-static const struct peer_call other_receive = {.kind = PEER_CALL_RECEIVE};
+static const struct peer_call other_receive = {
+        .kind = PEER_CALL_RECEIVE, .timeout_ms = -1, .deadline_ms = UINT64_MAX};
 
 static void take_large_record(void)
 {
@@ -277,7 +278,46 @@ HANDLE_TEST(send_lends_on_the_input_that_it_forwards_only_after_ten_seconds)
     assert_int_equal(await_loan_of_visit(&other_send), 10000);
     assert_int_equal(await_loan_of_visit(&other_send), 1000);
     expect(WEFT_MESSAGE_RECORD, UPSTREAM, LARGE);
+    expect(WEFT_MESSAGE_RECORD, UPSTREAM, LARGE);
     assert_int_equal(await_loan_of_visit(&other_receive), 1000);
+}
+
+/* Leaves so many MiB lent and unread, after a wait that has ended. */
+static void run_into_debt(int mebibytes)
+{
+    attach(WEFT_PEERS_ALIGN);
+    for (int i = 0; i <= mebibytes; i++) {
+        assert_int_equal(await_loan_of_visit(&other_receive), 1000);
+    }
+    expect(WEFT_MESSAGE_RECORD, UPSTREAM, LARGE);
+}
+
+HANDLE_TEST(debt_postpones_the_first_loan_of_a_wait_and_promises_it_to_the_next_wait)
+{
+    run_into_debt(30);
+    assert_int_equal(await_loan_of_visit(&other_receive), 10000);
+    assert_int_equal(await_loan_of_visit(&other_receive), 1000);
+    expect(WEFT_MESSAGE_RECORD, UPSTREAM, LARGE);
+    assert_int_equal(await_loan_of_visit(&other_receive), 0);
+}
+
+HANDLE_TEST(debt_postpones_no_loan_beyond_half_of_the_timeout)
+{
+    struct peer_call sleeper = {.kind = PEER_CALL_RECEIVE, .timeout_ms = 6000};
+
+    run_into_debt(8);
+    sleeper.deadline_ms = node.now_ms + 6000;
+    assert_int_equal(await_loan_of_visit(&sleeper), 3000);
+}
+
+HANDLE_TEST(senders_share_credit_for_half_of_a_loan_that_is_read)
+{
+    attach(0);
+    (void)await_loan_of_visit(&other_receive);
+    deliver(DOWNSTREAM, LARGE);
+    take_large_record();
+    assert_int_equal(peer_inbox_find(&h.sink.inbox, UPSTREAM)->credited_bytes >> 10, 1024 + 256);
+    assert_int_equal(peer_inbox_find(&h.sink.inbox, DOWNSTREAM)->credited_bytes >> 10, 256);
 }
 
 HANDLE_TEST(visit_leaves_the_message_of_the_program_valid)

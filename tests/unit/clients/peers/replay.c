@@ -37,7 +37,8 @@ static void plan(const uint64_t *v)
             v[20], v[21], v[22]};
     const struct peer_plan p = peer_flow_plan(&wait);
     const uint64_t times[] = {p.loan_ms, p.mutual_loan_ms, p.overdraft_ms, p.give_up_ms,
-            peer_flow_visit_loan_ms(wait.blocked_ms, wait.lent_ms, wait.is_working),
+            peer_flow_visit_loan_ms(wait.blocked_ms, wait.lent_ms, wait.is_working,
+                    peer_flow_postponed_loans(wait.backlog_bytes, wait.moved_ms)),
             p.ignores_pace};
 
     fake_pipe_put(&answer, bytes_of(times, sizeof(times)));
@@ -74,6 +75,11 @@ static int64_t perform(char letter, uint64_t argument, const uint64_t *data, siz
         return 0;
     case 'l':
         return peer_sink_leave(&h.sink, NULL);
+    case 'v':
+        peer_calls_visit(&h, &(struct peer_call){.kind = PEER_CALL_RECEIVE,
+                                     .timeout_ms = (int)argument,
+                                     .deadline_ms = node.now_ms + argument});
+        return 0;
     case 'p':
         plan(data);
         return 0;

@@ -21,7 +21,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "clients/py
 
 import weft
 from weft._peer_messages import LOST_ENVELOPE, encode_barrier, encode_record
-from weft._peers.flow import Facts, make_plan, plan_visit_loan
+from weft._peers.flow import Facts, count_postponed_loans, make_plan, plan_visit_loan
 from weft._peers.protocol import PeerCore
 from weft._protocol import wire
 from weft._streams.link import Link
@@ -131,6 +131,7 @@ class InPython:
                   "<": lambda: self.ends[argument][-1].sendall(data), "r": self.receive,
                   "s": lambda: peers.send_to(argument, data), "f": peers.flush, "l": peers.leave,
                   "b": lambda: peers.fan_out_barrier([argument], *struct.unpack("<3Q", data)),
+                  "v": lambda: peers._steps._visit(False, self.now + argument / 2000),
                   "u": lambda: peers.resume(argument)}[letter]
         try:
             result = action()
@@ -187,6 +188,16 @@ class History:
         sender = struct.pack("<Q?Q", node, True, self.chance.choice([0, (1 << 20) + 1]))
         self.both("<", 0, wire.frame(wire.SENDER, sender) + frame)
 
+    def flood_during_visits(self, node):
+        """Fills the sender's window, while the program waits on another handle."""
+        for _ in range(12):
+            self.deliver(node)
+            self.settle()
+        for _ in range(2):
+            self.pass_time(node)
+            self.settle()
+            self.both("v", self.chance.choice([0, 4000, 60_000]))
+
     def answer(self, node):
         count = self.counts[node]
         breaks = [(failure(0, wire.NODE_LOST), None), (failure(count, wire.NODE_LOST), None),
@@ -225,7 +236,8 @@ class History:
         weights = {self.deliver: 6, self.answer: 6, self.change_list: 1, self.pass_time: 1,
                    self.receive: 3, lambda node: self.both("s", node, self.body()): 6,
                    lambda node: self.both("b", node, self.chance.randbytes(24)): 2,
-                   lambda node: self.both("u", node % 4): 2, lambda _: self.both("f"): 1}
+                   lambda node: self.both("u", node % 4): 2, lambda _: self.both("f"): 1,
+                   self.flood_during_visits: 0.5}
         for step in self.chance.choices(list(weights), list(weights.values()), k=count):
             self.settle()
             step(self.chance.choice(NODES))
@@ -267,7 +279,8 @@ class Replay(unittest.TestCase):
             times, amounts = self.chance.choices([1, 2, 9], k=4), self.chance.choices(sizes, k=5)
             facts = Facts(*flags[:9], *times, *amounts, *flags[9:])
             *due, ignores_pace, advice = make_plan(facts)
-            due.append(plan_visit_loan(facts.blocked_at, facts.lent_at, facts.is_working))
+            due.append(plan_visit_loan(facts.blocked_at, facts.lent_at, facts.is_working,
+                                       count_postponed_loans(facts.backlog_bytes, facts.moved_at)))
             _, answer = self.in_c.ask("p", 0, struct.pack(
                 "=23q", *flags[:9], *[1000 * time for time in times], *amounts, *flags[9:]))
             due_ms = [-1 if time == math.inf else round(1000 * time) for time in due]

@@ -105,7 +105,13 @@ def make_plan(facts: Facts) -> Plan:
     return Plan(*loans, overdraft_at, give_up_at, _must_ignore_pace(facts), advice)
 
 
-def plan_visit_loan(blocked_at: float, lent_at: float, is_forwarding: bool) -> float:
+def count_postponed_loans(debt_bytes: int, spare_s: float) -> int:
+    wait_s = min(max(spare_s, LONG_S), STUCK_S)
+    return min(debt_bytes // WINDOW_BYTES, int(wait_s / LONG_S) - 1)
+
+
+def plan_visit_loan(blocked_at: float, lent_at: float, is_forwarding: bool,
+                    postponed: int) -> float:
     if is_forwarding:
         return max(lent_at + LONG_S, blocked_at + STUCK_S)
-    return lent_at + LONG_S
+    return lent_at + (1 + postponed) * LONG_S

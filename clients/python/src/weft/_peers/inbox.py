@@ -48,6 +48,7 @@ class Queue:
         self.node = node
         self.chunks: deque[Chunk] = deque()
         self.received_bytes = self.taken_bytes = self.credited_bytes = 0
+        self.earned_bytes = self.promised_bytes = 0
         self.turn = 0
         self.receive = 0  # The inbox's `receives` when the latest paced turn began.
         self.pace = Pace(window_bytes)
@@ -65,7 +66,7 @@ class Queue:
                                 and self.received_bytes >= max(self.pace.limit, 1))
 
     def is_credit_due(self, taken: int) -> bool:
-        return (taken >= self.credited_bytes + CREDIT_STEP_BYTES
+        return (max(taken, self.earned_bytes) >= self.credited_bytes + CREDIT_STEP_BYTES
                 or (self.received_bytes > 0 and self.pace.is_outdated(taken)))
 
     def waiting_since(self) -> int:
@@ -246,12 +247,23 @@ class Inbox:
                     return at + 1
         return end
 
+    def _sharing_credit(self, size: int) -> Changes:
+        """Returns the changes that divide credit equally among the senders that can use it."""
+        earned = {q: max(q.earned_bytes, q.taken_bytes) for q in self.queues.values()}
+        needy = [q for q in earned
+                 if not q.is_stopped and q.received_bytes >= earned[q] + CREDIT_STEP_BYTES]
+        self.owes_credit = True
+        return [assigning(q, "earned_bytes", min(earned[q] + size // len(needy), q.received_bytes))
+                for q in needy]
+
     def _consuming(self, queue: Queue, chunk: Chunk, end: int, taken_bytes: int) -> Changes:
         changes: Changes = [assigning(chunk, "at", end)]
         if more := taken_bytes - chunk.taken_bytes:
             changes += [assigning(chunk, "taken_bytes", taken_bytes),
                         assigning(queue, "taken_bytes", queue.taken_bytes + more),
                         assigning(self, "taken_bytes", self.taken_bytes + more)]
+            if (debt := queue.earned_bytes - queue.taken_bytes) > 0:
+                changes += self._sharing_credit(min(more, debt) // 2)
         if chunk.size and (more or self.paces) and queue.is_credit_due(queue.taken_bytes + more):
             self.owes_credit = True
         if end == len(chunk.messages):

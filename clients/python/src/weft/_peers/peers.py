@@ -160,7 +160,7 @@ class Peers:
             return
         deadline = deadline_of(self.timeout if timeout is None else timeout)
         until = min(deadline, monotonic() + BRIEF_S)
-        if len(self._threads) > 1 or not self._steps.await_briefly(caller, until):
+        if len(self._threads) > 1 or not self._steps.await_briefly(caller, until, deadline):
             call = self._call("receive", timeout)
             call.deadline = deadline
             self._run(call, self._steps.receive())

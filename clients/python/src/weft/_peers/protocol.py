@@ -451,15 +451,18 @@ class PeerCore(Stream):
         at_once(partial(self.output.extend, frame), assigning(queue.pace, "limit", limit),
                 assigning(queue, "credited_bytes", total))
 
-    def lend(self, queue: Queue) -> None:
+    def lend(self, queue: Queue, is_gradual: bool) -> None:
         if queue.received_bytes >= queue.credited_bytes + CREDIT_STEP_BYTES:
             self._send_credit(queue, queue.received_bytes)
+            if is_gradual:
+                queue.earned_bytes = queue.received_bytes
 
     def _send_due_credit(self) -> None:
         for queue in self.inbox.queues.values():
             if queue.is_credit_due(taken := queue.taken_bytes):
                 limit = taken + queue.pace.window_bytes if self.inbox.paces else 0
-                self._send_credit(queue, max(taken, queue.credited_bytes), limit)
+                total = max(taken, queue.earned_bytes, queue.credited_bytes)
+                self._send_credit(queue, total, limit)
         self.inbox.owes_credit = False
 
     @property
@@ -476,7 +479,7 @@ class PeerCore(Stream):
         # can finish without waiting for its program.
         if self.is_stopping and not inbox.is_full:
             for queue in inbox.queues.values():
-                self.lend(queue)
+                self.lend(queue, is_gradual=False)
         if inbox.owes_credit:
             self._send_due_credit()
         if self.is_stopping and not inbox.has_unread_data():

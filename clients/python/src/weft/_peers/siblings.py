@@ -37,10 +37,11 @@ def owner_for_task(task: object) -> Owner:
 
 
 class Sibling:
-    """One handle's entry in the registry. The argument to `visit` is True if the blocked call could
-    be forwarding records received from this handle."""
+    """One handle's entry in the registry. The first argument to `visit` is True if the blocked call
+    could be forwarding records received from this handle. The second is the time at which half of
+    that call's timeout has passed."""
 
-    def __init__(self, stage: str, visit: Callable[[bool], None]) -> None:
+    def __init__(self, stage: str, visit: Callable[[bool, float], None]) -> None:
         self.stage = stage
         self.opener = self.owner = _NOBODY
         self.is_read = False
@@ -55,7 +56,7 @@ class Sibling:
         if not self.is_read:
             self.owner = owner
 
-    def visit_others(self, owner: Owner, is_send: bool, now: float) -> float:
+    def visit_others(self, owner: Owner, is_send: bool, halfway_at: float, now: float) -> float:
         """Serves the sockets of the owner's handles that belong to other stages. Returns when the
         blocked call should wake up to serve them again."""
         if len(_visits) < 2:
@@ -68,10 +69,10 @@ class Sibling:
             # Also serve handles whose owner has ended. That is common, because asyncio.wait_for()
             # and gather() run each call in a short-lived task.
             if other.stage != self.stage and (is_own or other.owner.has_ended()):
-                visit(is_send or not is_own)
+                visit(is_send or not is_own, halfway_at)
                 next_at = owner.visit_at
         return next_at
 
 
 _NOBODY = Owner(lambda: False)
-_visits: dict[Sibling, Callable[[bool], None]] = {}
+_visits: dict[Sibling, Callable[[bool, float], None]] = {}

@@ -226,12 +226,13 @@ class PeerSteps:
         if until is None:
             return None
         now = time.monotonic()
-        visit_at = self._sibling.visit_others(call.caller.owner, call.kind == "send", now)
+        visit_at = self._sibling.visit_others(call.caller.owner, call.kind == "send",
+                                              call.halfway_at, now)
         return max(min(until, visit_at) - now, 0)
 
-    def _visit(self, may_forward: bool) -> None:
+    def _visit(self, may_forward: bool, halfway_at: float) -> None:
         if not (self.is_closed or self._lock.is_owned()):
-            self._locked(self._waits.visit, may_forward)
+            self._locked(lambda waits: waits.visit(may_forward, halfway_at), self._waits)
 
     def _step(self, call: Call) -> Optional[float]:
         waits = self._waits
@@ -556,7 +557,7 @@ class PeerSteps:
             return False
         return bool(self._take(self.inbox.fill))
 
-    def await_briefly(self, caller: Caller, until: float) -> bool:
+    def await_briefly(self, caller: Caller, until: float, deadline: float) -> bool:
         """A faster form of `receive` that sleeps directly in epoll, at most until `until`. Other
         threads cannot wake it, so use it only while a single thread uses the handle."""
         if not self._sockets.is_settled:
@@ -565,7 +566,7 @@ class PeerSteps:
                 return True
         self._slept_at = now = time.monotonic()
         while now < until:
-            self._sibling.visit_others(caller.owner, False, now)
+            self._sibling.visit_others(caller.owner, False, (self._slept_at + deadline) / 2, now)
             if self._locked(self._fill_from, self._sockets.epoll.poll(until - now, 16)):
                 return True
             now = time.monotonic()

@@ -12,7 +12,7 @@ from typing import Callable, Generator, Literal, NamedTuple, Optional
 
 from .._protocol import SendTimeoutError
 from .._streams.blocking import deadline_of
-from .flow import Facts, Plan, make_plan, plan_visit_loan
+from .flow import Facts, Plan, count_postponed_loans, make_plan, plan_visit_loan
 from .inbox import INBOX_BYTES
 from .protocol import PeerCore, PeerStream
 from .siblings import Owner
@@ -56,6 +56,7 @@ class Call:
         self.caller = caller
         self.may_sleep = timeout is None or timeout > 0
         self.deadline = deadline_of(timeout)
+        self.halfway_at = deadline_of(timeout and timeout / 2)
         self.nodes: list[int] = []  # The peers that the call is still waiting for.
 
 
@@ -214,7 +215,7 @@ class PeerWaits:
             queued_bytes=max(inbox.queued_bytes - self._visited_bytes, 0))
         return make_plan(self._add_alignment(awaited, facts) if inbox.aligns else facts)
 
-    def visit(self, may_forward: bool) -> None:
+    def visit(self, may_forward: bool, halfway_at: float) -> None:
         """Serves this handle's sockets, and gives its senders credit for unread messages. A thread
         calls this while it waits on another handle. See peer_calls_visit() in peer_calls.h."""
         if not self.core.has_credit:
@@ -224,10 +225,27 @@ class PeerWaits:
         self._visited_bytes += inbox.queued_bytes - queued_bytes
         self.core.is_neglected = inbox.is_full
         if not inbox.is_full:
-            now = self.sockets.served_at
-            blocked_at = self._note_blocked(now)
-            loan_at = plan_visit_loan(blocked_at, self._lent_at, may_forward and inbox.is_working)
-            self.lend(loan_at, loan_at, now)
+            self._lend_during_visit(may_forward and inbox.is_working, halfway_at)
+
+    def _lend_during_visit(self, is_forwarding: bool, halfway_at: float) -> None:
+        inbox, now = self.core.inbox, self.sockets.served_at
+        blocked_at, postponed = self._note_blocked(now), 0
+        queues = [q for q in inbox.queues.values() if q.is_full and not inbox.is_paused(q)]
+        is_early = self._lent_at == blocked_at  # No loan has been due in this wait.
+        if is_early and not is_forwarding:
+            debts = (queue.credited_bytes - queue.taken_bytes for queue in queues)
+            postponed = count_postponed_loans(max([0, *debts]), halfway_at - blocked_at)
+        is_due = now >= plan_visit_loan(blocked_at, self._lent_at, is_forwarding, postponed)
+        for queue in queues:
+            if is_due and postponed:
+                loan_bytes = queue.received_bytes - queue.credited_bytes
+                queue.promised_bytes = queue.received_bytes + postponed * loan_bytes
+            if is_due or (is_early and queue.credited_bytes < queue.promised_bytes):
+                self.core.lend(queue, is_gradual=True)
+        if is_due:
+            self._lent_at = now
+        if self.core.output:
+            self.sockets.write(self.core)
 
     def _is_backed_up(self, node: int) -> bool:
         stream = self.core.streams.get(node)
@@ -242,7 +260,7 @@ class PeerWaits:
                 continue
             due_at = mutual_loan_at if self._is_backed_up(node) else loan_at
             if now >= due_at:
-                self.core.lend(queue)
+                self.core.lend(queue, is_gradual=not self.core.inbox.has_options)
             else:
                 next_at = min(next_at, due_at)
         if now >= loan_at:
