@@ -276,6 +276,33 @@ static uint64_t lend(struct peer_handle *h, const struct peer_plan *plan, uint64
     return next_ms;
 }
 
+/* Lifts the pace of a program that has been blocked for a while, because it might be waiting for its
+ * senders. Returns when that is due, or UINT64_MAX. */
+static uint64_t release_senders(struct peer_handle *h, uint64_t now_ms)
+{
+    if (peer_inbox_paces(&h->sink.inbox) && now_ms < h->blocked_ms + PEER_LINK_PACE_MS) {
+        return h->blocked_ms + PEER_LINK_PACE_MS;
+    }
+    peer_sink_release_senders(&h->sink);
+    return UINT64_MAX;
+}
+
+/* Returns true if any of the call's sends was waiting for a pace. */
+static bool hurry_sends(const struct peer_call *call)
+{
+    bool was_held = false;
+
+    for (size_t i = 0; i < call->sends_count; i++) {
+        struct peer_source *s = call->sends[i].source;
+
+        if (s != NULL && peer_link_is_ahead(&s->link)) {
+            peer_link_hurry(&s->link);
+            was_held = true;
+        }
+    }
+    return was_held;
+}
+
 /* Applies deadlock avoidance to a blocked call. Returns WEFT_OK if the call has completed,
  * WEFT_AGAIN if it must give up, or PEER_CALL_SLEEPS if it must keep waiting. */
 static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_t now_ms)
@@ -290,10 +317,19 @@ static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_
             return WEFT_OK;
         }
     }
+    if (now_ms >= MIN(call->deadline_ms, MIN(plan.give_up_ms, plan.overdraft_ms)) &&
+            hurry_sends(call) && try_sends(h, call, false) == WEFT_OK) {
+        return WEFT_OK;
+    }
     if (now_ms < plan.overdraft_ms) {
         *retry_ms = MIN(*retry_ms, plan.overdraft_ms);
     } else if (try_sends(h, call, true) == WEFT_OK) {
         return WEFT_OK;
+    }
+    if (plan.may_release) {
+        uint64_t release_ms = release_senders(h, now_ms);
+
+        *retry_ms = MIN(*retry_ms, release_ms);
     }
     loan_ms = lend(h, &plan, now_ms);
     *retry_ms = MIN(*retry_ms, loan_ms);
@@ -366,6 +402,7 @@ void peer_calls_visit(struct peer_handle *h, const struct peer_call *call)
         return;
     }
     note_blocked(h, h->served_ms);
+    (void)release_senders(h, h->served_ms);
     lend_during_visit(h, call, h->served_ms);
 }
 
@@ -398,6 +435,7 @@ static int end_call(struct peer_handle *h, struct peer_call *call, int rc)
     }
     if (call->kind == PEER_CALL_RECEIVE) {
         h->waiting_receives--;
+        peer_handle_begin_work(h);
     } else {
         h->other_calls--;
         /* A call that times out is usually retried, so keep its wait status until the next progress

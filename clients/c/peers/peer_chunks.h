@@ -24,6 +24,7 @@ struct peer_chunk {
     size_t records;
     size_t read_records;
     size_t taken_bytes; /* The bytes that flow control counts as consumed (peer_inbox.h). */
+    size_t taken_records; /* Counted only with WEFT_PEERS_PACE. */
     uint8_t *data;
     /* The shared memory that contains `data`, or NULL if the data follows this struct. */
     struct peer_area *area;

@@ -91,6 +91,7 @@ struct peer_plan peer_flow_plan(const struct peer_wait *wait)
             .mutual_loan_ms = UINT64_MAX,
             .overdraft_ms = overdraft_ms(wait),
             .give_up_ms = UINT64_MAX,
+            .may_release = !wait->has_receiver,
             .ignores_pace = must_ignore_pace(wait),
             .advice = ""};
 

@@ -4,7 +4,7 @@
  * all send before they receive. Four remedies apply to waits that are not ordinary back-pressure:
  *
  *  - A send may ignore its pacing limit (peer_pace.h) if this handle's own unread messages are
- *    blocking other peers.
+ *    blocking other peers. A program that stays blocked also *releases* its senders from its pace.
  *  - A *loan* unblocks a sender by giving it credit for messages that the program has not read yet.
  *    A sender gets no loan while it is paused for barrier alignment.
  *  - An *overdraft* lets a send exceed its buffer limit. Suppose that the destination has paused
@@ -66,6 +66,7 @@ struct peer_plan {
     uint64_t mutual_loan_ms;
     uint64_t overdraft_ms;
     uint64_t give_up_ms;
+    bool may_release;
     bool ignores_pace;
     const char *advice; /* The prefix of the error message if the call gives up or times out. */
 };

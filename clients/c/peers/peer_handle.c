@@ -10,6 +10,7 @@ enum {
     CLOCK_STRIDE = 16, /* A fast receiver reads the clock only once in this many calls. */
     SWEEP_INTERVAL_MS = 1000,
     REPORT_INTERVAL_MS = 1000,
+    LONG_TURN_MS = 1000, /* After this much work, pacing limits are renewed even within a turn. */
 };
 
 /* --- life cycle --- */
@@ -254,24 +255,24 @@ static void serve_during_backlog(struct peer_handle *h)
     }
 }
 
-/* Adds the time up to `now_ms` to the program's processing time, and ends the pacing period if it
- * is complete. */
-static void count_work(struct peer_handle *h, uint64_t now_ms)
+/* Adds the time up to `now_ms` to the program's work, and ends the pacing period if it is complete.
+ * A period should not end within a turn, whose unread records already count as taken. */
+static void count_work(struct peer_handle *h, uint64_t now_ms, bool may_end_period)
 {
     h->worked_ms += now_ms - h->work_began_ms;
     h->work_began_ms = now_ms;
-    if (h->worked_ms >= PEER_PACE_PERIOD_MS) {
+    if (may_end_period && h->worked_ms >= PEER_PACE_PERIOD_MS) {
         peer_inbox_end_period(&h->sink.inbox, h->worked_ms);
+        peer_inbox_renew_limits(&h->sink.inbox);
         h->worked_ms = 0;
+    } else if (h->worked_ms >= LONG_TURN_MS) {
+        peer_inbox_renew_limits(&h->sink.inbox);
     }
 }
 
-static void set_working(struct peer_handle *h, bool is_working)
+void peer_handle_begin_work(struct peer_handle *h)
 {
-    h->is_working = is_working;
-    if (!is_working) {
-        h->work_began_ms = 0;
-    } else if (h->work_began_ms == 0 && peer_inbox_paces(&h->sink.inbox)) {
+    if (peer_inbox_paces(&h->sink.inbox)) {
         h->work_began_ms = peer_handle_now_ms(h);
     }
 }
@@ -292,9 +293,10 @@ void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread)
     serve_during_backlog(h);
     /* Reading the clock for every message is too expensive, so update the processing time only
      * between senders' turns (peer_inbox.h), or after the sockets have been served. */
-    if (h->work_began_ms != 0 &&
-            (h->sink.inbox.current == NULL || h->served_ms > h->work_began_ms)) {
-        count_work(h, peer_handle_now_ms(h));
+    if (h->work_began_ms == 0) {
+        peer_handle_begin_work(h);
+    } else if (h->sink.inbox.current == NULL || h->served_ms > h->work_began_ms) {
+        count_work(h, peer_handle_now_ms(h), h->sink.inbox.current == NULL);
     }
     h->is_working = false;
 }
@@ -314,12 +316,12 @@ bool peer_handle_pop(struct peer_handle *h, struct weft_message *message)
 
     if (!is_found) {
         h->sink.was_starved = true;
+        /* Records that this same drain returns say nothing yet about the program's speed. */
+        h->sink.inbox.was_emptied |= !h->is_working;
     } else if (message->kind == WEFT_MESSAGE_BARRIER) {
         note_barrier(h);
     }
-    if (!h->is_working) {
-        set_working(h, is_found && message->kind == WEFT_MESSAGE_RECORD);
-    }
+    h->is_working |= is_found && message->kind == WEFT_MESSAGE_RECORD;
     if (h->sink.inbox.owes_credit || h->sink.inbox.queued_bytes != queued_bytes) {
         peer_sink_write(&h->sink);
     }
@@ -357,7 +359,7 @@ int peer_handle_explain_empty(struct peer_handle *h, struct error *err)
     return has_paused ? error_prefix(err, rc, "%s; ", paused) : rc;
 }
 
-size_t peer_handle_drain(struct peer_handle *h, struct weft_message *messages, size_t capacity)
+static size_t pop_available(struct peer_handle *h, struct weft_message *messages, size_t capacity)
 {
     bool has_read = false;
     size_t count = 0;
@@ -376,6 +378,19 @@ size_t peer_handle_drain(struct peer_handle *h, struct weft_message *messages, s
         (void)peer_handle_advance(h);
         has_read = true;
     }
+}
+
+size_t peer_handle_drain(struct peer_handle *h, struct weft_message *messages, size_t capacity)
+{
+    size_t count;
+
+    /* Drains that fill their capacity might never stop between two turns. */
+    if (h->work_began_ms != 0 && h->sink.inbox.current != NULL) {
+        count_work(h, peer_handle_now_ms(h), true);
+    }
+    count = pop_available(h, messages, capacity);
+    h->sink.inbox.was_emptied |= count < capacity;
+    return count;
 }
 
 bool peer_handle_is_readable(const struct peer_handle *h)

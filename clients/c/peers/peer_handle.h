@@ -27,8 +27,8 @@ struct peer_handle {
     uint64_t report_ms; /* When the next progress report is due, or 0 if none is. */
 
     uintptr_t receiver; /* The thread that made the latest receive call. */
-    bool is_working; /* The latest receive call returned a record (peer_pace.h). */
-    /* When the current stretch of processing began, or 0 if the program is idle or not paced. */
+    bool is_working; /* The latest receive call returned a record. */
+    /* When the current stretch of work (peer_pace.h) began, or 0 if no work is being timed. */
     uint64_t work_began_ms;
     uint64_t worked_ms; /* The processing time of this pacing period, up to `work_began_ms`. */
     /* The number of receive calls since serve_during_backlog() last read the sockets. */
@@ -116,6 +116,9 @@ int peer_handle_end_flush(struct peer_handle *h, uintptr_t thread, struct error 
 
 /* Begins a receive call. The messages returned by the previous one become invalid. */
 void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread);
+
+/* Starts to time the program's work afresh. A receive that may have waited calls this at its end. */
+void peer_handle_begin_work(struct peer_handle *h);
 
 /* Removes the next message from the inbox. If there is none, peer_handle_explain_empty returns the
  * reason: WEFT_AGAIN, WEFT_END or a failure. */

@@ -50,7 +50,8 @@ static struct peer_queue *find_or_add(struct peer_inbox *in, uint64_t node)
         return NULL;
     }
     q->node = node;
-    q->pace.window_bytes = in->first_window_bytes;
+    q->byte_pace.window = in->first_window_bytes;
+    q->record_pace.window = peer_inbox_paces(in);
     at = position_of(in, node);
     array_insert(queues, &in->count, at, sizeof(*queues));
     queues[at] = q;
@@ -154,6 +155,7 @@ bool peer_inbox_push_data(
     in->queued_frames++;
     in->received_records += count;
     in->received_bytes += data.records.size;
+    q->received_records += count;
     q->received_bytes += data.records.size;
     if (peer_inbox_aligns(in) && sender.has_envelopes) {
         q->events += count_events(data.records);
@@ -186,8 +188,13 @@ void peer_inbox_push_notice(
 
 static bool is_credit_due(const struct peer_queue *q)
 {
-    return q->earned_bytes >= q->credited_bytes + PEER_CREDIT_STEP_BYTES ||
-           (q->received_bytes > 0 && peer_pace_is_outdated(&q->pace, q->taken_bytes));
+    return q->earned_bytes >= q->credited_bytes + PEER_CREDIT_STEP_BYTES || q->is_renewal_due;
+}
+
+static bool is_outdated(const struct peer_queue *q)
+{
+    return peer_pace_is_outdated(&q->byte_pace, q->taken_bytes) ||
+           peer_pace_is_outdated(&q->record_pace, q->taken_records);
 }
 
 struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct peer_queue *q)
@@ -201,9 +208,22 @@ struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct 
     credit.bytes = MAX(q->earned_bytes, q->credited_bytes) - q->credited_bytes;
     q->credited_bytes += credit.bytes;
     if (peer_inbox_paces(in)) {
-        credit.window = peer_pace_renew(&q->pace, q->taken_bytes, q->credited_bytes);
+        q->is_renewal_due = false;
+        q->byte_pace.limit = q->taken_bytes + q->byte_pace.window;
+        q->record_pace.limit = q->taken_records + q->record_pace.window;
+        credit.window =
+                (uint32_t)(MAX(q->byte_pace.limit, q->credited_bytes + 1) - q->credited_bytes);
+        credit.held_record =
+                MAX(q->record_pace.limit, q->received_records) - q->received_records + 1;
     }
     return credit;
+}
+
+struct shuffle_wire_credit peer_inbox_take_release(struct peer_queue *q)
+{
+    q->byte_pace.limit = q->credited_bytes + PEER_PACE_WINDOW_MAX;
+    q->record_pace.limit = q->received_records + PEER_PACE_WINDOW_MAX;
+    return (struct shuffle_wire_credit){.node = q->node, .window = PEER_PACE_WINDOW_MAX};
 }
 
 /* A loan comes without a pacing limit, because a limit would block the sender again. */
@@ -217,7 +237,7 @@ struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q, bool is_gr
         if (is_gradual) {
             q->earned_bytes = q->received_bytes;
         }
-        q->pace.limit = 0;
+        q->byte_pace.limit = 0;
     }
     return credit;
 }
@@ -247,46 +267,73 @@ static void share_credit(struct peer_inbox *in, uint64_t bytes)
     }
 }
 
-/* True if an unpaused sender's unread backlog is more than twice its pacing window. */
+/* True if an unpaused sender's unread backlog is more than four times its pacing window. */
 static bool is_catching_up(const struct peer_inbox *in)
 {
     for (size_t i = 0; i < in->count; i++) {
         const struct peer_queue *q = in->queues[i];
 
-        if (!q->is_paused && q->received_bytes - q->taken_bytes > 2 * q->pace.window_bytes) {
+        if (!q->is_paused && q->received_records - q->taken_records > 4 * q->record_pace.window) {
             return true;
         }
     }
     return false;
 }
 
-/* Also renews the pacing limits of blocked senders, so that the limits do not expire. A paused
- * sender's limit is normally left to expire, because another peer may be unable to send its barrier
- * until that sender makes progress. The exception is while the program works through a backlog. In
- * that case the alignment is slow rather than stuck, and an expired limit would only fill the
- * buffers and delay the next alignment. */
-void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms)
+/* A paused sender's limit is normally left to expire, because another peer may be unable to send
+ * its barrier until that sender makes progress. The exception is while the program works through a
+ * backlog. In that case the alignment is slow rather than stuck, and an expired limit would only
+ * fill the buffers and delay the next alignment. */
+void peer_inbox_renew_limits(struct peer_inbox *in)
 {
     bool renews_paused = is_catching_up(in);
-    uint64_t bytes = 0;
 
-    for (size_t i = 0; i < in->count; i++) {
-        bytes += in->queues[i]->taken_bytes - in->queues[i]->pace.period_start;
-    }
     for (size_t i = 0; i < in->count; i++) {
         struct peer_queue *q = in->queues[i];
 
-        if (q->is_paused) {
-            q->pace.period_start = q->taken_bytes; /* A paused sender's window is left unchanged. */
-        } else {
-            peer_pace_resize(
-                    &q->pace, q->taken_bytes, (struct peer_period){worked_ms, bytes / in->count});
-        }
-        if (peer_queue_holds_sender(q) && (!q->is_paused || renews_paused)) {
-            q->pace.limit = 0;
+        if (q->received_bytes > 0 && (!q->is_paused || renews_paused)) {
+            q->is_renewal_due |= peer_queue_holds_sender(q) || is_outdated(q);
+            in->owes_credit |= q->is_renewal_due;
         }
     }
-    in->owes_credit = true;
+}
+
+void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms)
+{
+    struct peer_period records = {worked_ms, 0};
+    struct peer_period bytes = {worked_ms, 0};
+    bool can_double = true;
+    uint64_t target_ms;
+
+    for (size_t i = 0; i < in->count; i++) {
+        const struct peer_queue *q = in->queues[i];
+
+        records.taken += q->taken_records - q->record_pace.period_start;
+        bytes.taken += q->taken_bytes - q->byte_pace.period_start;
+        can_double &= q->taken_bytes - q->byte_pace.period_start < SHUFFLE_SENDER_WINDOW_BYTES / 2;
+    }
+    if (records.taken == 0) {
+        return;
+    }
+    target_ms = peer_pace_target_ms(&in->cost, records, can_double);
+    for (size_t i = 0; i < in->count; i++) {
+        struct peer_queue *q = in->queues[i];
+
+        if (!q->is_paused) {
+            peer_pace_resize(&q->record_pace, q->taken_records, records, in->count, target_ms);
+            peer_pace_resize(&q->byte_pace, q->taken_bytes, bytes, in->count, target_ms);
+        }
+        q->record_pace.period_start = q->taken_records;
+        q->byte_pace.period_start = q->taken_bytes;
+    }
+}
+
+static void grow_windows(struct peer_inbox *in)
+{
+    for (size_t i = 0; i < in->count; i++) {
+        peer_pace_grow(&in->queues[i]->record_pace, in->queues[i]->taken_records);
+        peer_pace_grow(&in->queues[i]->byte_pace, in->queues[i]->taken_bytes);
+    }
 }
 
 /* --- turns --- */
@@ -324,20 +371,20 @@ bool peer_inbox_is_ready(const struct peer_inbox *in)
  * have been consumed by the end of the turn. The records are assumed to have equal sizes. */
 static size_t plan_paced_turn(struct peer_inbox *in, struct peer_queue *q, uint64_t chunk_bytes)
 {
-    const struct peer_chunk *chunk = q->first;
+    struct peer_chunk *chunk = q->first;
     uint64_t fitting;
     uint64_t end;
 
-    /* Grow the window at most once per receive call. A drain can span several turns, and messages
-     * that the program has not processed yet say nothing about its speed. */
-    if (q->receive != in->receives) {
-        q->receive = in->receives;
-        peer_pace_grow(&q->pace, q->taken_bytes);
+    if (in->was_emptied) {
+        in->was_emptied = false;
+        grow_windows(in);
     }
-    fitting = q->pace.window_bytes / 4 * chunk->records / chunk_bytes;
+    fitting = q->record_pace.window / 8;
     in->turn_messages = (size_t)MIN(fitting + 1, MAX(fitting / 64, PEER_TURN_MESSAGES));
-    end = MIN(chunk->read_records + in->turn_messages, chunk->records);
-    return (size_t)MAX(chunk_bytes * end / chunk->records, chunk->taken_bytes);
+    end = MIN(MAX(chunk->read_records + in->turn_messages, chunk->taken_records), chunk->records);
+    q->taken_records += end - chunk->taken_records;
+    chunk->taken_records = (size_t)end;
+    return (size_t)(chunk_bytes * end / chunk->records);
 }
 
 static void take_records(struct peer_inbox *in, struct peer_queue *q)
@@ -360,6 +407,12 @@ static void take_records(struct peer_inbox *in, struct peer_queue *q)
     q->earned_bytes = MAX(q->earned_bytes, q->taken_bytes);
     in->taken_bytes += taken_bytes - chunk->taken_bytes;
     chunk->taken_bytes = taken_bytes;
+    /* Within a period, a limit is renewed only when its queue runs empty. If the sender could refill
+     * the queue earlier, a program that collects until nothing is left might never stop. */
+    if (peer_inbox_paces(in) &&
+            (q->taken_records == q->received_records || q->byte_pace.limit == 0)) {
+        q->is_renewal_due |= is_outdated(q);
+    }
     in->owes_credit |= is_credit_due(q);
 }
 

@@ -11,8 +11,8 @@
  *
  * Credit limits the size of the queues (shuffle/peers/credit.h). Flow control treats a whole chunk
  * as consumed (*taken*) once the program reads its first message. With WEFT_PEERS_PACE, each turn
- * takes only its own part of the chunk, and at most about a quarter of the sender's pacing window.
- * A paced turn may also exceed PEER_TURN_MESSAGES, up to 1/256 of the window (under 2 ms of work),
+ * takes only its own part of the chunk, and at most about an eighth of the sender's pacing window.
+ * A paced turn may also exceed PEER_TURN_MESSAGES, up to 1/512 of the window (under 1 ms of work),
  * because short turns slow down fast programs in the Python version, _peers/inbox.py. */
 #pragma once
 
@@ -38,8 +38,11 @@ struct peer_queue {
     uint64_t earned_bytes;
     uint64_t promised_bytes; /* The offset at which the postponed loans end (peer_flow.h). */
     uint64_t turn; /* The inbox's `clock` when this queue's latest turn began. */
-    uint64_t receive; /* The inbox's `receives` when the latest paced turn began. */
-    struct peer_pace pace;
+    uint64_t received_records;
+    uint64_t taken_records; /* Counted only with WEFT_PEERS_PACE. */
+    struct peer_pace byte_pace;
+    struct peer_pace record_pace;
+    bool is_renewal_due;
     size_t events;
     bool is_paused;
     bool was_resumed; /* The sender has taken part in an earlier alignment. */
@@ -50,6 +53,8 @@ struct peer_inbox {
     unsigned options;
     /* The initial pacing window of a sender, or 0 without WEFT_PEERS_PACE. */
     size_t first_window_bytes;
+    struct peer_pace_cost cost;
+    bool was_emptied; /* The program has run out of messages since the latest paced turn. */
     struct peer_queue **queues; /* Sorted by node id. */
     size_t count;
     struct peer_queue changes; /* The queue of JOINED and LEFT notices. */
@@ -94,8 +99,14 @@ bool peer_inbox_is_ready(const struct peer_inbox *in);
 /* Resumes the queue. Returns false if it was not paused. */
 bool peer_inbox_resume(struct peer_queue *q);
 
-/* Resizes the senders' pacing windows after the program has processed records for `worked_ms`. */
+/* Resizes the senders' pacing windows after the program has worked for `worked_ms`. */
 void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms);
+
+/* Marks the pacing limits for renewal if they are outdated, or could otherwise expire. */
+void peer_inbox_renew_limits(struct peer_inbox *in);
+
+/* Returns a CREDIT that lifts the sender's pacing limits until their next renewal. */
+struct shuffle_wire_credit peer_inbox_take_release(struct peer_queue *q);
 
 /* Returns the CREDIT that is due for the queue. The caller must send it unless `bytes` and `window`
  * are both 0. */
@@ -129,9 +140,14 @@ static inline bool peer_queue_is_full(const struct peer_queue *q)
            q->received_bytes - q->taken_bytes >= SHUFFLE_SENDER_WINDOW_BYTES;
 }
 
+static inline bool peer_queue_is_at_pace(const struct peer_queue *q)
+{
+    return q->record_pace.window != 0 && q->received_bytes > 0 &&
+           (q->received_bytes >= q->byte_pace.limit || q->received_records >= q->record_pace.limit);
+}
+
 /* True if the queue is full, or its sender has reached the pacing limit. */
 static inline bool peer_queue_holds_sender(const struct peer_queue *q)
 {
-    return peer_queue_is_full(q) ||
-           (q->pace.window_bytes != 0 && q->received_bytes >= MAX(q->pace.limit, 1));
+    return peer_queue_is_full(q) || peer_queue_is_at_pace(q);
 }

@@ -58,19 +58,39 @@ enum peer_link_verdict peer_link_decide(struct peer_link *link, uint64_t now_ms)
     return now_ms < peer_link_deadline_ms(link) ? PEER_LINK_MUST_WAIT : PEER_LINK_MUST_FAIL;
 }
 
+static void lift_limits(struct peer_link_pace *pace)
+{
+    pace->byte_limit = UINT64_MAX;
+    pace->start_limit = UINT64_MAX;
+    pace->record_limit = UINT64_MAX;
+}
+
 bool peer_link_awaits_pace(struct peer_link *link, uint64_t now_ms)
 {
     if (!peer_link_is_ahead(link)) {
         return false;
     }
-    if (link->pace.lapse_ms == 0) {
-        link->pace.lapse_ms = now_ms + PEER_LINK_PACE_MS;
+    if (link->pace.held_ms == 0) {
+        link->pace.held_ms = now_ms;
     }
-    if (now_ms < link->pace.lapse_ms) {
+    if (now_ms < link->pace.held_ms + link->pace.patience_ms) {
         return true;
     }
-    link->pace.limit = UINT64_MAX;
+    /* Impatience is not prolonged, or regular snapshots would make it permanent. */
+    if (now_ms >= link->impatient_until_ms) {
+        link->impatient_until_ms = now_ms + PEER_LINK_IMPATIENT_MS;
+    }
+    lift_limits(&link->pace);
     return false;
+}
+
+void peer_link_hurry(struct peer_link *link)
+{
+    link->pace.patience_ms = PEER_LINK_PACE_MS;
+    if (link->pace.byte_limit <= link->pace.sent_bytes + SHUFFLE_PACE_START_BYTES) {
+        link->pace.start_limit = UINT64_MAX;
+        link->pace.record_limit = UINT64_MAX;
+    }
 }
 
 void peer_link_open(struct peer_link *link, uint64_t now_ms)
@@ -79,7 +99,8 @@ void peer_link_open(struct peer_link *link, uint64_t now_ms)
     link->state = PEER_LINK_ATTACHING;
     link->reason_code = SHUFFLE_REASON_UNKNOWN;
     link->record_max = SHUFFLE_RECORD_COMMON_MAX;
-    link->pace = (struct peer_link_pace){.limit = UINT64_MAX};
+    link->pace = (struct peer_link_pace){.sent_bytes = 0};
+    lift_limits(&link->pace);
     link->connect_until_ms = now_ms + PEER_LINK_CONNECT_MS;
     set_reason(link, bytes_text("the connection has not been made yet"));
 }
@@ -207,6 +228,17 @@ static enum peer_link_event on_done(struct peer_link *link, uint64_t acked, uint
     return PEER_LINK_ENDED;
 }
 
+static void on_credit(struct peer_link *link, uint64_t now_ms, struct shuffle_wire_credit credit)
+{
+    bool is_patient = credit.held_record != 0 && now_ms >= link->impatient_until_ms;
+
+    link->pace.byte_limit = credit.bytes;
+    link->pace.start_limit = credit.window == 0 ? UINT64_MAX : credit.window;
+    link->pace.record_limit = credit.held_record == 0 ? UINT64_MAX : credit.held_record - 1;
+    link->pace.patience_ms = is_patient ? PEER_LINK_PATIENT_PACE_MS : PEER_LINK_PACE_MS;
+    link->pace.held_ms = 0;
+}
+
 enum peer_link_event peer_link_on_frame(
         struct peer_link *link, uint64_t now_ms, const struct frame *frame, uint64_t sent)
 {
@@ -232,8 +264,7 @@ enum peer_link_event peer_link_on_frame(
         return on_failure(link, other.fail.text, other.fail.taken, sent);
     }
     if (tag == SHUFFLE_TAG_CREDIT && shuffle_wire_decode(tag, frame->payload, &credit)) {
-        link->pace.limit = credit.bytes;
-        link->pace.lapse_ms = 0;
+        on_credit(link, now_ms, credit);
     }
     if (tag == SHUFFLE_TAG_GRANT && shuffle_wire_decode(tag, frame->payload, &other.grant)) {
         link->record_max = MAX(other.grant.record_max, SHUFFLE_RECORD_COMMON_MAX);

@@ -22,6 +22,12 @@ enum {
     PEER_LINK_CONNECT_MS = 30000, /* How long to wait for a live peer that does not answer. */
     /* A pacing limit expires once it has blocked a send for this long without being renewed. */
     PEER_LINK_PACE_MS = 2000,
+    /* The time for a limit that counts records. Its receiver has begun to read, and lifts the limit
+     * if it is blocked itself, so it is probably busy with a snapshot or a long job. */
+    PEER_LINK_PATIENT_PACE_MS = 10000,
+    /* After a limit has expired, the shorter time applies for this long, because the receiver may
+     * be waiting for this program by other means. */
+    PEER_LINK_IMPATIENT_MS = 300000,
 };
 
 enum peer_link_state {
@@ -37,11 +43,16 @@ enum peer_link_state {
     PEER_LINK_REFUSED,
 };
 
-/* The sender's pacing state. The receiver throttles the stream by setting `limit` (peer_pace.h). */
+/* The sender's pacing state (peer_pace.h). A record must wait once the stream has reached any of the
+ * three limits. UINT64_MAX is no limit. */
 struct peer_link_pace {
     uint64_t sent_bytes; /* The size of the stream so far. */
-    uint64_t limit; /* A record must wait once `sent_bytes` reaches this. UINT64_MAX is no limit. */
-    uint64_t lapse_ms; /* When the limit expires, or 0 if no send has waited at this limit. */
+    uint64_t sent_records;
+    uint64_t byte_limit;
+    uint64_t start_limit; /* The small start in bytes (shuffle/peers/credit.h). */
+    uint64_t record_limit;
+    uint64_t held_ms; /* When a send first waited at these limits, or 0. */
+    uint64_t patience_ms; /* The limits expire this long after `held_ms`. */
 };
 
 /* A link that is initialized with zeros is closed. */
@@ -54,6 +65,7 @@ struct peer_link {
     /* The deadline for waiting for an absent peer, or 0 if there is no outage. */
     uint64_t absent_until_ms;
     struct peer_link_pace pace;
+    uint64_t impatient_until_ms;
     /* A sign of life from the peer has already extended `absent_until_ms` in this outage. */
     bool is_renewed;
     bool owes_lost; /* A stream has broken, so the next stream must begin with a LOST notice. */
@@ -85,11 +97,17 @@ uint64_t peer_link_deadline_ms(const struct peer_link *link);
 
 static inline bool peer_link_is_ahead(const struct peer_link *link)
 {
-    return link->pace.sent_bytes >= link->pace.limit;
+    return link->pace.sent_bytes >= link->pace.byte_limit ||
+           link->pace.sent_bytes >= link->pace.start_limit ||
+           link->pace.sent_records >= link->pace.record_limit;
 }
 
-/* True if a record must wait at the receiver's pacing limit, which expires at `pace.lapse_ms`. */
+/* True if a record must wait at the receiver's pacing limits. */
 bool peer_link_awaits_pace(struct peer_link *link, uint64_t now_ms);
+
+/* Relaxes the current limits for a send that cannot wait much longer. They expire after the shorter
+ * time, and only `byte_limit` applies if it is no further away than a first window. */
+void peer_link_hurry(struct peer_link *link);
 
 /* Call these after sending ATTACH, a LOST notice, and the stream's final MARK, respectively. */
 void peer_link_open(struct peer_link *link, uint64_t now_ms);

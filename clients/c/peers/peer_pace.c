@@ -3,35 +3,60 @@
 #include "base/macros.h"
 
 enum {
-    WINDOW_MAX_BYTES = 64 << 20,
+    TARGET_MS = 400,
+    FIXED_TIMES = 3,
+    PROBE_PERIODS = 8,
 };
+
+/* Extends the line through two periods to zero records. */
+static uint64_t find_fixed_ms(struct peer_period a, struct peer_period b)
+{
+    int64_t ms =
+            (int64_t)(a.worked_ms * b.taken - b.worked_ms * a.taken) / (int64_t)(b.taken - a.taken);
+
+    return MIN((uint64_t)MAX(ms, 0), MIN(a.worked_ms, b.worked_ms));
+}
+
+/* Two periods are compared only if their records differ 1.75-fold, because noise would otherwise
+ * dominate. If no such pair occurs, the handle provokes one by trying twice or half as much. */
+uint64_t peer_pace_target_ms(
+        struct peer_pace_cost *cost, struct peer_period period, bool can_double)
+{
+    uint64_t fewer = MIN(cost->earlier.taken, period.taken);
+    uint64_t more = MAX(cost->earlier.taken, period.taken);
+
+    cost->age++;
+    if (fewer > 0 && 4 * more >= 7 * fewer) {
+        *cost = (struct peer_pace_cost){find_fixed_ms(cost->earlier, period), period, 0};
+    } else if (fewer == 0 || cost->age >= PROBE_PERIODS) {
+        uint64_t steady_ms = period.worked_ms / FIXED_TIMES; /* This cost would change nothing. */
+        uint64_t trial_ms = can_double ? MAX(cost->fixed_ms, 2 * steady_ms) : steady_ms / 2;
+
+        *cost = (struct peer_pace_cost){trial_ms, period, 0};
+    }
+    return MAX(TARGET_MS, FIXED_TIMES * MIN(cost->fixed_ms, period.worked_ms));
+}
 
 void peer_pace_grow(struct peer_pace *pace, uint64_t taken)
 {
-    uint64_t bytes = MIN(2 * (taken - pace->period_start), WINDOW_MAX_BYTES);
-
-    pace->window_bytes = MAX(pace->window_bytes, bytes);
+    pace->window = MAX(pace->window, MIN(2 * (taken - pace->period_start), PEER_PACE_WINDOW_MAX));
 }
 
-void peer_pace_resize(struct peer_pace *pace, uint64_t taken, struct peer_period period)
+/* A window sizes the batch after the next one, so this scales what was taken, and not the previous
+ * window. A period below the target can at most halve a window. */
+void peer_pace_resize(struct peer_pace *pace, uint64_t taken, struct peer_period period,
+        size_t senders, uint64_t target_ms)
 {
-    uint64_t share = (7 * (taken - pace->period_start) + period.mean_bytes) / 8;
-    uint64_t bytes = 2 * share * PEER_PACE_PERIOD_MS / period.worked_ms;
+    uint64_t share = 7 * senders * (taken - pace->period_start) + period.taken;
+    uint64_t divisor = 8 * senders * period.worked_ms;
+    uint64_t window = (share * target_ms + divisor / 2) / divisor;
+    uint64_t least = pace->window * MIN(target_ms, period.worked_ms) / (2 * period.worked_ms);
 
-    pace->window_bytes = MIN(MAX(bytes, 1), WINDOW_MAX_BYTES);
-    pace->period_start = taken;
+    pace->window = MIN(MAX(window, MAX(least, 1)), PEER_PACE_WINDOW_MAX);
 }
 
 bool peer_pace_is_outdated(const struct peer_pace *pace, uint64_t taken)
 {
-    uint64_t limit = taken + pace->window_bytes;
-    uint64_t error = MAX(limit, pace->limit) - MIN(limit, pace->limit);
-
-    return pace->window_bytes != 0 && error > pace->window_bytes / 4;
-}
-
-uint32_t peer_pace_renew(struct peer_pace *pace, uint64_t taken, uint64_t credited)
-{
-    pace->limit = taken + pace->window_bytes;
-    return (uint32_t)(MAX(pace->limit, credited + 1) - credited);
+    return pace->limit + pace->window / 4 < taken + pace->window ||
+           pace->limit > taken + 2 * pace->window;
 }

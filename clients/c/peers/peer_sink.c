@@ -66,7 +66,7 @@ static void queue_grant(struct peer_sink *sink, uint32_t flags)
         grant.flags |= SHUFFLE_GRANT_LEAVING;
     }
     if (peer_inbox_paces(&sink->inbox)) {
-        grant.flags |= SHUFFLE_GRANT_PACED;
+        grant.flags |= SHUFFLE_GRANT_PACED | SHUFFLE_GRANT_SMALL_START;
     }
     sink->granted_records = grant.taken;
     peer_socket_queue(&sink->socket, SHUFFLE_TAG_GRANT, &grant);
@@ -82,6 +82,15 @@ static void queue_credit(struct peer_sink *sink, struct shuffle_wire_credit cred
 void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q, bool is_gradual)
 {
     queue_credit(sink, peer_inbox_take_loan(q, is_gradual));
+}
+
+void peer_sink_release_senders(struct peer_sink *sink)
+{
+    for (size_t i = 0; i < sink->inbox.count; i++) {
+        if (peer_queue_is_at_pace(sink->inbox.queues[i])) {
+            queue_credit(sink, peer_inbox_take_release(sink->inbox.queues[i]));
+        }
+    }
 }
 
 /* Queues the CREDIT frames that are due. While this peer is stopping, it also gives credit for

@@ -71,6 +71,9 @@ void peer_sink_write(struct peer_sink *sink);
 /* Queues a CREDIT frame for a sender's unread messages. Call peer_sink_write() to send it. */
 void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q, bool is_gradual);
 
+/* Queues CREDIT frames that lift the pace of the senders that have reached it. */
+void peer_sink_release_senders(struct peer_sink *sink);
+
 /* Starts the graceful departure of an attached sink. A second call does nothing. */
 int peer_sink_leave(struct peer_sink *sink, struct error *err);
 

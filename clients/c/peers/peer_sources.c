@@ -34,7 +34,7 @@ static uint64_t read_clock_ms(const struct peer_sources *pool)
 
 static bool is_buffer_full(const struct peer_source *s)
 {
-    size_t extra_bytes = s->link.pace.lapse_ms != 0 ? LAPSE_EXTRA_BYTES : 0;
+    size_t extra_bytes = s->link.pace.held_ms != 0 ? LAPSE_EXTRA_BYTES : 0;
 
     return peer_socket_unsent_bytes(&s->socket) >= QUEUE_BYTES + extra_bytes ||
            s->area.sent.used_bytes >= SHARED_QUEUE_BYTES + extra_bytes;
@@ -328,6 +328,7 @@ bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes 
             is_at_pace(pool, s) || !packer_add_whole(&s->packer, record)) {
         return false;
     }
+    s->link.pace.sent_records++;
     s->link.pace.sent_bytes += SHUFFLE_WHOLE_HEAD_BYTES + record.size;
     pool->accepted_bytes += SHUFFLE_WHOLE_HEAD_BYTES + record.size;
     return true;
@@ -363,6 +364,7 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
     if (envelope > 0) {
         shuffle_envelope_put_head(&w, kind);
     }
+    s->link.pace.sent_records++;
     s->link.pace.sent_bytes += head + content.size;
     pool->accepted_bytes += head + content.size;
     if (room > PACKER_ROOM_BYTES && s->area.open_frame == NULL) {
@@ -395,7 +397,8 @@ static int send_in_stream(
     }
     if (send->kind == SHUFFLE_ENVELOPE_RECORD && !pool->ignores_pace &&
             peer_link_awaits_pace(&s->link, s->used_ms)) {
-        send->outcome->retry_ms = MIN(send->outcome->retry_ms, s->link.pace.lapse_ms);
+        send->outcome->retry_ms =
+                MIN(send->outcome->retry_ms, s->link.pace.held_ms + s->link.pace.patience_ms);
         return error_set(err, WEFT_AGAIN, "%s", s->link.reason.text);
     }
     if (is_buffer_full(s) && !send->may_overdraw) {

@@ -138,7 +138,7 @@ static void on_record(struct streamers *all, struct streamer *s, const struct we
     check_number(all, s, m->from, number);
     s->busy_until_us = all->w->now_us + 1000 * s->work_ms;
     all->records++;
-    all->paced_records += q->pace.window_bytes != 0;
+    all->paced_records += q->byte_pace.window != 0;
     all->visited_records += s->library->handle.visited_bytes > 0;
     all->loans += q->credited_bytes > q->taken_bytes;
     if (is_mesh(all)) {
@@ -232,7 +232,7 @@ static void check_memory(const struct streamers *all, const struct streamer *s)
     for (size_t i = 0; i < sink->inbox.count; i++) {
         const struct peer_queue *q = sink->inbox.queues[i];
         /* The renewal of a pace also returns the credit for everything that has been earned. */
-        bool is_renewed = q->pace.window_bytes != 0 && q->credited_bytes == q->earned_bytes;
+        bool is_renewed = q->byte_pace.window != 0 && q->credited_bytes == q->earned_bytes;
 
         expect(s,
                 is_stopping || !q->is_paused || is_renewed ||

@@ -203,8 +203,9 @@ class History:
         breaks = [(failure(0, wire.NODE_LOST), None), (failure(count, wire.NODE_LOST), None),
                   (reason(13) + failure(count, wire.NODE_LOST), None)]
         done = wire.frame(wire.DONE, struct.pack("<IQ", 0, count)), None
-        limit = self.chance.randrange(99)
-        pace = wire.frame(wire.CREDIT, struct.pack("<QQ", node, limit)), "running"
+        limits = [self.chance.choice(values) for values in
+                  ([self.chance.randrange(99), 1 << 20], [0, 0, 9], [0, count + 1, count + 2])]
+        pace = wire.frame(wire.CREDIT, wire.PACED_CREDIT_FIELDS.pack(node, *limits)), "running"
         answers = {
             "attaching": [*[(STARTED, "running")] * 3,
                           (reason(34) + wire.frame(wire.STATE, b"\1absent"), "attaching"),

@@ -17,7 +17,7 @@ from typing import Iterator, Optional, Union
 from .._base.atomic import Changes, assigning, at_once
 from .._peer_messages import Message, decode
 from .._protocol import wire
-from .pace import PERIOD_MS, Pace
+from .pace import PERIOD_MS, Cost, Pace, Period
 
 INBOX_BYTES = 64 << 20
 WINDOW_BYTES = 1 << 20
@@ -25,6 +25,7 @@ CREDIT_STEP_BYTES = WINDOW_BYTES // 4
 TURN_MESSAGES = 32
 
 _OBJECT_BYTES = 128  # The memory that a chunk or a message needs in addition to its content.
+_LONG_TURN_MS = 1000  # After this much work, pacing limits are renewed even within a turn.
 _CHANGES = "joined", "left"
 
 
@@ -38,7 +39,7 @@ class Chunk:
         self.events_end = events_end
         self.at = 0  # The index of the next message.
         self.records = 0  # The number of records in the frames, including envelopes.
-        self.taken_bytes = 0
+        self.taken_bytes = self.taken_records = 0
         # The raw payload and its `has_envelopes` flag, if decoding is postponed to save memory.
         self.encoded: Optional[tuple[bytes, bool]] = None
 
@@ -50,8 +51,9 @@ class Queue:
         self.received_bytes = self.taken_bytes = self.credited_bytes = 0
         self.earned_bytes = self.promised_bytes = 0
         self.turn = 0
-        self.receive = 0  # The inbox's `receives` when the latest paced turn began.
-        self.pace = Pace(window_bytes)
+        self.received_records = self.taken_records = 0
+        self.byte_pace, self.record_pace = Pace(window_bytes), Pace(min(window_bytes, 1))
+        self.is_renewal_due = False
         # The sender's barrier has been moved to `rest` or returned to the program.
         self.is_stopped = False
         self.was_resumed = False  # The sender has taken part in an earlier alignment.
@@ -61,13 +63,21 @@ class Queue:
         return self.received_bytes - min(self.taken_bytes, self.credited_bytes) >= WINDOW_BYTES
 
     @property
+    def is_at_pace(self) -> bool:
+        return self.record_pace.window > 0 and self.received_bytes > 0 and (
+            self.received_bytes >= self.byte_pace.limit
+            or self.received_records >= self.record_pace.limit)
+
+    @property
     def holds_sender(self) -> bool:
-        return self.is_full or (self.pace.window_bytes > 0
-                                and self.received_bytes >= max(self.pace.limit, 1))
+        return self.is_full or self.is_at_pace
+
+    def is_outdated(self, records: int, size: int) -> bool:
+        return self.record_pace.is_outdated(records) or self.byte_pace.is_outdated(size)
 
     def is_credit_due(self, taken: int) -> bool:
         return (max(taken, self.earned_bytes) >= self.credited_bytes + CREDIT_STEP_BYTES
-                or (self.received_bytes > 0 and self.pace.is_outdated(taken)))
+                or self.is_renewal_due)
 
     def waiting_since(self) -> int:
         return max(self.chunks[0].arrival, self.turn)
@@ -82,6 +92,8 @@ class Inbox:
         self._is_idle = True  # The latest receive found no message.
         self._work_began_at: Optional[float] = None
         self._worked_s = 0.0
+        self._cost = Cost()
+        self._was_emptied = False  # The program has run out of messages since the latest turn.
         self.queues: dict[int, Queue] = {}
         self.changes: list[Message] = []
         self.rest: Iterator[Message] = iter(())
@@ -149,8 +161,8 @@ class Inbox:
         self._is_idle = not count
         self.was_starved |= not count
         if self.paces:
-            is_record = count and self._batch[-length_hint(self.rest)].kind == "record"
-            self._work_began_at = now if is_record else None
+            self._work_began_at = now
+            self._was_emptied |= not count
 
     def count_work(self, now: float) -> None:
         """Adds the time worked since the previous receive, and ends the pacing period if it is
@@ -159,24 +171,39 @@ class Inbox:
         began_at, self._work_began_at = self._work_began_at, None
         if began_at is not None:
             self._worked_s += now - began_at
-            if (worked_ms := round(1000 * self._worked_s)) >= PERIOD_MS:
+            worked_ms = round(1000 * self._worked_s)
+            if worked_ms >= PERIOD_MS and not self.is_in_turn:
                 self._worked_s = 0
                 self._end_period(worked_ms)
+                self._renew_limits()
+            elif worked_ms >= _LONG_TURN_MS:
+                self._renew_limits()
 
     def _end_period(self, worked_ms: int) -> None:
-        """Resizes the senders' pacing windows. If a sender is blocked, marks its limit for renewal.
-        peer_inbox_end_period() in peer_inbox.c explains the rules."""
-        self.owes_credit, queues = True, self.queues.values()
-        total = sum(queue.taken_bytes - queue.pace.period_start for queue in queues)
-        renews_paused = any(queue.received_bytes - queue.taken_bytes > 2 * queue.pace.window_bytes
-                            for queue in queues if not self.is_paused(queue))
+        """Resizes the senders' pacing windows."""
+        queues = self.queues.values()
+        sizes = [queue.taken_bytes - queue.byte_pace.period_start for queue in queues]
+        count = sum(queue.taken_records - queue.record_pace.period_start for queue in queues)
+        if not count:
+            return
+        records, size = Period(worked_ms, count), Period(worked_ms, sum(sizes))
+        target_ms = self._cost.target_ms(records, max(sizes) < WINDOW_BYTES // 2)
         for queue in queues:
-            if self.is_paused(queue):
-                queue.pace.period_start = queue.taken_bytes
-            else:
-                queue.pace.resize(queue.taken_bytes, worked_ms, total // len(queues))
-            if queue.holds_sender and (renews_paused or not self.is_paused(queue)):
-                queue.pace.limit = 0
+            if not self.is_paused(queue):
+                queue.record_pace.resize(queue.taken_records, records, len(queues), target_ms)
+                queue.byte_pace.resize(queue.taken_bytes, size, len(queues), target_ms)
+            queue.record_pace.period_start = queue.taken_records
+            queue.byte_pace.period_start = queue.taken_bytes
+
+    def _renew_limits(self) -> None:
+        """Marks limits for renewal. peer_inbox_renew_limits() in peer_inbox.c has the reasons."""
+        queues = self.queues.values()
+        renews_paused = any(q.received_records - q.taken_records > 4 * q.record_pace.window
+                            for q in queues if not self.is_paused(q))
+        for queue in queues:
+            if queue.received_bytes and (renews_paused or not self.is_paused(queue)):
+                if queue.holds_sender or queue.is_outdated(queue.taken_records, queue.taken_bytes):
+                    self.owes_credit = queue.is_renewal_due = True
 
     # --- arrivals: the caller applies the returned changes as it consumes the input ---
 
@@ -205,13 +232,14 @@ class Inbox:
             parts = [data[start + wire.DATA_HEAD_BYTES:end] for start, end in payloads]
             chunk.encoded = b"".join([bytes(wire.DATA_HEAD_BYTES), *parts]), has_envelopes
             chunk.messages = []
-        total = queue.received_bytes + size
-        is_at_pace = self.paces and total >= queue.pace.limit
+        total, count = queue.received_bytes + size, queue.received_records + len(records)
+        is_at_pace = self.paces and (total >= queue.byte_pace.limit
+                                     or count >= queue.record_pace.limit)
         if is_at_pace or total - min(queue.taken_bytes, queue.credited_bytes) >= WINDOW_BYTES:
             self.alerts += 1
         received = self.received[0] + len(records), self.received[1] + size
         return [*self._pushing(queue, chunk), assigning(queue, "received_bytes", total),
-                assigning(self, "received", received)]
+                assigning(queue, "received_records", count), assigning(self, "received", received)]
 
     def pushing_notice(self, notice: Message) -> Changes:
         chunk = Chunk(next(self._clock), 0, [notice], 1)
@@ -224,20 +252,22 @@ class Inbox:
         return [assigning(self, "_batch", batch), assigning(self, "rest", iter(batch))]
 
     def _plan_turn(self, queue: Queue, chunk: Chunk) -> tuple[int, int]:
-        """Returns the maximum number of messages in the turn, and how many bytes of the chunk will
-        have been consumed when the turn ends."""
+        """Returns the maximum number of messages in the turn, and how many records of the chunk
+        will count as taken."""
         if not self.has_options:
-            return len(chunk.messages), chunk.size
+            return len(chunk.messages), chunk.records
         if not (self.paces and chunk.size):
-            return TURN_MESSAGES, chunk.size
-        if queue.receive != self.receives:
-            queue.receive = self.receives
-            queue.pace.grow(queue.taken_bytes)
-        fitting = queue.pace.window_bytes // 4 * chunk.records // chunk.size
+            return TURN_MESSAGES, chunk.records
+        if self._was_emptied:
+            self._was_emptied = False
+            for other in self.queues.values():
+                other.record_pace.grow(other.taken_records)
+                other.byte_pace.grow(other.taken_bytes)
+        fitting = queue.record_pace.window // 8
         count = min(fitting + 1, max(fitting // 64, TURN_MESSAGES))
         if chunk.at + count >= len(chunk.messages):
-            return count, chunk.size
-        return count, max(chunk.size * (chunk.at + count) // chunk.records, chunk.taken_bytes)
+            return count, chunk.records
+        return count, max(chunk.at + count, chunk.taken_records)
 
     def _end_of_turn(self, chunk: Chunk, count: int) -> int:
         end = min(chunk.at + count, len(chunk.messages))
@@ -256,15 +286,25 @@ class Inbox:
         return [assigning(q, "earned_bytes", min(earned[q] + size // len(needy), q.received_bytes))
                 for q in needy]
 
-    def _consuming(self, queue: Queue, chunk: Chunk, end: int, taken_bytes: int) -> Changes:
+    def _consuming(self, queue: Queue, chunk: Chunk, end: int, taken_records: int) -> Changes:
         changes: Changes = [assigning(chunk, "at", end)]
+        taken_bytes = chunk.size and chunk.size * taken_records // chunk.records
         if more := taken_bytes - chunk.taken_bytes:
             changes += [assigning(chunk, "taken_bytes", taken_bytes),
                         assigning(queue, "taken_bytes", queue.taken_bytes + more),
                         assigning(self, "taken_bytes", self.taken_bytes + more)]
             if (debt := queue.earned_bytes - queue.taken_bytes) > 0:
                 changes += self._sharing_credit(min(more, debt) // 2)
-        if chunk.size and (more or self.paces) and queue.is_credit_due(queue.taken_bytes + more):
+        if self.paces and chunk.size:
+            records = queue.taken_records + taken_records - chunk.taken_records
+            changes += [assigning(chunk, "taken_records", taken_records),
+                        assigning(queue, "taken_records", records)]
+            # Within a period, a limit is renewed only when its queue runs empty.
+            may_renew = records == queue.received_records or not queue.byte_pace.limit
+            if may_renew and queue.is_outdated(records, queue.taken_bytes + more):
+                self.owes_credit = True
+                changes.append(assigning(queue, "is_renewal_due", True))
+        if more and queue.is_credit_due(queue.taken_bytes + more):
             self.owes_credit = True
         if end == len(chunk.messages):
             queued = self.queued_bytes - _OBJECT_BYTES - chunk.size
@@ -286,10 +326,10 @@ class Inbox:
             chunk.encoded = None
         if self.has_options:
             queue.turn = next(self._clock)
-        count, taken_bytes = self._plan_turn(queue, chunk)
+        count, taken_records = self._plan_turn(queue, chunk)
         end = self._end_of_turn(chunk, count)
         messages = chunk.messages[chunk.at:end]
-        changes = self._consuming(queue, chunk, end, taken_bytes)
+        changes = self._consuming(queue, chunk, end, taken_records)
         if self.aligns and messages and messages[-1].kind == "barrier":
             changes.append(assigning(queue, "is_stopped", True))
             if self._alignment_began_at is None:
@@ -316,6 +356,7 @@ class Inbox:
             return 0
         while not (self.aligns and self._has_unreturned_event()) and self._take_turn():
             pass
+        self._was_emptied = True
         left = length_hint(self.rest)
         return 1 if self.aligns and self._batch[-left].kind != "record" else left
 

@@ -32,11 +32,13 @@ from .._protocol.wire import pack_u32
 from .._streams.steps import QUEUE_BYTES
 from .area import SHARED_QUEUE_BYTES, Area
 from .inbox import CREDIT_STEP_BYTES, Inbox, Queue
-from .pace import START_BYTES
+from .pace import START_BYTES, WINDOW_MAX
 
 ABSENT_S = 3  # How long to wait for an absent peer before sends start to fail.
 CONNECT_S = 30  # How long a send waits for a live peer that does not answer.
 PACE_S = 2  # A pacing limit expires once it has blocked a send for this long without a renewal.
+PATIENT_PACE_S = 10  # The time for a limit that counts records. peer_link.h has the reasons.
+IMPATIENT_S = 300  # After a limit has expired, the shorter time applies for this long.
 # A stream's buffer limit rises by this much once a send has waited at its pacing limit.
 LAPSE_EXTRA_BYTES = 512 << 10
 UNUSED_S = 5  # A stream that has been unused for this long stops waiting for an absent peer.
@@ -74,8 +76,13 @@ class PeerStream(SourceStream):
         self.area = Area(self.output)
         self.may_share = False  # The node supports shared memory.
         self.unwritten_bytes = 0  # The size of the frames that were closed since the latest write.
-        # The bytes sent so far, the receiver's pacing limit on them, and when that limit expires.
-        self.accepted_bytes, self.pace_limit, self.lapse_at = 0, _NO_LIMIT, math.inf
+        # The bytes and records sent so far, and the receiver's pacing limits on them. `pace_limit`
+        # is the small start if there is one, and otherwise equals `_byte_limit`.
+        self.accepted_bytes = self.accepted_records = 0
+        self.pace_limit = self._byte_limit = self.record_limit = _NO_LIMIT
+        self._held_at = math.inf  # When a send first waited at these limits.
+        self._patience_s = PACE_S
+        self._impatient_until: float = -math.inf if previous is None else previous._impatient_until
         self.read_at = -math.inf
         self.waits_for = "the connection has not been made yet"
         self.record_bytes = wire.SAFE_RECORD_BYTES - wire.LENGTH_BYTES
@@ -123,19 +130,36 @@ class PeerStream(SourceStream):
 
     @property
     def is_full(self) -> bool:
-        extra = 0 if self.lapse_at == math.inf else LAPSE_EXTRA_BYTES
+        extra = 0 if self._held_at == math.inf else LAPSE_EXTRA_BYTES
         return (len(self.output) >= QUEUE_BYTES + extra
                 or self.area.used_bytes >= SHARED_QUEUE_BYTES + extra)
 
+    @property
+    def is_at_pace(self) -> bool:
+        return self.accepted_bytes >= self.pace_limit or self.accepted_records >= self.record_limit
+
+    @property
+    def lapse_at(self) -> float:
+        return self._held_at + self._patience_s
+
     def awaits_pace(self, now: float) -> bool:
         """True if a record must wait at the pacing limit, which expires at `lapse_at`."""
-        if self.accepted_bytes < self.pace_limit:
+        if not self.is_at_pace:
             return False
-        self.lapse_at = min(self.lapse_at, now + PACE_S)
+        self._held_at = min(self._held_at, now)
         if now < self.lapse_at:
             return True
-        self.pace_limit = _NO_LIMIT
+        if now >= self._impatient_until:
+            self._impatient_until = now + IMPATIENT_S
+        self.pace_limit = self._byte_limit = self.record_limit = _NO_LIMIT
         return False
+
+    def hurry(self) -> bool:
+        """Relaxes the limits like peer_link_hurry(). Returns whether that shortens the wait."""
+        was_patient, self._patience_s = self._patience_s > PACE_S, PACE_S
+        if self._byte_limit <= self.accepted_bytes + START_BYTES:
+            self.pace_limit, self.record_limit = self._byte_limit, _NO_LIMIT
+        return was_patient or not self.is_at_pace
 
     @property
     def has_deferred(self) -> bool:
@@ -178,6 +202,7 @@ class PeerStream(SourceStream):
         if self.follows_gap and self.count == 0:
             self.add(_GAP)
             self.accepted_bytes += wire.LENGTH_BYTES + len(_GAP)
+            self.accepted_records += 1
         if len(body) < wire.FRAME_BYTES // 2 and (self._packed or not is_last):
             self.add(bytes(body))
             return
@@ -259,7 +284,12 @@ class PeerStream(SourceStream):
 
     def _set_state(self, tag: int, payload: bytes) -> None:
         if tag == wire.CREDIT:
-            self.pace_limit, self.lapse_at = wire.CREDIT_FIELDS.unpack_from(payload)[1], math.inf
+            fields = wire.PACED_CREDIT_FIELDS
+            _, self._byte_limit, start, held = fields.unpack_from(payload.ljust(fields.size, b"\0"))
+            self.pace_limit = min(start or _NO_LIMIT, self._byte_limit)
+            self.record_limit, self._held_at = held - 1 if held else _NO_LIMIT, math.inf
+            is_patient = held and self._now >= self._impatient_until
+            self._patience_s = PATIENT_PACE_S if is_patient else PACE_S
             return
         if tag == wire.GRANT:
             self.record_bytes = wire.granted_record_bytes(payload) - wire.LENGTH_BYTES
@@ -438,18 +468,33 @@ class PeerCore(Stream):
     def _send_grant(self, flags: int) -> None:
         granted = self.inbox.received[0], self.is_leaving
         flags |= wire.PER_SENDER | wire.REPORTS
-        flags |= wire.LEAVING * granted[1] | wire.PACED * self.inbox.paces
+        flags |= wire.LEAVING * granted[1] | (wire.PACED | wire.SMALL_START) * self.inbox.paces
         self.output += wire.sink_grant(*self.inbox.received, flags=flags)
         self._granted = granted
 
-    def _send_credit(self, queue: Queue, total: int, limit: int = 0) -> None:
-        """Raises the sender's credit to `total`. A nonzero `limit` renews its pacing limit."""
-        credit = wire.CREDIT_FIELDS.pack(queue.node, total - queue.credited_bytes)
-        if limit:
-            credit += pack_u32(max(limit - total, 1))
+    def _send_credit(self, queue: Queue, total: int, renews: bool = False) -> None:
+        """Raises the sender's credit to `total`, and optionally renews its pacing limits."""
+        fields, limit, changes = (queue.node, total - queue.credited_bytes), 0, []
+        credit = wire.CREDIT_FIELDS.pack(*fields)
+        if renews:
+            limit = queue.taken_bytes + queue.byte_pace.window
+            records = queue.taken_records + queue.record_pace.window
+            held = max(records - queue.received_records, 0) + 1
+            credit = wire.PACED_CREDIT_FIELDS.pack(*fields, max(limit - total, 1), held)
+            changes = [assigning(queue.record_pace, "limit", records),
+                       assigning(queue, "is_renewal_due", False)]
         frame = wire.frame(wire.CREDIT, credit) if self.has_credit else b""
-        at_once(partial(self.output.extend, frame), assigning(queue.pace, "limit", limit),
-                assigning(queue, "credited_bytes", total))
+        at_once(partial(self.output.extend, frame), assigning(queue.byte_pace, "limit", limit),
+                assigning(queue, "credited_bytes", total), *changes)
+
+    def release_senders(self) -> None:
+        """Lifts the pace of the senders that have reached it, until their next renewal."""
+        for queue in self.inbox.queues.values():
+            if queue.is_at_pace:
+                credit = wire.CREDIT_FIELDS.pack(queue.node, 0) + pack_u32(WINDOW_MAX)
+                at_once(partial(self.output.extend, wire.frame(wire.CREDIT, credit)),
+                        assigning(queue.byte_pace, "limit", queue.credited_bytes + WINDOW_MAX),
+                        assigning(queue.record_pace, "limit", queue.received_records + WINDOW_MAX))
 
     def lend(self, queue: Queue, is_gradual: bool) -> None:
         if queue.received_bytes >= queue.credited_bytes + CREDIT_STEP_BYTES:
@@ -460,9 +505,8 @@ class PeerCore(Stream):
     def _send_due_credit(self) -> None:
         for queue in self.inbox.queues.values():
             if queue.is_credit_due(taken := queue.taken_bytes):
-                limit = taken + queue.pace.window_bytes if self.inbox.paces else 0
                 total = max(taken, queue.earned_bytes, queue.credited_bytes)
-                self._send_credit(queue, total, limit)
+                self._send_credit(queue, total, self.inbox.paces)
         self.inbox.owes_credit = False
 
     @property

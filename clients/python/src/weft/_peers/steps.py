@@ -250,6 +250,8 @@ class PeerSteps:
             waits.sleeping.add(call)
             wait = next(call.waits, None)
         now = time.monotonic()
+        if wait and now >= call.hurry_at and waits.hurry(call):
+            wait = next(call.waits, None)
         if wait and call.kind != "receive" and not call.is_queued:
             self.core.blocked_call = call.kind
             wait = self._apply_remedies(call, wait, now)
@@ -261,6 +263,8 @@ class PeerSteps:
         if now >= call.deadline:
             call.waits.throw(call.timeout_error(f"timed out: {wait.reason}"))
         self._slept_at = now
+        if call.kind == "send" and now < call.hurry_at:
+            return min(call.hurry_at, wait.until)
         return min(call.deadline, wait.until)
 
     def _apply_remedies(self, call: Call, wait: Wait, now: float) -> Optional[Wait]:
@@ -268,6 +272,9 @@ class PeerSteps:
         until = min(wait.until, plan.give_up_at)
         if plan.ignores_pace and not self._waits.ignores_pace:
             self._waits.ignores_pace = True
+            if next(call.waits, None) is None:
+                return None
+        if now >= min(plan.give_up_at, plan.overdraft_at) and self._waits.hurry(call):
             if next(call.waits, None) is None:
                 return None
         if now < plan.overdraft_at:
@@ -279,6 +286,8 @@ class PeerSteps:
             call.may_overdraw = False
         if now >= plan.give_up_at:
             call.deadline = now
+        if not call.caller.has_receiver:
+            until = min(until, self._waits.release_senders(now))
         loan_at = self._waits.lend(plan.loan_at, plan.mutual_loan_at, now)
         return Wait(plan.advice + wait.reason, min(until, loan_at))
 
@@ -324,7 +333,8 @@ class PeerSteps:
         stream, lock, waits = self.core.streams.get(node), self._lock.inner, self._waits
         if stream is None or not stream.is_collecting or record.startswith(PREFIX):
             return False
-        if stream.accepted_bytes >= stream.pace_limit and not waits.ignores_pace:
+        if (stream.accepted_bytes >= stream.pace_limit
+                or stream.accepted_records >= stream.record_limit) and not waits.ignores_pace:
             return False
         if not self._is_own_process[0] or self._lock.is_owned():
             return False
@@ -341,6 +351,7 @@ class PeerSteps:
                 is_added = stream.append(record)
             if is_added:
                 stream.accepted_bytes += LENGTH_BYTES + len(record)
+                stream.accepted_records += 1
             lock.release()
         except BaseException:
             try:
@@ -372,7 +383,7 @@ class PeerSteps:
             stream.read_at = now
         if not stream.is_attached or stream.is_over or stream.is_ending or stream.is_full:
             return False
-        if not self._waits.ignores_pace and stream.accepted_bytes >= stream.pace_limit:
+        if not self._waits.ignores_pace and stream.is_at_pace:
             return False
         stream.used_at = now
         self._add(stream, body, False)
@@ -386,6 +397,7 @@ class PeerSteps:
         self._sockets.write_at_next_call(stream)
         stream.add_message(body, is_urgent)
         stream.accepted_bytes += LENGTH_BYTES + len(body)
+        stream.accepted_records += 1
         stream.open_barriers += is_barrier
         stream.written_at = now
         if is_urgent or stream.unwritten_bytes >= QUEUE_BYTES:

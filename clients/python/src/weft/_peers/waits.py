@@ -14,7 +14,7 @@ from .._protocol import SendTimeoutError
 from .._streams.blocking import deadline_of
 from .flow import Facts, Plan, count_postponed_loans, make_plan, plan_visit_loan
 from .inbox import INBOX_BYTES
-from .protocol import PeerCore, PeerStream
+from .protocol import PACE_S, PeerCore, PeerStream
 from .siblings import Owner
 from .sockets import READS_MAX, AnyStream, PeerSockets
 
@@ -57,6 +57,8 @@ class Call:
         self.may_sleep = timeout is None or timeout > 0
         self.deadline = deadline_of(timeout)
         self.halfway_at = deadline_of(timeout and timeout / 2)
+        # A send hurries before its deadline, because earlier calls in its line must finish first.
+        self.hurry_at = deadline_of(timeout and timeout * 0.9)
         self.nodes: list[int] = []  # The peers that the call is still waiting for.
 
 
@@ -225,6 +227,7 @@ class PeerWaits:
         self._visited_bytes += inbox.queued_bytes - queued_bytes
         self.core.is_neglected = inbox.is_full
         if not inbox.is_full:
+            self.release_senders(self.sockets.served_at)
             self._lend_during_visit(may_forward and inbox.is_working, halfway_at)
 
     def _lend_during_visit(self, is_forwarding: bool, halfway_at: float) -> None:
@@ -246,6 +249,23 @@ class PeerWaits:
             self._lent_at = now
         if self.core.output:
             self.sockets.write(self.core)
+
+    def release_senders(self, now: float) -> float:
+        """Lifts the pace of a program that has been blocked for a while, because it might be
+        waiting for its senders. Returns when that is due."""
+        if self.core.inbox.paces:
+            if now < (due_at := self._note_blocked(now) + PACE_S):
+                return due_at
+            self.core.release_senders()
+        return math.inf
+
+    def hurry(self, call: Call) -> bool:
+        """Relaxes the pacing limits at which a send waits. Returns whether it should try again."""
+        streams = map(self.core.streams.get, call.nodes if call.kind == "send" else ())
+        relaxed = [stream for stream in streams if stream and stream.is_at_pace and stream.hurry()]
+        if relaxed:
+            self.wake_all()
+        return bool(relaxed)
 
     def _is_backed_up(self, node: int) -> bool:
         stream = self.core.streams.get(node)

@@ -38,7 +38,7 @@ WAIT_OTHER_HANDLE, WAIT_PEERS, WAIT_RECEIVER, WAIT_BARRIER, WAIT_RESUME = 1, 2, 
 # The flags of a GRANT frame.
 OWN_MARKS = 2  # With this flag, a source hears only of the epochs that commit something of it.
 REPORTS_END = 8  # With this flag, the rerun of a finished name promises to report its end.
-PER_SENDER, LEAVING, REPORTS, PACED, EXITING = 32, 64, 256, 1024, 2048
+PER_SENDER, LEAVING, REPORTS, PACED, EXITING, SMALL_START = 32, 64, 256, 1024, 2048, 4096
 
 # The reason codes by which this library decides (docs/internals/local.md, "Reason codes").
 UNKNOWN, INVALID, FORMAT, SHUTTING_DOWN, LIMIT = 0, 1, 2, 3, 4
@@ -72,6 +72,7 @@ MEET_FIELDS = struct.Struct("<QB")
 SENDER_FIELDS = struct.Struct("<Q?Q")
 ROSTER_FIELDS = struct.Struct("<QQQ")
 CREDIT_FIELDS = struct.Struct("<QQ")
+PACED_CREDIT_FIELDS = struct.Struct("<QQIQ")
 AREA_FIELDS = struct.Struct("<BI")
 SHARED_FIELDS = struct.Struct("<II")
 PROGRESS_FIELDS = struct.Struct("<QBQQQ")
