@@ -142,8 +142,9 @@ enum weft_peers_option {
      * They overtake all other messages. After LEFT, a send to that peer fails at once. */
     WEFT_PEERS_WATCH = 2,
     /* Senders get only about 0.4 seconds of this program's work ahead, instead of a few MiB each,
-     * so that barriers and a leave stay quick under back-pressure. A sender is not paced if its
-     * library or one of the two nodes is older than release 0.11. */
+     * so that barriers and a leave stay quick under back-pressure. If each batch has a fixed cost,
+     * they get three times that cost ahead. A sender is not paced if its library or
+     * one of the two nodes is older than release 0.11. */
     WEFT_PEERS_PACE = 4
 };
 
