@@ -11,7 +11,7 @@ from support.c_programs import compile_sources
 from support.cluster import LIMIT_S, ClusterTest, agree
 from support.peers import Handles, records
 from support.programs import FAST, Shared
-from support.released import V0_9, V0_10, released_python, released_weft
+from support.released import V0_9, V0_10, V0_11, released_python, released_weft
 
 ROLES = os.path.join(ROOT, "tests/e2e/peers/peer_roles")
 CLIENTS = "c", "blocking", "asyncio"
@@ -178,6 +178,10 @@ class PreviousRelease(ClusterTest, Handles):
 
     def test_paced_handle_on_an_older_node(self):
         self.check_pace_and_leave(3, set())
+
+
+class ReleaseV0_11(PreviousRelease):
+    release = V0_11
 
 
 class ReleaseV0_9(PreviousRelease):

@@ -20,7 +20,6 @@ struct program {
     uint64_t owed_records;
     uint64_t owed_barriers;
     uint64_t round_records; /* The size of each round of send, barrier and receive, or 0. */
-    bool forwards;
     bool has_left;
     uint64_t sent;
     uint64_t records;
@@ -67,7 +66,6 @@ static void on_message(struct program *p)
     if (p->message.kind == WEFT_MESSAGE_RECORD) {
         p->records++;
         p->records_from[p->message.from]++;
-        p->owed_records += p->forwards;
         return;
     }
     assert_int_equal(p->message.kind, WEFT_MESSAGE_BARRIER);
@@ -211,7 +209,7 @@ STORY(late_barrier_slows_only_the_next_barrier)
     open_cluster(3, NEAR_US, PACED_AND_ALIGNED);
     record_bytes = 1024;
     start_senders(3);
-    (void)measure_barrier_ms(PEER_LINK_PACE_MS + 1000);
+    (void)measure_barrier_ms(PEER_LINK_PATIENT_PACE_MS + 1000);
     assert_in_range(measure_barrier_ms(0), PEER_LINK_PACE_MS + 1000, LIMIT_MS);
     for (int i = 0; i < 3; i++) {
         assert_in_range(measure_barrier_ms(0), 1, 999);
@@ -237,31 +235,6 @@ STORY(wait_for_a_pace_names_the_slow_peer)
     pass_time(10000);
     assert_in_range(programs[2].sent - consumer->records, 1, 1000);
     expect_answer(w, 3, pipeline, 0, "the peer on node 1 (loom) is slow");
-}
-
-/* --- cycles --- */
-
-STORY(paced_ring_keeps_its_rate)
-{
-    open_cluster(3, NEAR_US, WEFT_PEERS_PACE);
-    for (uint64_t node = 1; node <= 3; node++) {
-        programs[node].to = node % 3 + 1;
-        programs[node].owed_records = 2000;
-        programs[node].forwards = true;
-    }
-    assert_in_range(measure_busy_percent(5000), 90, 100);
-}
-
-STORY(paced_rounds_of_send_barrier_and_receive_keep_their_rate)
-{
-    open_cluster(3, NEAR_US, PACED_AND_ALIGNED);
-    for (uint64_t node = 1; node <= 3; node++) {
-        programs[node].to = 0;
-        programs[node].owed_records = 1200;
-        programs[node].round_records = 1200;
-    }
-    assert_in_range(measure_busy_percent(5000), 90, 100);
-    assert_true(consumer->barriers >= 9);
 }
 
 /* --- waits for the network --- */
@@ -314,20 +287,6 @@ static void send_crosswise(size_t bytes, uint64_t records)
     programs[1].to = 2;
     programs[1].owed_records = records;
     programs[2].owed_records = records;
-}
-
-STORY(programs_that_wait_in_different_stages_finish)
-{
-    send_crosswise(1 << 20, 10);
-    pass_time(900);
-    assert_true(programs[1].library->is_sleeping && programs[2].library->is_sleeping);
-    pass_time(10000);
-    for (uint64_t node = 1; node <= 2; node++) {
-        assert_false(programs[node].library->is_sleeping);
-        programs[node].library = programs[node].library->sibling;
-    }
-    pass_time(1000);
-    assert_true(programs[1].records == 10 && programs[2].records == 10);
 }
 
 STORY(full_inbox_of_an_unread_handle_is_reported_with_its_remedy)

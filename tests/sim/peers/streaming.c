@@ -191,7 +191,7 @@ static void begin_event(struct streaming *t, enum streaming_event event, uint64_
     }
 }
 
-/* At most one consumer works on its records. The longest work lets its senders' pace lapse. */
+/* At most one consumer works on its records. The longest work outlasts an impatient sender. */
 static void change_speeds(struct streaming *t, uint64_t working_node)
 {
     static const uint64_t work_ms[] = {0, 25, 50, 100, 300, PEER_LINK_PACE_MS + 200};

@@ -200,8 +200,10 @@ HANDLE_TEST(pace_lapses_two_seconds_after_its_renewal_and_adds_512_kib)
     node.now_ms += 1999;
     set_pace(1);
     assert_int_equal(peer_calls_resume(&h, &call), PEER_CALL_SLEEPS);
-    assert_int_equal(call.outcome.retry_ms, node.now_ms + 2000);
-    node.now_ms += 2000;
+    node.now_ms += 1999;
+    assert_int_equal(peer_calls_resume(&h, &call), PEER_CALL_SLEEPS);
+    assert_int_equal(call.outcome.retry_ms, node.now_ms + 1);
+    node.now_ms++;
     assert_int_equal(peer_calls_resume(&h, &call), WEFT_OK);
     start_stream(UPSTREAM);
     assert_int_equal(fill_buffer(DOWNSTREAM), fill_buffer(UPSTREAM) + 512);

@@ -33,7 +33,7 @@ KINDS = None, "record", "barrier", "lost", "reset", "joined", "left"
 RESULTS = {0: "ok", 1: "end", 2: "again", -1: "absent", -2: "invalid", -3: "down", -4: "loss"}
 ERRORS = {weft.EndOfMessagesError: "end", TimeoutError: "again", weft.AbsentPeerError: "absent",
           weft.PausedSendersError: "invalid", weft.NodeStoppingError: "down",
-          weft.LostMessagesError: "loss"}
+          weft.LostMessagesError: "loss", weft.SendTimeoutError: "again"}
 STARTED = wire.frame(wire.STATE, b"\0")
 
 
