@@ -320,8 +320,11 @@ void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms)
         struct peer_queue *q = in->queues[i];
 
         if (!q->is_paused) {
-            peer_pace_resize(&q->record_pace, q->taken_records, records, in->count, target_ms);
-            peer_pace_resize(&q->byte_pace, q->taken_bytes, bytes, in->count, target_ms);
+            bool is_held = peer_queue_is_at_pace(q);
+
+            peer_pace_resize(
+                    &q->record_pace, q->taken_records, records, in->count, target_ms, is_held);
+            peer_pace_resize(&q->byte_pace, q->taken_bytes, bytes, in->count, target_ms, is_held);
         }
         q->record_pace.period_start = q->taken_records;
         q->byte_pace.period_start = q->taken_bytes;

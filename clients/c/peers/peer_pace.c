@@ -43,14 +43,20 @@ void peer_pace_grow(struct peer_pace *pace, uint64_t taken)
 }
 
 /* A window sizes the batch after the next one, so this scales what was taken, and not the previous
- * window. A period below the target can at most halve a window. */
+ * window. A period below the target can at most halve a window.
+ *
+ * The more senders there are, the less one period says about each of them. The window of a sender
+ * that is not held therefore loses at most one part in `senders`. Otherwise every gap between its
+ * bursts would cause another slow start, with many renewals and small frames. */
 void peer_pace_resize(struct peer_pace *pace, uint64_t taken, struct peer_period period,
-        size_t senders, uint64_t target_ms)
+        size_t senders, uint64_t target_ms, bool is_held)
 {
     uint64_t share = 7 * senders * (taken - pace->period_start) + period.taken;
     uint64_t divisor = 8 * senders * period.worked_ms;
     uint64_t window = (share * target_ms + divisor / 2) / divisor;
-    uint64_t least = pace->window * MIN(target_ms, period.worked_ms) / (2 * period.worked_ms);
+    uint64_t parts = is_held ? 2 : MAX(senders, 2);
+    uint64_t scaled = pace->window * MIN(target_ms, period.worked_ms) / period.worked_ms;
+    uint64_t least = scaled * (parts - 1) / parts;
 
     pace->window = MIN(MAX(window, MAX(least, 1)), PEER_PACE_WINDOW_MAX);
 }
@@ -58,5 +64,5 @@ void peer_pace_resize(struct peer_pace *pace, uint64_t taken, struct peer_period
 bool peer_pace_is_outdated(const struct peer_pace *pace, uint64_t taken)
 {
     return pace->limit + pace->window / 4 < taken + pace->window ||
-           pace->limit > taken + 2 * pace->window;
+           pace->limit > taken + 4 * pace->window;
 }

@@ -58,9 +58,9 @@ uint64_t peer_pace_target_ms(
  * processing everything up to `taken`. */
 void peer_pace_grow(struct peer_pace *pace, uint64_t taken);
 
-/* Sets the window at the end of a period. */
+/* Sets the window at the end of a period. `is_held` means that the sender is at its limit. */
 void peer_pace_resize(struct peer_pace *pace, uint64_t taken, struct peer_period period,
-        size_t senders, uint64_t target_ms);
+        size_t senders, uint64_t target_ms, bool is_held);
 
 /* True if the limit should be renewed, because it is far from `taken + window`. */
 bool peer_pace_is_outdated(const struct peer_pace *pace, uint64_t taken);

@@ -7,7 +7,7 @@ static uint64_t window_after(uint64_t window, uint64_t taken, uint64_t worked_ms
 {
     struct peer_pace pace = {.window = window};
 
-    peer_pace_resize(&pace, taken, (struct peer_period){worked_ms, 16000}, 2, 400);
+    peer_pace_resize(&pace, taken, (struct peer_period){worked_ms, 16000}, 2, 400, false);
     return pace.window;
 }
 
@@ -22,6 +22,16 @@ TEST(idle_sender_keeps_half_of_its_window_or_an_eighth_of_the_average)
 {
     assert_int_equal(window_after(5000, 0, 200), 2500);
     assert_int_equal(window_after(2500, 0, 200), 2000);
+}
+
+TEST(window_among_many_senders_shrinks_slowly_unless_its_sender_is_held)
+{
+    struct peer_pace pace = {.window = 3000};
+
+    peer_pace_resize(&pace, 0, (struct peer_period){100, 1}, 30, 400, false);
+    assert_int_equal(pace.window, 2900);
+    peer_pace_resize(&pace, 0, (struct peer_period){100, 1}, 30, 400, true);
+    assert_int_equal(pace.window, 1450);
 }
 
 TEST(target_is_three_fixed_costs_except_in_a_trial)

@@ -190,8 +190,9 @@ class Inbox:
         target_ms = self._cost.target_ms(records, max(sizes) < WINDOW_BYTES // 2)
         for queue in queues:
             if not self.is_paused(queue):
-                queue.record_pace.resize(queue.taken_records, records, len(queues), target_ms)
-                queue.byte_pace.resize(queue.taken_bytes, size, len(queues), target_ms)
+                senders, is_held = len(queues), queue.is_at_pace
+                queue.record_pace.resize(queue.taken_records, records, senders, target_ms, is_held)
+                queue.byte_pace.resize(queue.taken_bytes, size, senders, target_ms, is_held)
             queue.record_pace.period_start = queue.taken_records
             queue.byte_pace.period_start = queue.taken_bytes
 

@@ -53,11 +53,14 @@ class Pace:
         if size > self.window:
             self.window = min(size, WINDOW_MAX)
 
-    def resize(self, taken: int, period: Period, senders: int, target_ms: int) -> None:
+    def resize(self, taken: int, period: Period, senders: int, target_ms: int,
+               is_held: bool) -> None:
         share = 7 * senders * (taken - self.period_start) + period.taken
         divisor = 8 * senders * period.worked_ms
-        least = self.window * min(target_ms, period.worked_ms) // (2 * period.worked_ms)
+        parts = 2 if is_held else max(senders, 2)
+        scaled = self.window * min(target_ms, period.worked_ms) // period.worked_ms
+        least = scaled * (parts - 1) // parts
         self.window = min(max((share * target_ms + divisor // 2) // divisor, least, 1), WINDOW_MAX)
 
     def is_outdated(self, taken: int) -> bool:
-        return not self.window - self.window // 4 <= self.limit - taken <= 2 * self.window
+        return not self.window - self.window // 4 <= self.limit - taken <= 4 * self.window
