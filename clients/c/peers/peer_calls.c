@@ -276,8 +276,8 @@ static uint64_t lend(struct peer_handle *h, const struct peer_plan *plan, uint64
     return next_ms;
 }
 
-/* Lifts the pace of a program that has been blocked for a while, because it might be waiting for its
- * senders. Returns when that is due, or UINT64_MAX. */
+/* Lifts the pace of a program that has been blocked for a while, because it might be waiting for
+ * its senders. Returns when that is due, or UINT64_MAX. */
 static uint64_t release_senders(struct peer_handle *h, uint64_t now_ms)
 {
     if (peer_inbox_paces(&h->sink.inbox) && now_ms < h->blocked_ms + PEER_LINK_PACE_MS) {

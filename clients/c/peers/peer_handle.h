@@ -117,7 +117,7 @@ int peer_handle_end_flush(struct peer_handle *h, uintptr_t thread, struct error 
 /* Begins a receive call. The messages returned by the previous one become invalid. */
 void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread);
 
-/* Starts to time the program's work afresh. A receive that may have waited calls this at its end. */
+/* Starts to time the program's work afresh. A receive that may have waited ends with this. */
 void peer_handle_begin_work(struct peer_handle *h);
 
 /* Removes the next message from the inbox. If there is none, peer_handle_explain_empty returns the

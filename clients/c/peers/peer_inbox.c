@@ -410,8 +410,8 @@ static void take_records(struct peer_inbox *in, struct peer_queue *q)
     q->earned_bytes = MAX(q->earned_bytes, q->taken_bytes);
     in->taken_bytes += taken_bytes - chunk->taken_bytes;
     chunk->taken_bytes = taken_bytes;
-    /* Within a period, a limit is renewed only when its queue runs empty. If the sender could refill
-     * the queue earlier, a program that collects until nothing is left might never stop. */
+    /* Within a period, a limit is renewed only when its queue runs empty. If the sender could
+     * refill the queue earlier, a program that collects until nothing is left might never stop. */
     if (peer_inbox_paces(in) &&
             (q->taken_records == q->received_records || q->byte_pace.limit == 0)) {
         q->is_renewal_due |= is_outdated(q);

@@ -43,8 +43,8 @@ enum peer_link_state {
     PEER_LINK_REFUSED,
 };
 
-/* The sender's pacing state (peer_pace.h). A record must wait once the stream has reached any of the
- * three limits. UINT64_MAX is no limit. */
+/* The sender's pacing state (peer_pace.h). A record must wait once the stream has reached any of
+ * the three limits. UINT64_MAX is no limit. */
 struct peer_link_pace {
     uint64_t sent_bytes; /* The size of the stream so far. */
     uint64_t sent_records;

@@ -6,7 +6,7 @@
 struct shape {
     const char *name;
     struct script_setup setup;
-    /* At least so many records are finished, at most so many are ahead, and no send takes longer. */
+    /* At least so many records are finished, at most so many are ahead, and no send is slower. */
     struct script_result bounds;
     struct script_step scripts[SCRIPT_ROLES_MAX][SCRIPT_STEPS_MAX];
 };

@@ -1,5 +1,5 @@
-/* Scripted programs on the library's real cores, for measuring flow control (flow_test.c). Each node
- * runs one program with one thread, which repeats its script until it reaches SCRIPT_STOP. */
+/* Scripted programs on the library's real cores, for measuring flow control (flow_test.c). Each
+ * node runs one program with one thread, which repeats its script until it reaches SCRIPT_STOP. */
 #pragma once
 
 #include "tests/sim/peers/library.h"
@@ -50,6 +50,6 @@ struct script_result {
     uint64_t send_ms; /* The longest send. */
 };
 
-/* Runs the first script on node 1, and so on. A node without a script has that of the node before. */
+/* Runs the first script on node 1, and so on. A node without a script runs the previous one. */
 struct script_result scripts_run(const struct script_setup *setup,
         const struct script_step scripts[SCRIPT_ROLES_MAX][SCRIPT_STEPS_MAX]);
