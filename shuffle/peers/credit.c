@@ -74,7 +74,8 @@ static void set_pace(struct shuffle_instream *in, struct shuffle_wire_credit acc
         if (all->count_records) {
             account.held_record = 1;
         } else if (all->start_small) {
-            in->pace.start_limit = (uint32_t)MAX(SHUFFLE_PACE_SMALL_START_BYTES / peers, 1);
+            /* The sender itself may still be missing from the list of peers. */
+            in->pace.start_limit = (uint32_t)MAX(SHUFFLE_PACE_SMALL_START_BYTES / (peers + 1), 1);
         }
     }
     if (account.held_record != 0) {
