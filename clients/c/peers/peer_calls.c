@@ -423,6 +423,9 @@ static int decide(struct peer_handle *h, struct peer_call *call)
         h->sink.progress.awaited = call->wanted;
         return apply_remedies(h, call, now_ms);
     }
+    /* Only a receive that waits or ends empty counts. Otherwise the windows of a program that
+     * collects would grow with every refill. */
+    h->sink.inbox.was_emptied = true;
     return now_ms < call->deadline_ms ? PEER_CALL_SLEEPS : WEFT_AGAIN;
 }
 

@@ -316,8 +316,6 @@ bool peer_handle_pop(struct peer_handle *h, struct weft_message *message)
 
     if (!is_found) {
         h->sink.was_starved = true;
-        /* Records that this same drain returns say nothing yet about the program's speed. */
-        h->sink.inbox.was_emptied |= !h->is_working;
     } else if (message->kind == WEFT_MESSAGE_BARRIER) {
         note_barrier(h);
     }

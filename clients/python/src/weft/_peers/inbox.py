@@ -93,7 +93,7 @@ class Inbox:
         self._work_began_at: Optional[float] = None
         self._worked_s = 0.0
         self._cost = Cost()
-        self._was_emptied = False  # The program has run out of messages since the latest turn.
+        self.was_emptied = False  # The program has run out of messages since the latest turn.
         self.queues: dict[int, Queue] = {}
         self.changes: list[Message] = []
         self.rest: Iterator[Message] = iter(())
@@ -162,7 +162,6 @@ class Inbox:
         self.was_starved |= not count
         if self.paces:
             self._work_began_at = now
-            self._was_emptied |= not count
 
     def count_work(self, now: float) -> None:
         """Adds the time worked since the previous receive, and ends the pacing period if it is
@@ -259,8 +258,8 @@ class Inbox:
             return len(chunk.messages), chunk.records
         if not (self.paces and chunk.size):
             return TURN_MESSAGES, chunk.records
-        if self._was_emptied:
-            self._was_emptied = False
+        if self.was_emptied:
+            self.was_emptied = False
             for other in self.queues.values():
                 other.record_pace.grow(other.taken_records)
                 other.byte_pace.grow(other.taken_bytes)
@@ -357,7 +356,7 @@ class Inbox:
             return 0
         while not (self.aligns and self._has_unreturned_event()) and self._take_turn():
             pass
-        self._was_emptied = True
+        self.was_emptied = True
         left = length_hint(self.rest)
         return 1 if self.aligns and self._batch[-left].kind != "record" else left
 

@@ -260,6 +260,7 @@ class PeerSteps:
             if self.core.blocked_call == call.kind:
                 self._end_wait()
             return None
+        self.inbox.was_emptied |= call.kind == "receive"
         if now >= call.deadline:
             call.waits.throw(call.timeout_error(f"timed out: {wait.reason}"))
         self._slept_at = now
@@ -578,6 +579,7 @@ class PeerSteps:
                 return True
         self._slept_at = now = time.monotonic()
         while now < until:
+            self.inbox.was_emptied = True
             self._sibling.visit_others(caller.owner, False, (self._slept_at + deadline) / 2, now)
             if self._locked(self._fill_from, self._sockets.epoll.poll(until - now, 16)):
                 return True
