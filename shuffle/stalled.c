@@ -7,6 +7,7 @@
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/job.h"
+#include "shuffle/data_path/network.h"
 #include "shuffle/data_path/outstream.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/sink_state.h"
@@ -21,7 +22,6 @@
 #include "shuffle/sources_sinks/workers.h"
 #include "shuffle/tables/stage_reasons.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/data_path/network.h"
 
 enum {
     WAIT_MIN_MS = 1000, /* how long records must stand still before their stage is stalled */
@@ -323,7 +323,7 @@ static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuff
 }
 
 /* Finds a stuck connection with the peer whose barrier the handle is waiting for. */
-static bool find_cut_alignment(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+static bool find_stuck_alignment(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         struct shuffle_reason *why)
 {
     uint64_t awaited = sink->progress.latest.awaited;
@@ -350,7 +350,7 @@ static void update_sink(
         uint64_t moved_ms = MAX(sink->output.progress_ms, sink->progress.taken_ms + WAIT_MIN_MS);
 
         shuffle_progress_update(st, sink);
-        if (find_cut_alignment(st, sink, &why)) {
+        if (find_stuck_alignment(st, sink, &why)) {
             stage_reasons_add(found, bytes_text(sink->stage->name), &why);
         } else if (is_stalled_since(st, moved_ms) && is_sink_awaited(st, sink)) {
             (void)describe_peer_wait(SHUFFLE_WAIT_SINK_NOT_READING, st->options.id, &why);

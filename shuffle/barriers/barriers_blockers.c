@@ -12,13 +12,13 @@
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/network.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/window.h"
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/tables/cut.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/data_path/network.h"
 
 /* The description that is being built. */
 struct description {

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 enum {
-    QUEUED_MS = 500, /* A stream whose blocks are queued for a shorter time gets what it needs. */
+    QUEUED_MS = 500, /* A stream is congested once its blocks have been queued for this long. */
     /* A finding lasts until the next sample, and until the last bytes in flight have arrived. */
     FINDING_MS = 2500,
 };

@@ -9,11 +9,11 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
+#include "shuffle/data_path/network.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/window.h"
 #include "shuffle/group/exchange.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/data_path/network.h"
 
 enum {
     HEARTBEAT_MS = 500,

@@ -4,7 +4,7 @@
 #include "shuffle/link/internal.h"
 
 enum {
-    /* The kernel reports room when half of the limit has left. That should take this long. */
+    /* The kernel reports room after sending half of the limit. These bound the desired wait. */
     DRAIN_MIN_MS = 2,
     DRAIN_MAX_MS = 8,
     /* If the kernel runs dry after a longer wait, the network was stalled, and not this process. */
@@ -137,9 +137,9 @@ void shuffle_congestion_on_accepted(struct shuffle_pool *pool, const struct addr
 
 bool shuffle_congestion_is_stuck(const struct shuffle_link *link, uint64_t now_ms)
 {
-    uint64_t silent_ms = MAX(link->ping_ms, link->received_ms);
+    uint64_t since_ms = MAX(link->ping_ms, link->received_ms);
 
-    return link->ping_ms != 0 && (now_ms >= silent_ms + SILENT_MS || link->outage_ms > silent_ms);
+    return link->ping_ms != 0 && (now_ms >= since_ms + SILENT_MS || link->outage_ms > since_ms);
 }
 
 /* If only large packets are lost, each new connection works until it carries records. A stuck

@@ -171,8 +171,8 @@ static enum outbox_kind kind_of(uint8_t tag)
     }
 }
 
-/* The payload of a stream's frame begins with the stream's number, and that of a group's frame with
- * the random number of its run. If two ids collide, those two merely share their turns. */
+/* Returns the first four bytes of the payload, which identify a stream or the run of a group. If a
+ * stream and a group happen to have the same id, they merely share their turns. */
 static uint32_t flow_of(struct bytes payload)
 {
     struct reader r = reader_of(payload);

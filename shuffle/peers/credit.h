@@ -21,7 +21,7 @@
 #include "shuffle/data_path/sink_state.h"
 
 /* Starts tracking each sender's outstanding bytes. The handle must have promised to send CREDIT.
- * `flags` are those of its GRANT. */
+ * `flags` is the set of flags in the handle's GRANT. */
 void shuffle_credit_enable(struct shuffle_sink *sink, uint32_t flags);
 
 void shuffle_credit_close(struct shuffle_sink *sink);

@@ -3,8 +3,8 @@
 #include "base/macros.h"
 #include "node/checkpoint/leader/leader.h"
 #include "node/checkpoint/participant/participant.h"
-#include "node/checkpoint/vote/reservation.h"
 #include "node/checkpoint/state/attempt.h"
+#include "node/checkpoint/vote/reservation.h"
 
 /* Records the attempt as the highest that this node has acked. Attempts of Weft leaders must be
  * acked in ascending order. LaminarDB leaders are exempt, because they reuse epochs. */

@@ -3,11 +3,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "node/core/cluster/named_text.h"
 #include "node/core/state/output.h"
 #include "shuffle/data_path/stage.h"
-#include "base/macros.h"
 
 enum {
     LOSS_LOG_MS = 10000,

@@ -9,11 +9,11 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/pipeline/peer_states.h"
 #include "node/monitor/programs/incidents_json.h"
+#include "shuffle/data_path/network.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/peers/progress.h"
-#include "shuffle/data_path/network.h"
 
 static const char *const state_names[] = {"unresponsive", "blocking", "crashed", "slow", "unknown",
         "waiting", "running", "leaving", "gone"};

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/text/build_json.h"
+#include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
@@ -14,7 +15,6 @@
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/wire/legacy_texts.h"
-#include "base/text/format.h"
 
 enum {
     ENVELOPE_BYTES = 256, /* This is enough for everything in a summary except its rows. */
