@@ -7,7 +7,7 @@
 #include "base/macros.h"
 #include "base/sort.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/programs/incidents_json.h"
+#include "node/monitor/pipeline/peer_incidents.h"
 
 enum {
     SLOW_PERCENT = 50,
@@ -15,92 +15,6 @@ enum {
     LONG_REPORTED_MS = PIPELINE_LONG_WAIT_MS - 1000,
     CHAIN_MAX = 16, /* A longer chain of waits counts as a cycle. */
 };
-
-static struct pipeline_peer *find_peer(const struct pipeline_stage *stage, uint64_t node)
-{
-    size_t at = sort_position(
-            &node, stage->peers, stage->peers_count, sizeof(*stage->peers), sort_compare_id);
-
-    return at < stage->peers_count && stage->peers[at].node == node ? &stage->peers[at] : NULL;
-}
-
-struct pipeline_peer *pipeline_peer_of(
-        struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node)
-{
-    size_t at = sort_position(
-            &node, stage->peers, stage->peers_count, sizeof(*stage->peers), sort_compare_id);
-
-    if (at < stage->peers_count && stage->peers[at].node == node) {
-        return &stage->peers[at];
-    }
-    if (view->peer_rows == PIPELINE_PEER_ROWS_MAX) {
-        view->is_truncated = true;
-        return NULL;
-    }
-    view->peer_rows++;
-    stage->peers = array_grow(stage->peers, stage->peers_count, sizeof(*stage->peers));
-    array_insert(stage->peers, &stage->peers_count, at, sizeof(*stage->peers));
-    stage->peers[at] = (struct pipeline_peer){.node = node, .lost_ms = UINT64_MAX};
-    return &stage->peers[at];
-}
-
-/* --- incidents --- */
-
-static bool is_present(const struct node *n, uint64_t node)
-{
-    const struct gossip_member *m = node_member(n, node);
-
-    return m != NULL && !node_member_has_left(m);
-}
-
-/* Updates the peer's count of lost messages. It already holds the total that the senders' nodes
- * reported, but a node forgets its losses when it restarts. The incident table survives restarts,
- * but nodes of release 0.10 do not write to it. Either total may be too low, so use the larger. */
-static void add_loss(
-        struct pipeline_peer *peer, const struct node *n, const struct node_incident *loss)
-{
-    uint64_t total = 0;
-
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        const struct node_incident *other = &n->incidents.items[i];
-
-        if (strcmp(other->stage, loss->stage) != 0) {
-            continue;
-        }
-        if (!other->is_crash && other->node == loss->node) {
-            total += other->count;
-        } else if (other->is_crash && other->origin == loss->origin && loss->origin != loss->node) {
-            peer->crashed_sender = other->origin;
-        }
-    }
-    peer->lost_messages = MAX(peer->lost_messages, total);
-    peer->lost_ms = MIN(peer->lost_ms, node_incident_age_ms(n, loss));
-}
-
-/* Adds a crash or a loss to its peer. A restarted container gets a new node id, so a crash on a
- * node that is gone is listed under the id of the latest crash with the same node name. */
-static void add_incident(
-        struct pipeline_view *view, const struct node *n, const struct node_incident *incident)
-{
-    struct pipeline_stage *stage = pipeline_view_stage(view, bytes_text(incident->stage));
-    uint64_t node = incident->node;
-    struct pipeline_peer *peer;
-
-    if (incident->is_crash && !is_present(n, node)) {
-        node = node_latest_crash(n, incident)->node;
-    }
-    if (stage == NULL || (peer = pipeline_peer_of(view, stage, node)) == NULL) {
-        return;
-    }
-    if (!incident->is_crash) {
-        add_loss(peer, n, incident);
-        return;
-    }
-    if (peer->crashes == 0) {
-        peer->crashed_ms = node_incident_age_ms(n, incident);
-    }
-    peer->crashes += incident->count;
-}
 
 /* --- alignments --- */
 
@@ -125,9 +39,9 @@ static struct pipeline_peer *find_late_peer(
         if (peer->progress.alignments < earliest->progress.alignments) {
             earliest = peer;
         }
-        peer = find_peer(stage, peer->progress.awaited);
+        peer = pipeline_find_peer(stage, peer->progress.awaited);
     }
-    return find_peer(stage, earliest->progress.awaited);
+    return pipeline_find_peer(stage, earliest->progress.awaited);
 }
 
 static void note_late_peer(const struct pipeline_stage *stage, struct pipeline_peer *peer)
@@ -156,7 +70,7 @@ static enum pipeline_peer_state state_of(const struct pipeline_view *view, const
     const struct pipeline_member *asked = pipeline_view_member(view, peer->node);
     bool has_answered = peer->node == n->options.id || (asked != NULL && asked->has_answered);
 
-    if (!has_answered && is_present(n, peer->node)) {
+    if (!has_answered && pipeline_is_present(n, peer->node)) {
         return PEER_UNKNOWN;
     }
     if (!peer->is_attached && peer->crashes > 0) {
@@ -221,7 +135,7 @@ static void blame(struct pipeline_wait *wait, const struct pipeline_peer *peer)
 static void correct_wait(struct pipeline_stage *stage, bool has_back_pressure)
 {
     const struct pipeline_peer *stuck = pipeline_find_stuck_peer(stage);
-    const struct pipeline_peer *awaited = find_peer(stage, stage->wait.reason.node);
+    const struct pipeline_peer *awaited = pipeline_find_peer(stage, stage->wait.reason.node);
 
     if (stage->wait.node != 0 && stage->wait.reason.code != SHUFFLE_WAIT_SINK_NOT_READING) {
         return;
@@ -255,9 +169,7 @@ static void complete_stage(
 
 void pipeline_peers_complete(struct pipeline_view *view, const struct node *n)
 {
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        add_incident(view, n, &n->incidents.items[i]);
-    }
+    pipeline_add_incidents(view, n);
     for (size_t i = 0; i < view->stages_count; i++) {
         if (view->stages[i]->peers_count > 0) {
             complete_stage(view, n, view->stages[i]);

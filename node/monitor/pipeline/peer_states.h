@@ -9,10 +9,6 @@
 #include "node/core/state/state.h"
 #include "node/monitor/pipeline/view.h"
 
-/* Finds or adds a peer, which is valid until the next call. Returns NULL if the view is full. */
-struct pipeline_peer *pipeline_peer_of(
-        struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node);
-
 /* Adds recent crashes and message losses to the view, and sets the state of every peer. Also
  * changes each stage's `wait` to blame a stuck peer, or clears it if it is mere back-pressure. */
 void pipeline_peers_complete(struct pipeline_view *view, const struct node *n);

@@ -355,3 +355,31 @@ void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64
         wait->duration_ms = duration_ms;
     }
 }
+
+struct pipeline_peer *pipeline_find_peer(const struct pipeline_stage *stage, uint64_t node)
+{
+    size_t at = sort_position(
+            &node, stage->peers, stage->peers_count, sizeof(*stage->peers), sort_compare_id);
+
+    return at < stage->peers_count && stage->peers[at].node == node ? &stage->peers[at] : NULL;
+}
+
+struct pipeline_peer *pipeline_peer_of(
+        struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node)
+{
+    size_t at = sort_position(
+            &node, stage->peers, stage->peers_count, sizeof(*stage->peers), sort_compare_id);
+
+    if (at < stage->peers_count && stage->peers[at].node == node) {
+        return &stage->peers[at];
+    }
+    if (view->peer_rows == PIPELINE_PEER_ROWS_MAX) {
+        view->is_truncated = true;
+        return NULL;
+    }
+    view->peer_rows++;
+    stage->peers = array_grow(stage->peers, stage->peers_count, sizeof(*stage->peers));
+    array_insert(stage->peers, &stage->peers_count, at, sizeof(*stage->peers));
+    stage->peers[at] = (struct pipeline_peer){.node = node, .lost_ms = UINT64_MAX};
+    return &stage->peers[at];
+}

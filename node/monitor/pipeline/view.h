@@ -226,6 +226,13 @@ void pipeline_view_add_sink(
 void pipeline_view_add_source(struct pipeline_view *view, struct pipeline_stage *stage,
         const struct pipeline_source *source);
 
+/* Returns the peer on this node, or NULL. */
+struct pipeline_peer *pipeline_find_peer(const struct pipeline_stage *stage, uint64_t node);
+
+/* Finds or adds a peer, which is valid until the next call. Returns NULL if the view is full. */
+struct pipeline_peer *pipeline_peer_of(
+        struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node);
+
 /* Returns the source with this name, or NULL. Standbys are skipped. */
 struct pipeline_source *pipeline_find_source(const struct pipeline_stage *stage, struct bytes name);
 
