@@ -113,6 +113,10 @@ struct pipeline_peer {
     uint64_t late_ms; /* How long an alignment has been held up by this peer, or 0. */
     uint64_t crashes;
     uint64_t crashed_ms; /* The age of the latest crash. */
+    bool has_crashed_last; /* No later run has replaced the run that crashed. */
+    bool is_crash_loop;
+    uint64_t exit_code; /* The exit code of the latest crash, or 0 if it is unknown. */
+    uint64_t signal; /* The signal that caused the latest crash, or 0. */
     uint64_t crashed_sender; /* A sender that has crashed and lost messages to this peer, or 0. */
 };
 

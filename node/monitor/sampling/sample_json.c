@@ -49,6 +49,25 @@ static struct bytes cut_cause(struct bytes cause)
 
 /* --- writing --- */
 
+static void write_peers(struct json_object *row, const struct pipeline_stage *stage)
+{
+    uint64_t wait_percent = 0;
+    uint64_t alignment_ms = 0;
+    bool has_aligned = false;
+
+    for (size_t i = 0; i < stage->peers_count; i++) {
+        const struct pipeline_peer *peer = &stage->peers[i];
+
+        wait_percent = MAX(wait_percent, peer->awaited_percent);
+        alignment_ms = MAX(alignment_ms, peer->progress.alignment_ms);
+        has_aligned |= peer->progress.alignments > 0;
+    }
+    json_add_number(row, "wait_percent", wait_percent);
+    if (has_aligned) {
+        json_add_number(row, "alignment_ms", alignment_ms);
+    }
+}
+
 static struct json_object *write_stage(const struct node *n, const struct pipeline_view *view,
         const struct pipeline_stage *stage, const struct pipeline_diagnosis *diagnosis)
 {
@@ -68,6 +87,9 @@ static struct json_object *write_stage(const struct node *n, const struct pipeli
     if (stuck != NULL) {
         json_add_digits(row, "stuck_peer", stuck->node);
         json_add_flag(row, "is_peer_blocking", stuck->state == PEER_BLOCKING);
+    }
+    if (stage->peers_count > 0) {
+        write_peers(row, stage);
     }
     json_add_digits(row, "counters_id", stage->counters_id);
     json_add_number(row, "records_in", stage->total.records_in);
@@ -144,7 +166,10 @@ static bool read_stage(struct json_object *row, struct sample_stage *stage)
             .backlog_batches = read_optional(row, "batches"),
             .backlog_bytes = read_optional(row, "bytes"),
             .waiting_records = read_optional(row, "waiting_records"),
-            .processed_per_minute = read_optional(row, "processed_per_minute")};
+            .processed_per_minute = read_optional(row, "processed_per_minute"),
+            .stuck_ms = read_optional(row, "stuck_ms"),
+            .wait_percent = read_optional(row, "wait_percent"),
+            .alignment_ms = read_optional(row, "alignment_ms")};
     if (!shuffle_wire_is_stage(name) || !read_state(json_text(row, "state"), &stage->state) ||
             !bytes_to_u64(json_text(row, "counters_id"), &stage->counters_id)) {
         return false;

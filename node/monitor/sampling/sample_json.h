@@ -30,6 +30,9 @@ struct sample_stage {
     uint64_t backlog_bytes;
     uint64_t waiting_records;
     uint64_t processed_per_minute;
+    uint64_t stuck_ms; /* How long the peers' present stall, or that of `stuck_peer`, has lasted. */
+    uint64_t wait_percent; /* The largest share of its time that a peer waits for another. */
+    uint64_t alignment_ms; /* The longest of the peers' latest alignments. */
 };
 
 struct sample {
