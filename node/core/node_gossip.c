@@ -17,6 +17,7 @@
 #include "node/monitor/health/health.h"
 #include "node/monitor/metrics/metrics.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "node/monitor/sampling/sampling.h"
 #include "shuffle/link/info.h"
 
 enum {
@@ -185,13 +186,14 @@ static void log_member(struct node *n, const struct gossip_member *m, const char
             (const char *)m->id.node_id.data, name, addr_format(&m->id.addr, addr), what);
 }
 
-static void log_leaving(struct node *n, const struct gossip_action *event)
+static void report_leaving(struct node *n, const struct gossip_action *event)
 {
     const struct gossip_member *m = event->member;
 
     if (!m->is_self && gossip_member_is_live(m) && node_member_has_left(m) &&
             bytes_equal_text(event->entry->node.key, NODE_STATE_KEY)) {
         log_member(n, m, "has left");
+        node_timeline_note_member(n, m, TIMELINE_LEFT);
     }
 }
 
@@ -340,6 +342,7 @@ static void report_death(struct node *n, const struct gossip_member *m)
         return;
     }
     log_member(n, last_heard, "is dead");
+    node_timeline_note_member(n, last_heard, TIMELINE_DIED);
     if (gossip_member_silence_ms(last_heard, n->now_ms, &silence_ms)) {
         node_count_detection(n, silence_ms);
     }
@@ -437,6 +440,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         break;
     case GOSSIP_LIVE:
         log_member(n, m, "is live");
+        node_timeline_note_member(n, m, TIMELINE_JOINED);
         node_notify_liveness(n, m);
         node_event_member(n, m);
         node_destinations_read_member(n, m);
@@ -445,7 +449,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         if (is_urgent(n, m, event->entry->node.key)) {
             node_gossip_early(n, audience_of(event->entry->node.key));
         }
-        log_leaving(n, event);
+        report_leaving(n, event);
         node_notify_kv_changed(n, event);
         if (is_shown_in_members(event->entry->node.key)) {
             node_event_member(n, m);

@@ -1,6 +1,8 @@
 #include "node/monitor/sampling/sampling.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/macros.h"
 #include "control/leader_choice.h"
@@ -9,7 +11,6 @@
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/sampling/sample_json.h"
-#include "node/monitor/sampling/timeline_json.h"
 
 enum {
     CHECK_MS = 1000,
@@ -62,6 +63,53 @@ static bool is_sampler(const struct node *n)
            control_leader(table, n->options.id, is_live_candidate, n) == n->options.id;
 }
 
+/* --- the events of nodes --- */
+
+static struct timeline *timeline_of(struct node *n)
+{
+    if (n->sampling.timeline == NULL) {
+        n->sampling.timeline = timeline_new();
+    }
+    return n->sampling.timeline;
+}
+
+/* A node also sees members become live that were there before it, or that have left already. A
+ * generation is the Unix time of a node's start. */
+static bool is_newcomer(const struct node *n, const struct gossip_member *m)
+{
+    return !node_member_has_left(m) &&
+           (m->was_declared_dead || m->id.generation >= n->options.generation);
+}
+
+void node_timeline_note_member(
+        struct node *n, const struct gossip_member *m, enum timeline_node_change kind)
+{
+    struct timeline_node_event event = {.at_ms = (int64_t)n->now_ms, .kind = kind};
+    struct bytes name = node_member_value(m, NODE_NAME_KEY);
+
+    if (!gossip_member_node_id(m, &event.node) || (kind == TIMELINE_JOINED && !is_newcomer(n, m))) {
+        return;
+    }
+    if (name.size > 0 && name.size < sizeof(event.name) && bytes_is_utf8(name)) {
+        memcpy(event.name, name.data, name.size);
+    }
+    timeline_add_node_event(timeline_of(n), &event);
+}
+
+void node_timeline_note_crash(struct node *n, uint64_t node, const char *name, const char *stage,
+        uint64_t exit_code, uint64_t signal, uint64_t age_ms)
+{
+    struct timeline_node_event event = {.at_ms = (int64_t)n->now_ms - (int64_t)age_ms,
+            .kind = TIMELINE_CRASHED,
+            .node = node,
+            .exit_code = exit_code,
+            .signal = signal};
+
+    (void)snprintf(event.name, sizeof(event.name), "%s", name);
+    (void)snprintf(event.stage, sizeof(event.stage), "%s", stage);
+    timeline_add_node_event(timeline_of(n), &event);
+}
+
 /* --- samples --- */
 
 void node_receive_sample(struct node *n, struct bytes text)
@@ -77,8 +125,7 @@ void node_receive_sample(struct node *n, struct bytes text)
         sample_free(sample);
         return;
     }
-    s->timeline = s->timeline != NULL ? s->timeline : timeline_new();
-    timeline_add(s->timeline, s->latest, sample);
+    timeline_add(timeline_of(n), s->latest, sample);
     sample_free(s->latest);
     s->latest = sample;
     s->due_ms = MAX(s->due_ms, sample->taken_ms + SAMPLE_INTERVAL_MS);

@@ -13,6 +13,7 @@
 #pragma once
 
 #include "node/core/state/state.h"
+#include "node/monitor/sampling/timeline_json.h"
 
 enum {
     /* A larger cluster is not sampled, because the sampler's two connections with each member would
@@ -28,5 +29,14 @@ uint64_t node_sampling_deadline_ms(const struct node *n);
 
 /* Handles the text of a sample that a peer has sent. */
 void node_receive_sample(struct node *n, struct bytes text);
+
+/* Adds a change of another member to the timeline. */
+void node_timeline_note_member(
+        struct node *n, const struct gossip_member *m, enum timeline_node_change kind);
+
+/* Adds a crash to the timeline. The texts may be empty, and an unknown code or signal is 0. A later
+ * call for the same node, stage and moment updates the crash. */
+void node_timeline_note_crash(struct node *n, uint64_t node, const char *name, const char *stage,
+        uint64_t exit_code, uint64_t signal, uint64_t age_ms);
 
 void node_sampling_close(struct node *n);

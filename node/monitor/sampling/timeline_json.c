@@ -74,6 +74,31 @@ static void add_events(struct timeline *t, const struct sample *before, const st
     }
 }
 
+static bool is_same_event(const struct timeline_node_event *a, const struct timeline_node_event *b)
+{
+    return a->at_ms == b->at_ms && a->kind == b->kind && a->node == b->node &&
+           strcmp(a->stage, b->stage) == 0;
+}
+
+void timeline_add_node_event(struct timeline *t, const struct timeline_node_event *event)
+{
+    struct timeline_node_event *events = t->node_events;
+    size_t at = 0;
+
+    for (; at < t->node_events_count && events[at].at_ms >= event->at_ms; at++) {
+        if (is_same_event(&events[at], event)) {
+            events[at] = *event;
+            return;
+        }
+    }
+    if (at == TIMELINE_EVENTS_MAX) {
+        return;
+    }
+    t->node_events_count = MIN(t->node_events_count + 1, TIMELINE_EVENTS_MAX);
+    memmove(&events[at + 1], &events[at], (t->node_events_count - 1 - at) * sizeof(*event));
+    events[at] = *event;
+}
+
 /* --- points --- */
 
 static struct timeline_series *find_series(const struct timeline *t, const char *name)
@@ -136,7 +161,7 @@ static struct timeline_point point_of(
     const struct sample_stage *was = sample_find(before, stage->name);
     struct timeline_point point = {sample->taken_ms, ROW_UNKNOWN, ROW_UNKNOWN,
             stage->backlog_batches, stage->backlog_bytes, stage->waiting_records,
-            stage->processed_per_minute};
+            stage->processed_per_minute, stage->wait_percent, stage->alignment_ms};
 
     if (before != NULL && was != NULL && was->counters_id == stage->counters_id) {
         uint64_t elapsed_ms = sample->taken_ms - before->taken_ms;
@@ -197,6 +222,10 @@ static struct json_object *list_points(const struct timeline_series *series, uin
                 add_value(row, "waiting_records", point->waiting_records);
                 add_value(row, "processed_per_minute", point->processed_per_minute);
             }
+            if (point->wait_percent != ROW_UNKNOWN) {
+                add_value(row, "wait_percent", point->wait_percent);
+                add_value(row, "alignment_ms", point->alignment_ms);
+            }
         }
     }
     return rows;
@@ -235,6 +264,20 @@ static void add_event(struct json_object *row, const struct timeline_event *even
     }
 }
 
+static void add_node_event(
+        struct json_object *row, const struct timeline_node_event *event, uint64_t now_ms)
+{
+    static const char *const kinds[] = {"joined", "left", "died", "crashed"};
+
+    json_add_number(row, "age_ms", (uint64_t)((int64_t)now_ms - event->at_ms));
+    json_add_text(row, "kind", kinds[event->kind]);
+    json_add_digits(row, "node", event->node);
+    json_add_text_or_null(row, "name", event->name);
+    json_add_text_or_null(row, "stage", event->stage);
+    json_add_number_or_null(row, "exit_code", event->exit_code != 0, event->exit_code);
+    json_add_number_or_null(row, "signal", event->signal != 0, event->signal);
+}
+
 char *timeline_answer(const struct timeline *t, uint64_t now_ms)
 {
     struct json_object *answer = json_object_new_object();
@@ -251,6 +294,10 @@ char *timeline_answer(const struct timeline *t, uint64_t now_ms)
     for (size_t age = 0; t != NULL && age < MIN(t->events_count, TIMELINE_EVENTS_MAX); age++) {
         add_event(json_append_object(events),
                 &t->events[(t->events_count - 1 - age) % TIMELINE_EVENTS_MAX], now_ms);
+    }
+    events = json_add_array(answer, "node_events");
+    for (size_t i = 0; t != NULL && i < t->node_events_count; i++) {
+        add_node_event(json_append_object(events), &t->node_events[i], now_ms);
     }
     return json_finish(answer);
 }

@@ -1,11 +1,13 @@
-/* The timeline: the last 15 minutes of each stage's rates and backlog, and the recent faults and
- * recoveries. Each node builds it from the samples that it receives, and keeps it only in memory.
+/* The timeline: the last 15 minutes of each stage's rates and backlog, the recent faults and
+ * recoveries, and the recent joins, departures and crashes. Each node builds it from the samples
+ * that it receives and from gossip, and keeps it only in memory.
  *
- * It holds the points of TIMELINE_STAGES_MAX stages, with 10 KiB for each. When it is full, a stage
+ * It holds the points of TIMELINE_STAGES_MAX stages, with 13 KiB for each. When it is full, a stage
  * that is not idle replaces the stage that has been idle for longest, if there is one. The events
  * cover all stages, and a new event replaces the oldest one. */
 #pragma once
 
+#include "node/monitor/programs/incidents_json.h"
 #include "node/monitor/sampling/sample_json.h"
 
 enum {
@@ -24,6 +26,8 @@ struct timeline_point {
     uint64_t backlog_bytes;
     uint64_t waiting_records;
     uint64_t processed_per_minute;
+    uint64_t wait_percent;
+    uint64_t alignment_ms;
 };
 
 struct timeline_series {
@@ -44,12 +48,32 @@ struct timeline_event {
     char *summary; /* NULL if there is none. */
 };
 
+enum timeline_node_change {
+    TIMELINE_JOINED,
+    TIMELINE_LEFT,
+    TIMELINE_DIED,
+    TIMELINE_CRASHED, /* A program on the node has crashed. */
+};
+
+struct timeline_node_event {
+    int64_t at_ms; /* A crash may be older than this node's clock. */
+    enum timeline_node_change kind;
+    uint64_t node;
+    /* Each of the following fields is empty or 0 if it is unknown or does not apply. */
+    char name[NODE_INCIDENT_NAME_BYTES];
+    char stage[SHUFFLE_STAGE_MAX + 1];
+    uint64_t exit_code;
+    uint64_t signal;
+};
+
 struct timeline {
     bool is_truncated; /* Some stage of the cluster is missing from the latest points. */
     struct timeline_series *series[TIMELINE_STAGES_MAX];
     size_t series_count;
     struct timeline_event events[TIMELINE_EVENTS_MAX]; /* A ring buffer. */
     size_t events_count; /* All events that were ever added. */
+    struct timeline_node_event node_events[TIMELINE_EVENTS_MAX]; /* Newest first. */
+    size_t node_events_count;
 };
 
 struct timeline *timeline_new(void);
@@ -59,6 +83,10 @@ void timeline_free(struct timeline *t);
 
 /* Adds a sample. `before` is the previous sample, which must be older, or NULL. */
 void timeline_add(struct timeline *t, const struct sample *before, const struct sample *sample);
+
+/* Adds an event, unless the list is full of newer ones. An event with the same time, kind, node and
+ * stage as a listed event replaces it, because an exit code can arrive later than its crash. */
+void timeline_add_node_event(struct timeline *t, const struct timeline_node_event *event);
 
 /* Returns the answer to the request `timeline`, which the caller frees. If `t` is NULL, the answer
  * has no stages and no events. */
