@@ -101,6 +101,45 @@ TEST(timeline_lists_a_fault_its_end_and_the_rates)
     story_end(w);
 }
 
+TEST(timeline_lists_the_nodes_that_leave_die_and_return)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    const char *json;
+
+    world_run(w, SAMPLE_INTERVAL_MS);
+    world_apply(w, 2, WORLD_STOP);
+    world_run(w, SAMPLE_EXPIRY_MS);
+    world_apply(w, 3, WORLD_KILL);
+    world_run(w, SAMPLE_EXPIRY_MS);
+    world_restart(w, 3, true);
+    world_run(w, SAMPLE_EXPIRY_MS);
+    json = expect_answer(w, 1, "{\"cmd\":\"timeline\"}", 0, "\"joined\",\"node\":\"3\"");
+    assert_int_equal(times(json, "\"died\""), 1);
+    assert_contains(strstr(json, "\"joined\""), "\"died\",\"node\":\"3\"");
+    assert_contains(strstr(json, "\"died\""), "\"left\",\"node\":\"2\"");
+    /* Node 1 was there first, so node 3 has not seen it join. */
+    (void)expect_answer(w, 3, "{\"cmd\":\"timeline\"}", 0, "\"node_events\":[]");
+    story_end(w);
+}
+
+TEST(full_timeline_keeps_the_latest_crashes_and_adds_their_exit_codes)
+{
+    struct timeline *t = timeline_new();
+    struct timeline_node_event crash = {.kind = TIMELINE_CRASHED, .node = 1};
+    char *json;
+
+    for (crash.exit_code = 0; crash.exit_code <= 1; crash.exit_code++) {
+        for (crash.at_ms = -100; crash.at_ms < 0; crash.at_ms++) {
+            timeline_add_node_event(t, &crash);
+        }
+    }
+    json = timeline_answer(t, 0);
+    assert_int_equal(times(json, "\"exit_code\":1,"), TIMELINE_EVENTS_MAX);
+    assert_contains(json, "\"node_events\":[{\"age_ms\":1,");
+    free(json);
+    timeline_free(t);
+}
+
 static struct sample *sample_of(size_t stages, enum pipeline_state state, uint64_t taken_ms)
 {
     struct sample *sample = xcalloc(1, sizeof(*sample) + stages * sizeof(sample->stages[0]));
