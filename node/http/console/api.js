@@ -20,18 +20,26 @@ const latest = {
   keys: [],
 };
 
-function nameOf(id) {
-  const member = latest.members.find((m) => m.id === String(id));
-  return member && member.name ? `node ${id} (${member.name})` : `node ${id}`;
+const memberName = (id) => latest.members.find((m) => m.id === String(id))?.name;
+const isNameShared = (id, name) =>
+  latest.members.some((m) => m.name === name && m.id !== String(id));
+
+/* Ids are often random, so a node is called by its name. Nodes on one machine, or successive runs
+ * of a container, may share a name. `reported` is for a node that gossip may have forgotten. */
+function nameOf(id, reported = null) {
+  const name = reported ?? memberName(id);
+  if (!name) return `node ${id}`;
+  return isNameShared(id, name) ? `${name} (node ${id})` : name;
 }
 
-/* Returns only a node's name, for narrow places. Nodes on one machine may share a name, and are
- * then identified by their ids. */
-function shortNameOf(id) {
-  const name = latest.members.find((m) => m.id === String(id))?.name;
-  const isShared = latest.members.some((m) => m.name === name && m.id !== String(id));
-  return name && !isShared ? name : `node ${id}`;
-}
+/* Returns either the name or the id, for narrow places. */
+const shortNameOf = (id) => isNameShared(id, memberName(id)) ? `node ${id}` : nameOf(id);
+
+/* Applies nameOf to each "node ID (NAME)" in a sentence of the node. The sentence may quote a
+ * user's text, so only the id and name of a known node are replaced. */
+const withNames = (text) => text.replace(/\bnode (\d+) \(([^()]+)\)/g, (mention, id, name) =>
+  memberName(id) === name || nodeEvents.some((event) => event.node === id && event.name === name)
+    ? nameOf(id, name) : mention);
 
 const ownInfo = () => latest.infos.get(latest.members.find((m) => m.self)?.id)?.info;
 

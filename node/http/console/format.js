@@ -9,6 +9,8 @@ const compact = new Intl.NumberFormat("en", {notation: "compact", maximumFractio
 
 const count = orUnknown((number) => Math.round(number).toLocaleString("en"));
 const plural = (number, one, many = `${one}s`) => `${count(number)} ${number === 1 ? one : many}`;
+const percent = (number) => `${number}%`;
+const milliseconds = (ms) => `${count(ms)} ms`;
 
 /* A rate needs two answers. */
 const MEASURING = "measuring";

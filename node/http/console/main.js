@@ -127,7 +127,7 @@ at("login").addEventListener("submit", (event) => {
 addEventListener("resize", show);
 addEventListener("hashchange", () => {
   show();
-  at("details")?.scrollIntoView({block: "nearest"});
+  document.querySelector("#details, .peers .charts")?.scrollIntoView({block: "nearest"});
 });
 // Data becomes stale without any event, and browsers delay the timers of a hidden page.
 setInterval(showVerdict, 1000);

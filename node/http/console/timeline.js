@@ -1,4 +1,4 @@
-/* The last 15 minutes: charts of rates and backlog, and the list of faults and recoveries. The
+/* The last 15 minutes: charts of rates and backlog, and the list of recent events. The
  * node keeps this timeline, so it is complete as soon as the page opens. Times are those of
  * Date.now(), computed from the ages that the node reports. */
 
@@ -7,18 +7,25 @@ const CHART_MAX_MS = 900000;
 // A chart's line is interrupted where its points are further apart than this.
 const CHART_GAP_MS = 20000;
 const CHANGES_SHOWN_MAX = 20;
+const NODE_CHANGES = {joined: ["good", "The node has joined the cluster."],
+  left: ["none", "The node has left the cluster."],
+  died: ["bad", "The node has stopped responding, without leaving the cluster."]};
 
 let storedPoints = new Map(); // By stage, the node's samples as points.
 let polledPoints = new Map(); // By stage, the points of this page's own polls.
-let changes = []; // The node's events, newest first, each with its time.
+let changes = []; // The changes of the stages' states, newest first, each with its time.
+let nodeEvents = []; // The joins, departures and crashes, in the same form.
 
 const progressOf = (row) => ({processed: processedRate(row), waiting: row.waiting_records ?? null});
 
 function recordTimeline(timeline, time) {
   storedPoints = new Map(timeline.stages.map((stage) => [stage.name, stage.samples.map((sample) =>
     ({time: time - sample.age_ms, rate: sample.rate_out, rateIn: sample.rate_in,
-      batches: sample.backlog_batches, ...progressOf(sample)}))]));
-  changes = timeline.events.map((event) => ({...event, time: time - event.age_ms}));
+      batches: sample.backlog_batches, ...progressOf(sample),
+      pressure: sample.wait_percent ?? null, alignment: sample.alignment_ms ?? null}))]));
+  const withTime = (event) => ({...event, time: time - event.age_ms});
+  changes = timeline.events.map(withTime);
+  nodeEvents = (timeline.node_events ?? []).map(withTime);
 }
 
 /* Until the page has measured a rate, it uses the node's latest sample if that is recent. */
@@ -34,7 +41,7 @@ function recordPoints(stages, time) {
   polledPoints = new Map(stages.map((stage) => [stage.name, [
     ...(polledPoints.get(stage.name) ?? []).filter((point) => time - point.time <= CHART_MAX_MS),
     {time, rate: stageRate(stage, "records_out"), batches: stage.backlog?.batches ?? null,
-      ...progressOf(stage)}]]));
+      ...progressOf(stage), ...peerFigures(stage)}]]));
 }
 
 /* The page's own points continue the node's samples up to the present. They also provide a chart
@@ -61,8 +68,9 @@ function stateAgeMs(stage) {
   return first ? Math.max(0, Date.now() - first.time) : null;
 }
 
-/* Draws one field of a stage's points on a scale from 0 to its peak, and shades its faults. */
-function chart(stage, field, title, format) {
+/* Draws one field of a stage's points and shades its faults. The scale runs from 0 to `top`, or
+ * by default to the peak. */
+function chart(stage, field, title, format, top = 0) {
   const points = pointsOf(stage);
   const endMs = points.at(-1).time;
   const spanMs = Math.max(CHART_MIN_MS, endMs - points[0].time);
@@ -74,7 +82,7 @@ function chart(stage, field, title, format) {
     if (point[field] === null) return;
     const before = points[i - 1];
     if (!before || before[field] === null || point.time - before.time > CHART_GAP_MS) runs.push([]);
-    runs.at(-1).push([x(point.time), (98 - 84 * point[field] / (peak || 1)).toFixed(1)]);
+    runs.at(-1).push([x(point.time), (98 - 84 * point[field] / (top || peak || 1)).toFixed(1)]);
   });
   const line = (run) => `M${run.join("L")}`;
   const area = (run) => `${line(run)}V100H${run[0][0]}Z`;
@@ -99,19 +107,46 @@ function changeText(change) {
   const cause = change.summary ?? change.cause;
   const isCurrent = latest.pipeline.faults.some((fault) => fault.stages.includes(change.stage) &&
     (fault.cause === cause || change === changes.find((c) => c.stage === change.stage)));
-  return isCurrent ? make("span", "label", "See the banner above.") : cause;
+  return isCurrent ? make("span", "label", "See the banner above.") : cause && withNames(cause);
+}
+
+/* A fault also ends when its programs are killed or give up. A stage has therefore recovered only
+ * if it has caught up, or if records have moved again before its next fault. */
+function outcomeBadge(change) {
+  const peers = latest.pipeline.stages.filter(({name}) => name === change.stage).flatMap(peersOf);
+  if (peers.some((peer) => peer.lost_ms !== null &&
+      Math.abs(latest.receivedMs - peer.lost_ms - change.time) < RECENT_LOSS_MS)) {
+    return badge("warn", "messages lost");
+  }
+  const next = changes.findLast(({stage, time}) => stage === change.stage && time > change.time);
+  const hasMoved = storedPoints.get(change.stage)?.some(({time, rate, processed}) =>
+    time > change.time && time < (next?.time ?? Infinity) && (rate > 0 || processed > 0));
+  const stillHangs = !next && peers.some(isUnresponsive);
+  return (hasMoved || change.previous === "behind") && !stillHangs
+    ? badge("good", "recovered") : badge("none", "ended");
+}
+
+const changeCells = (change) =>
+  [hasFault(change) ? stageBadge(change) : outcomeBadge(change), "", changeText(change)];
+
+function nodeEventCells(event) {
+  const [tone, text] = NODE_CHANGES[event.kind] ??
+    ["bad", `The program has ended with ${exitText(event) ?? "an unknown exit code"}.`];
+  return [badge(tone, event.kind), nameOf(event.node, event.name), text];
 }
 
 function showChanges() {
-  const rows = changes.filter((change) => hasFault(change) ||
+  const faults = changes.filter((change) => hasFault(change) ||
     (change.previous && hasFault({state: change.previous})));
+  // Each list has its own limit, so that a rolling update cannot displace the faults.
+  const rows = [faults, nodeEvents].flatMap((list) => list.slice(0, CHANGES_SHOWN_MAX))
+    .sort((a, b) => b.time - a.time);
   showSection("changes", rows.length > 0);
-  fill(at("changes"), [["Time", ""], ["Stage", ""], ["State", ""], ["Cause", "text wide"]],
-    rows.slice(0, CHANGES_SHOWN_MAX), (change) => [
-      make("span", "", new Date(change.time).toLocaleTimeString("en-GB"), " ",
-        make("span", "label", `${age(Math.max(0, Date.now() - change.time))} ago`)),
-      withAttributes(make("a", "", change.stage), {href: stageLink(change.stage)}),
-      hasFault(change) ? stageBadge(change)
-        : endedWithLoss(change) ? badge("warn", "messages lost") : badge("good", "recovered"),
-      changeText(change)]);
+  fill(at("changes"),
+    [["Time", ""], ["Stage", ""], ["Event", ""], ["Node", ""], ["Details", "text wide"]],
+    rows, (row) => [
+      make("span", "", new Date(row.time).toLocaleTimeString("en-GB"), " ",
+        make("span", "label", `${age(Math.max(0, Date.now() - row.time))} ago`)),
+      row.stage && withAttributes(make("a", "", row.stage), {href: stageLink(row.stage)}),
+      ...(row.kind ? nodeEventCells(row) : changeCells(row))]);
 }

@@ -46,7 +46,8 @@ function problems() {
   const {trouble, unanswered} = latest.pipeline;
   const nodes = latest.members.map(health).filter(([, , text]) => text !== null)
     .map(([tone, , text]) => ({tone, text}));
-  const found = [...stageProblems(), ...peerProblems(), ...groupProblems(), ...nodes];
+  const found = [...stageProblems(), ...peerProblems(), ...programProblems(), ...groupProblems(),
+    ...nodes];
   if (trouble !== null && !found.some(({text}) => text.includes(trouble))) {
     found.unshift({tone: "bad", text: `Commits are affected: ${trouble}`});
   }
@@ -61,7 +62,10 @@ function problems() {
     found.push({tone: "warn",
       text: `The checkpoints and KV entries are out of date: ${latest.detailsFailure}`});
   }
-  return found.sort((a, b) => TONES.indexOf(a.tone) - TONES.indexOf(b.tone));
+  found.sort((a, b) => TONES.indexOf(a.tone) - TONES.indexOf(b.tone));
+  // A stage's cause may be the note of one of its peers. Only the more urgent line is kept.
+  return found.filter((line, i) =>
+    !found.slice(0, i).some(({text, note}) => text === line.note || note === line.text));
 }
 
 function allClear() {
@@ -85,7 +89,8 @@ function showVerdict() {
   at("verdict").className = lines[0].tone;
   const shown = lines.filter((line, i) => i < PROBLEMS_SHOWN_MAX || line.isOpen);
   update(at("verdict"), ...shown.map(({tone, text, remedy = null, place = null}) =>
-    make("div", "problem", make("b", tone, text), remedy && make("div", "", remedy), place)));
+    make("div", "problem", make("b", tone, withNames(text)),
+      remedy && make("div", "", remedy), place)));
   if (lines.length > shown.length) {
     at("verdict").append(make("div", "problem label",
       `and ${lines.length - shown.length} more; select a stage to see all of its faults`));
@@ -96,12 +101,11 @@ function showSummary() {
   const {stages, voters, epoch} = latest.pipeline;
   const members = latest.members.filter((member) => member.state !== "left");
   const share = (label, part, all) => figure(label, `${part} of ${all}`, part < all ? "bad" : "");
-  const isHealthy = (stage) => !hasFault(stage) && !peersOf(stage).some(isPeerFaulty);
   const stored = stages.filter((stage) => stage.mode !== "at-most-once");
   const backlog = totalBacklogText(stored, latest.pipeline.unanswered.length > 0);
   update(at("summary"), ...[
     stages.length > 0 &&
-      share("Healthy stages", stages.filter(isHealthy).length, stages.length),
+      share("Healthy stages", stages.filter((stage) => !hasFault(stage)).length, stages.length),
     stored.length > 0 && figure("Backlog", backlog),
     voters.length > 0 && figure("Commit epoch", epoch),
     share("Live nodes", members.filter((member) => member.live).length, members.length),

@@ -60,7 +60,7 @@ class Console(ConsoleTest):
         page.wait_for("<script>document.title='x'</script>", "#keys")
         self.assertEqual(page.run("return document.title"), "Weft")
         self.assertEqual(page.run("return document.querySelectorAll('#keys b').length"), 0)
-        page.wait_for("node 1 (n1)\tnode 3 (n3)", "#flows")
+        page.wait_for("n1\tn3", "#flows")
         nodes[0].call("barrier")
         page.wait_for("committed", "#checkpoints")
         self.assertLessEqual({"Checkpoints", "Traffic between nodes", "KV entries"},
@@ -68,8 +68,9 @@ class Console(ConsoleTest):
         self.keep(page, "healthy")
 
         nodes[2].kill()
-        page.wait_for("node 3 (n3) is dead", "#verdict")
+        page.wait_for("n3 is dead", "#verdict")
         self.assertTrue(page.text("#nodes").startswith("n3 dead"), page.text("#nodes"))
+        page.wait_for("died\tn3", "#changes")
         self.keep(page, "dead")
         agree(nodes[:2], (1, 2))
 
@@ -78,11 +79,10 @@ class Console(ConsoleTest):
         wrong = {"gossip.advertise": "127.0.0.1:9"}
         page = self.browse(port_of(
             self.cluster.node(3, **{"admin.bind": "127.0.0.1:0", **wrong}).start()))
-        page.wait_for("node 3 (n3) is not healthy: other nodes cannot reach this node", "#verdict")
+        page.wait_for("n3 is not healthy: other nodes cannot reach this node", "#verdict")
         for node in nodes:
             node.kill()
-        page.wait_for("node 3 (n3) is active alone: lost contact with node 1 (n1), node 2 (n2)",
-                      "#verdict")
+        page.wait_for("n3 is active alone: lost contact with n1, n2", "#verdict")
 
     def test_verdict_is_red_when_all_nodes_are_live_but_cannot_commit(self):
         nodes = self.start_nodes(2, **{"admin.bind": "127.0.0.1:0"})
@@ -193,7 +193,7 @@ class Pipelines(ConsoleTest):
         wait_until("node 3 has published its backlog", lambda: one.get("load:backlog", 3))
         three.kill()
         self.banner_matches(page, "slow", "stalled", "n3", "dead", "stranded")
-        page.wait_for("node 3 (n3) is absent", "#voters")
+        page.wait_for("n3 is absent", "#voters")
         self.keep(page, "stranded")
 
     def test_branches_merges_and_cycles_are_drawn_until_the_data_is_stale(self):
@@ -217,8 +217,8 @@ class Pipelines(ConsoleTest):
         self.assertEqual(self.tone(page), "good")
         self.assertEqual(page.run("return document.querySelectorAll('.pipeline').length"), 1)
         self.open_stage(page, "a")
-        page.wait_for("pipe to c\tnode 2 (n2)\trunning", "#details")
-        page.wait_for("import\tnode 1 (n1)\trunning", "#details")
+        page.wait_for("pipe to c\tn2\trunning", "#details")
+        page.wait_for("import\tn1\trunning", "#details")
         self.assertRegex(page.text("#commits"), r"\na\t\d+\t.* ago")
         self.keep(page, "cycle")
 
@@ -251,24 +251,32 @@ class Pipelines(ConsoleTest):
         self.commit_to(node, "orders")
         page = self.browse(port_of(node))
         page.wait_for("The only stage is healthy", "#verdict")
-        self.assertNotIn("Recent faults and recoveries", self.headings(page))
+        self.assertNotIn("orders", page.text("#changes"))
 
         samples = [{"age_ms": 1000 * age, "rate_in": 200, "backlog_bytes": None,
                     "rate_out": 0 if 300 < age <= 420 else 200, "backlog_batches": None}
                    for age in range(895, 0, -5)]
+        mentions = "node 2 (n2) reports: bad node 2 (leaf)"
+        crash = {"age_ms": 410000, "kind": "crashed", "node": "9", "name": MARKUP, "stage": None,
+                 "exit_code": 7, "signal": None}
         events = [
             {"age_ms": 300000, "state": "ok", "previous": "stalled", "cause": None},
+            {"age_ms": 350000, "state": "stalled", "previous": "idle", "cause": mentions},
+            {"age_ms": 400000, "state": "idle", "previous": "stalled", "cause": None},
             {"age_ms": 420000, "state": "stalled", "previous": "ok", "cause": MARKUP},
             {"age_ms": 800000, "state": "ok", "previous": "idle", "cause": None}]
-        timeline = {"stages": [{"name": "orders", "samples": samples}],
+        timeline = {"stages": [{"name": "orders", "samples": samples}], "node_events": [crash],
                     "events": [{"stage": "orders", **event} for event in events]}
         page.run("const real = fetch; window.fetch = async (path, how) => path === 'v1/timeline' "
                  f"? Response.json({json.dumps(timeline)}) : real(path, how)")
         page.wait_for("last 15 min\npeak 200/s", ".stage")
         self.assertEqual([row.split("\t")[1:] for row in page.text("#changes tbody").splitlines()],
-                         [["orders", "recovered", "The stage is no longer stalled."],
-                          ["orders", "stalled", MARKUP]])
-        self.assertEqual(page.run("return document.querySelectorAll('.chart .bad').length"), 1)
+                         [["orders", "recovered", "", "The stage is no longer stalled."],
+                          ["orders", "stalled", "", "n2 reports: bad node 2 (leaf)"],
+                          ["orders", "ended", "", "The stage is no longer stalled."],
+                          ["", "crashed", MARKUP, "The program has ended with exit code 7."],
+                          ["orders", "stalled", "", MARKUP]])
+        self.assertEqual(page.run("return document.querySelectorAll('.chart .bad').length"), 2)
         self.assertEqual(self.tone(page), "good")
         self.keep(page, "timeline")
 
@@ -327,4 +335,4 @@ class DatabaseFaults(PostgresTest, ConsoleTest):
         page.wait_for("Busy threads\n4 of 4", ".stage")
         self.assertRegex(page.text(".stage"), r"Processed\n[1-9]")
         for worker in workers:
-            page.wait_for(f"pid {worker.process.pid}\tnode 1")
+            page.wait_for(f"pid {worker.process.pid}\tn1")

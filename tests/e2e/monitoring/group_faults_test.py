@@ -113,7 +113,7 @@ class Console(console_test.ConsoleTest):
         nodes = self.cluster.start(2, **HTTP)
         waiting, late = start_stuck_pair(self, nodes)
         page = self.browse(port_of(nodes[1]))
-        page.wait_for("node 1 (n1)\twaiting\t0\t8\nnode 2 (n2)\trunning\t1\t0", "#groups")
+        page.wait_for("n1\twaiting\t0\t8\nn2\trunning\t1\t0", "#groups")
         page.wait_for(f"member 1 (node 2) of group {late.group} to reach barrier 8", "#verdict")
         self.assertEqual(self.tone(page), "warn")
         self.keep(page, "group")
