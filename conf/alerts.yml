@@ -4,8 +4,14 @@
 groups:
   - name: weft
     rules:
+      # Peers with long rounds can look stalled at every scrape. The three minutes therefore begin
+      # again if the present stall is not the one of a minute ago. Stages without peers, and nodes
+      # of release 0.11 or earlier, do not report the age of a stall.
       - alert: WeftStageStalled
-        expr: max by (job, cluster, stage) (weft_stage_state{state="stalled"}) == 1
+        expr: >-
+          max by (job, cluster, stage) (weft_stage_state{state="stalled"}) == 1 unless (
+          max by (job, cluster, stage) (weft_stage_stuck_seconds) < 60 and
+          max by (job, cluster, stage) (weft_stage_state{state="stalled"} offset 1m) == 1)
         for: 3m
         annotations:
           summary: "Stage {{ $labels.stage }} is stalled; run `weft stages` to see why"
@@ -20,20 +26,28 @@ groups:
           summary: >-
             A program of stage {{ $labels.stage }} has failed, or has set records aside; run
             `weft stages` to see which
+      # As in WeftStageStalled, a series of short stalls does not count as a long one.
       - alert: WeftPeerStuck
-        expr: max by (job, cluster, stage, id, name, state) (weft_stage_peer_stuck)
+        expr: >-
+          max by (job, cluster, stage, id, name, state) (weft_stage_peer_stuck)
+          unless on (job, cluster, stage) (
+          max by (job, cluster, stage) (weft_stage_stuck_seconds) < 60 and
+          max by (job, cluster, stage) (weft_stage_peer_stuck offset 1m))
         for: 3m
         annotations:
           summary: >-
             The peer of {{ $labels.stage }} on node {{ $labels.id }} ({{ $labels.name }}) is
             {{ $labels.state }}; run `weft stages` to see why
-      # A container returns with a new id, and its node cannot be scraped in the meantime.
+      # A container returns with a new id, and its node cannot be scraped in the meantime. The
+      # range is twice Kubernetes' longest back-off. Nodes of release 0.11 report only the count.
       - alert: WeftPeerCrashLoop
-        expr: max by (job, cluster, stage, name) (max_over_time(weft_stage_peer_crashes[2m])) >= 3
+        expr: >-
+          max by (job, cluster, stage, name) (max_over_time(weft_stage_peer_crashes[10m])) >= 3
+          unless max by (job, cluster, stage, name) (max_over_time(weft_crash_loop[10m])) == 0
         annotations:
           summary: >-
-            The peer of {{ $labels.stage }} on {{ $labels.name }} has crashed {{ $value }} times;
-            check the log of its program
+            The {{ with $labels.stage }}peer of {{ . }}{{ else }}program{{ end }} on
+            {{ $labels.name }} has crashed {{ $value }} times; check its log
       - alert: WeftNodeDown
         expr: up{job="weft"} == 0
         for: 2m

@@ -210,11 +210,42 @@ class AlertRules(unittest.TestCase):
                         for name in values for node in "ab"},
                        WeftKeysFailing=(5, 6), WeftDatabaseBacklogGrowing=minutes)
 
-    def test_peer_is_reported_if_it_stays_stuck_or_keeps_crashing(self):
+    def test_peer_of_release_0_11_is_reported_if_it_stays_stuck_or_keeps_crashing(self):
         self.check({'weft_stage_peer_stuck{id="1"}': "1 stale 1 1 1 1 stale",
                     'weft_stage_peer_crashes{id="2",name="b"}': "1 2 2 stale",
                     'weft_stage_peer_crashes{id="3",name="b"}': "_ _ _ 3 3 3 3"},
                    WeftPeerStuck=(5,), WeftPeerCrashLoop=range(3, 7))
+
+    def check_stalls(self, ages, minutes):
+        """A peer has stalled its stage for so many seconds at each scrape."""
+        self.check({
+            'weft_stage_stuck_seconds{stage="s"}': " ".join(map(str, ages)),
+            'weft_stage_state{stage="s",state="stalled"}':
+                " ".join("1" if age else "0" for age in ages),
+            'weft_stage_peer_stuck{stage="s",id="1"}':
+                " ".join("1" if age else "stale" for age in ages),
+        }, WeftStageStalled=minutes, WeftPeerStuck=minutes)
+
+    def test_rounds_that_look_stalled_at_every_scrape_fire_nothing(self):
+        for round_s in 40, 60, 170:
+            self.check_stalls([(7 + 60 * minute) % round_s for minute in range(15)], ())
+
+    def test_one_long_stall_of_peers_is_reported(self):
+        self.check_stalls([0, 10, 70, 130, 190, 250, 0], (4, 5))
+        self.check_stalls([10, 30, 10, 70, 130, 190, 250, 0], (6,))
+
+    def test_crash_loop_does_not_flap_during_a_back_off_of_five_minutes(self):
+        """Either no node can be scraped during the back-off, or the oldest crash expires."""
+        for crashes, is_loop in (("3 stale _ _ _ _ ", "1 stale _ _ _ _ "),
+                                 ("3 3 3 2 2 2 ", "1 1 1 0 0 0 ")):
+            count = {'weft_stage_peer_crashes{name="b"}': (4 * crashes).strip()}
+            self.check(count, WeftPeerCrashLoop=range(24))
+            self.check({**count, 'weft_crash_loop{name="b"}': (4 * is_loop).strip()},
+                       WeftPeerCrashLoop=range(24))
+
+    def test_crashes_that_are_no_loop_fire_nothing(self):
+        self.check({'weft_stage_peer_crashes{name="b"}': "3 3 3",
+                    'weft_crash_loop{name="b"}': "0 0 0"})
 
     def test_failed_scrape_does_not_repeat_an_old_loss(self):
         self.check({'weft_stage_lost_records_total{stage="s"}': "0 7 7 7 7 7 7 stale" + 8 * " 7"},
