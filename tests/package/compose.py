@@ -330,9 +330,12 @@ class Peers(Project):
     directory = "docs/examples/peers"
     # A peer can leave between a sender's list and its send, which is then refused.
     refusal = r"nothing was sent to node \d+: that peer has left or was lost"
-    # These are arguments of `edit`. The program that hangs also ignores SIGTERM.
+    # These are arguments of `edit`. The programs that hang also ignore SIGTERM.
     hang = ("count.c", "counter.peers = ",
             "for (;;) nanosleep(&(struct timespec){1, 0}, NULL); counter.peers = ")
+    hang_after_opening = ("count.c", "wait_for_peers(&counter, wanted);",
+                          "wait_for_peers(&counter, wanted); "
+                          "for (;;) nanosleep(&(struct timespec){1, 0}, NULL);")
     crash = ("count.c", "send_round(&counter);",
              "send_round(&counter); static int rounds; if (++rounds == 4) abort();")
     wrong_seed = ("config/weft.ini", "peer:7741", "peer:7714")
@@ -371,6 +374,7 @@ class Peers(Project):
         working = self.container("peer").split()
         self.edit("update", "start_seconds=60", "start_seconds=35")
         for change, message in ((self.hang, "no program on this node has the stage open"),
+                                (self.hang_after_opening, "unhealthy: .*read"),
                                 (self.crash, "the new container has exited"),
                                 (self.wrong_seed, "seed")):
             self.edit(*change)
@@ -397,6 +401,17 @@ class Peers(Project):
         self.assertNotEqual(self.container("console"), console)
         for each in repaired:
             self.assertNotIn("dead", run("docker", "exec", each, "weft", "members"))
+
+    def test_update_replaces_programs_that_hang(self) -> None:
+        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
+        self.edit(*self.hang_after_opening)
+        self.compose("up", "--build", "--detach", "--scale", "peer=2")
+        broken = self.container("peer").split()
+        self.edit("count.c")
+        self.update()
+        repaired = self.container("peer").split()
+        self.assertEqual([each in broken for each in repaired], [False] * 2)
+        self.await_rounds(repaired)
 
     def test_peers_keep_counting_while_others_join_and_restart(self) -> None:
         self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
