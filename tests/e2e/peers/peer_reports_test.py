@@ -73,31 +73,23 @@ class Waits(ClusterTest, Handles):
         for stage in "c-list", "c-paused":
             self.start_process([program, nodes[0].socket, stage])
         lister = self.start_peer(nodes[0], "peers.list(2)")
-        handles = {}
-        for stage in "idle", "late", "paused":
-            handles[stage] = [weft.connect(node.socket).peers(stage, LIMIT_S, align=True)
-                              for node in nodes]
-            for peers in handles[stage]:
-                self.addCleanup(peers.close)
-                peers.list(2)
-                peers.fan_out_barrier([1], 1)
-            for _ in nodes:
-                handles[stage][0].recv()
-        waiting = handles["late"][0]
-        waiting.resume()
-        waiting.fan_out_barrier([1], 2)
-        waiting.recv()
-        handles["paused"][0].send_to(1, b"x")
-        handles["paused"][0].flush()
+        idle = [weft.connect(node.socket).peers("idle", LIMIT_S, align=True) for node in nodes]
+        for peers in idle:
+            self.addCleanup(peers.close)
+            peers.list(2)
+            peers.fan_out_barrier([1], 1)
+        for _ in nodes:
+            idle[0].recv()
 
         wait_until("all waits are shown", lambda: shown(nodes[1], "state") == {
             "c-list": ["waiting"], "c-paused": ["blocking"], self.stage(): ["waiting"],
-            "idle": ["running", "running"], "late": ["waiting", "blocking"],
-            "paused": ["blocking", "running"]})
-        self.assertIn('weft_stage_alignment_seconds_count{stage="late"} 1\n', metrics(nodes[0]))
+            "idle": ["running", "running"]})
+        idle[0].resume()
+        wait_until("the alignment is counted", lambda:
+                   'weft_stage_alignment_seconds_count{stage="idle"} 1\n' in metrics(nodes[0]))
         lister.send_signal(signal.SIGSTOP)
         self.open(nodes[1]).send_to(1, b"x")
         wait_until("the frozen peer is no longer excused",
                    lambda: shown(nodes[1], "state")[self.stage()][0] == "unresponsive")
-        wait_until("the culprit is exported",
-                   lambda: 'stage="late",id="2",name="n2",state="blocking"} 1' in metrics(nodes[0]))
+        wait_until("the culprit is exported", lambda:
+                   'stage="c-paused",id="1",name="n1",state="blocking"} 1' in metrics(nodes[0]))

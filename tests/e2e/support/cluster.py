@@ -63,6 +63,7 @@ class Node:
         }
         seeds = settings.pop("seeds") if "seeds" in settings else cluster.seeds()
         self.launcher = settings.pop("launcher", [])  # what starts it elsewhere
+        self.program = settings.pop("program", [])  # The command after `weft run --`.
         self.weft = settings.pop("weft", WEFT)  # the program
         if self.weft == WEFT:  # earlier releases do not know it
             self.settings["admin.bind"] = ""
@@ -80,6 +81,8 @@ class Node:
             args += ["-s", f"{key}={value}"]
         for seed in self.seeds:
             args += ["-s", f"cluster.seed={seed}"]
+        if self.program:
+            args += ["--", *self.program]
         with open(self.log_path, "ab") as log:
             self.process = Process(args, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         if wait:

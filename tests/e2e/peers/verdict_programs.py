@@ -1,0 +1,122 @@
+"""The Python peers of verdicts_test.py, which run on the nodes 1 and 2 and mostly sleep.
+
+usage: verdict_programs.py FUNCTION [NUMBER...]
+"""
+
+import contextlib
+import signal
+import sys
+import time
+
+import weft
+
+NODES = [1, 2]
+LIFETIME_S = 900
+
+
+def join(stage="count", **options):
+    peers = weft.connect().peers(stage, **options)
+    peers.list(len(NODES))
+    print("the peer has joined", flush=True)
+    return peers
+
+
+def align(peers, record_s=0):
+    """Sends a barrier, and receives until it has those of all nodes."""
+    peers.fan_out_barrier(NODES, 1)
+    awaited = set(NODES)
+    while awaited:
+        message = peers.recv()
+        if message.kind == "barrier":
+            awaited.remove(message.sender)
+        else:
+            time.sleep(record_s)
+
+
+def read(record_s=0):
+    with join() as peers:
+        signal.signal(signal.SIGTERM, lambda *_: peers.leave())
+        for _ in peers:
+            time.sleep(record_s)
+
+
+def flood():
+    """Sends up to 400 kB/s to node 2, and tries again after any failure."""
+    peers = join()
+    while True:
+        with contextlib.suppress(weft.PeerError, TimeoutError):
+            peers.send_to(2, bytes(40_000))
+        peers.drain()
+        time.sleep(0.1)
+
+
+def trickle(node):
+    """Sends too little to be held back, and never receives."""
+    peers = join()
+    while True:
+        peers.send_to(int(node), b"row")
+        time.sleep(0.2)
+
+
+def rounds(record_s=0, compute_s=0.2):
+    peers = join(align=True)
+    while True:
+        for node in 10 * NODES:
+            peers.send_to(node, b"row")
+        align(peers, record_s)
+        peers.resume()
+        print("a round has ended", flush=True)
+        time.sleep(compute_s)
+
+
+def end_input():
+    peers = join(align=True)
+    peers.fan_out_barrier([1], 1)
+    for _ in peers:
+        pass
+
+
+def two_shuffles(hot_records):
+    first, second = join("first", align=True), join(align=True)
+    for records in 0, int(hot_records):
+        for _ in range(records):
+            first.send_to(2, b"row")
+        for peers in first, second:
+            align(peers, 0.1)
+            peers.resume()
+
+
+def omit_barrier():
+    """Takes part in one round, and then only receives."""
+    with join(align=True) as peers:
+        signal.signal(signal.SIGTERM, lambda *_: peers.leave())
+        align(peers)
+        peers.resume()
+        for message in peers:
+            if message.kind == "barrier":
+                print("the barrier is overdue", flush=True)
+            peers.resume()
+
+
+def omit_resume():
+    peers = join(align=True)
+    while True:
+        align(peers)
+
+
+def hang(after_s=0):
+    peers = join()
+    end = time.monotonic() + after_s
+    while time.monotonic() < end:
+        peers.recv()
+    time.sleep(LIFETIME_S)
+
+
+def fail():
+    join().close()
+    sys.exit(1)
+
+
+if __name__ == "__main__":
+    signal.alarm(LIFETIME_S)
+    globals()[sys.argv[1]](*map(float, sys.argv[2:]))
