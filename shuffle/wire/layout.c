@@ -164,7 +164,7 @@ static const struct field *layout_of(uint8_t tag)
         LAYOUT(SHARED, shared, U32(offset), U32(bytes), OPTIONAL);
         LAYOUT(FREE, free, BYTES(offsets));
         LAYOUT(PROGRESS, progress, U64(taken), U8(wait), U64(awaited), U64(alignments),
-                U64(aligned_ms), OPTIONAL);
+                U64(aligned_ms), OPTIONAL, U64(process));
         LAYOUT(GROUP_DATA, group_data, U64(run), U64(number), BYTES(records));
         LAYOUT(GROUP_MARK, group_mark, U64(run), U64(number), U64(meet.id),
                 CODE(meet.kind, SHUFFLE_MEET_BARRIER, SHUFFLE_MEET_FINAL), OPTIONAL);

@@ -117,4 +117,5 @@ struct shuffle_wire_progress {
     /* An alignment lasts while any sender is paused. These fields add up the completed ones. */
     uint64_t alignments;
     uint64_t aligned_ms;
+    uint64_t process; /* The same for all handles of one process, or 0 if it is unknown. */
 };

@@ -314,6 +314,7 @@ bool peer_handle_pop(struct peer_handle *h, struct weft_message *message)
     size_t queued_bytes = h->sink.inbox.queued_bytes;
     bool is_found = peer_inbox_pop(&h->sink.inbox, message);
 
+    h->sink.is_idle = !is_found;
     if (!is_found) {
         h->sink.was_starved = true;
     } else if (message->kind == WEFT_MESSAGE_BARRIER) {
@@ -413,6 +414,7 @@ void peer_handle_resume(struct peer_handle *h, uint64_t node)
     }
     if (h->sink.is_aligning && !has_paused) {
         h->sink.is_aligning = false;
+        h->sink.departed = 0;
         h->sink.progress.alignments++;
         h->sink.progress.aligned_ms += peer_handle_now_ms(h) - h->alignment_began_ms;
     }

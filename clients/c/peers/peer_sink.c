@@ -111,20 +111,34 @@ static void queue_due_credit(struct peer_sink *sink)
     }
 }
 
-/* Returns a peer whose barrier is still missing from the current alignment, or 0. Only the program
- * knows which senders take part. This function expects a barrier from all senders in the first
- * alignment, and later only from senders that have taken part before. */
+/* Only the program knows which senders take part in an alignment. The handle expects a barrier
+ * from all senders in the first alignment, and later only from those that have taken part. */
+static bool expects_barrier(const struct peer_sink *sink, const struct peer_queue *q)
+{
+    return !q->is_paused && (q->was_resumed || sink->progress.alignments == 0);
+}
+
+/* Returns a peer whose barrier is still missing from the current alignment, or 0. A peer that has
+ * gone counts only if the program has all other barriers, and still tries to receive. */
 static uint64_t find_missing_barrier(const struct peer_sink *sink)
 {
+    uint64_t absent = 0;
+
+    if (peer_inbox_find(&sink->inbox, sink->departed) == NULL) {
+        absent = sink->departed;
+    }
     for (size_t i = 0; i < sink->inbox.count; i++) {
         const struct peer_queue *q = sink->inbox.queues[i];
-        bool is_expected = q->was_resumed || sink->progress.alignments == 0;
 
-        if (is_expected && !q->is_paused && peer_list_contains(&sink->peers, q->node)) {
+        if (!expects_barrier(sink, q)) {
+            continue;
+        }
+        if (peer_list_contains(&sink->peers, q->node)) {
             return q->node;
         }
+        absent = q->node;
     }
-    return 0;
+    return sink->is_idle ? absent : 0;
 }
 
 static struct shuffle_wire_progress describe_progress(const struct peer_sink *sink)
@@ -151,7 +165,8 @@ static void queue_progress(struct peer_sink *sink)
     const struct shuffle_wire_progress progress = describe_progress(sink);
     bool has_changed = progress.taken != sink->reported.taken ||
                        progress.wait != sink->reported.wait ||
-                       progress.alignments != sink->reported.alignments;
+                       progress.alignments != sink->reported.alignments ||
+                       progress.process != sink->reported.process;
 
     if (sink->may_report && (has_changed || progress.wait != SHUFFLE_PEER_WAIT_NONE)) {
         sink->reported = progress;
@@ -238,6 +253,9 @@ void peer_sink_sweep(struct peer_sink *sink)
         const struct peer_queue *q = sink->inbox.queues[i - 1];
 
         if (q->first == NULL && !q->is_paused && !peer_list_contains(&sink->peers, q->node)) {
+            if (expects_barrier(sink, q)) {
+                sink->departed = q->node;
+            }
             close_account(sink, q);
             peer_inbox_remove(&sink->inbox, i - 1);
         }

@@ -39,6 +39,8 @@ struct peer_sink {
     /* The alignment statistics and the wait status, to be sent in the next PROGRESS frame. */
     struct shuffle_wire_progress progress;
     bool is_aligning;
+    uint64_t departed; /* An expected sender that has gone since the latest alignment, or 0. */
+    bool is_idle; /* The latest receive found no message. */
     bool was_starved; /* At least one receive came up empty after the latest periodic report. */
     bool is_neglected; /* The inbox is full, and its reader is blocked on another handle. */
     uint64_t changes; /* Increases whenever a blocked call should try again. */

@@ -200,7 +200,11 @@ static const struct golden goldens[] = {
         {"PROGRESS",
                 "00000022 54 0700000000000000 04 0300000000000000 0200000000000000 "
                 "0900000000000000",
-                FRAME(progress, 7, 4, 3, 2, 9), 33, TAIL_GROWS},
+                FRAME(progress, 7, 4, 3, 2, 9, 0), 33, TAIL_GROWS},
+        {"PROGRESS with a process",
+                "0000002a 54 0700000000000000 04 0300000000000000 0200000000000000 "
+                "0900000000000000 0501000000000000",
+                FRAME(progress, 7, 4, 3, 2, 9, 261), 33, TAIL_GROWS},
         {"CREDIT with a window", "00000015 50 0300000000000000 0000040000000000 00400000",
                 FRAME(credit, 3, 256 << 10, 16 << 10, 0), 16, TAIL_GROWS},
         {"CREDIT with a held record",

@@ -107,6 +107,7 @@ class Inbox:
         self.was_starved = False
         self.alignments = 0, 0.0  # The number of completed alignments, and their total seconds.
         self._alignment_began_at: Optional[float] = None
+        self._departed = 0  # An expected sender that has gone since the latest alignment.
         self._batch: list[Message] = []  # The list that `rest` iterates over.
         self._clock = itertools.count(1)
 
@@ -376,7 +377,7 @@ class Inbox:
         """Completes the current alignment, unless a sender is still paused."""
         began_at, (count, seconds) = self._alignment_began_at, self.alignments
         if began_at is not None and not any(queue.is_stopped for queue in self.queues.values()):
-            self._alignment_began_at = None
+            self._alignment_began_at, self._departed = None, 0
             self.alignments = count + 1, seconds + time.monotonic() - began_at
 
     def awaits_alignment(self) -> bool:
@@ -385,11 +386,23 @@ class Inbox:
         is_ready = self.is_in_turn or any(queue.chunks and not queue.is_stopped for queue in queues)
         return any(map(self.is_paused, queues)) and (self.was_starved or not is_ready)
 
+    def _expects_barrier(self, queue: Queue) -> bool:
+        """After the first alignment, only senders that took part in an earlier one are expected."""
+        return not queue.is_stopped and (queue.was_resumed or not self.alignments[0])
+
+    def remove(self, queue: Queue) -> None:
+        """Frees the empty queue of a peer that has gone."""
+        if self._expects_barrier(queue):
+            self._departed = queue.node
+        del self.queues[queue.node]
+
     def find_missing_barrier(self, peers: list[int]) -> int:
-        """Returns a peer whose barrier has not been received yet, or 0. After the first alignment,
-        only senders that took part in an earlier one are considered."""
-        for node in peers:
-            queue = self.queues.get(node)
-            if queue and not queue.is_stopped and (queue.was_resumed or not self.alignments[0]):
-                return node
-        return 0
+        """Returns a peer whose barrier has not been received yet, or 0. A peer that has gone counts
+        only if the program has all other barriers, and still tries to receive."""
+        absent = 0 if self._departed in self.queues else self._departed
+        for node in sorted(self.queues):
+            if self._expects_barrier(self.queues[node]):
+                if node in peers:
+                    return node
+                absent = node
+        return absent if self._is_idle else 0

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import math
 import operator
+import os
 import re
 import struct
 from collections import deque
@@ -454,7 +455,7 @@ class PeerCore(Stream):
                 if queue.received_bytes:
                     # Return all credit, so that the node drops its state for this sender.
                     self._send_credit(queue, queue.received_bytes)
-                del self.inbox.queues[node]
+                self.inbox.remove(queue)
         unused = [self.streams[node] for node in self.streams.keys() - self.peers
                   if now >= self.streams[node].used_at + UNUSED_S]
         for stream in unused:
@@ -549,7 +550,7 @@ class PeerCore(Stream):
         (wait, awaited), (alignments, seconds) = self._find_wait(), self.inbox.alignments
         taken = self.acknowledged() if is_all_read else self.inbox.taken_records()
         progress = wire.PROGRESS_FIELDS.pack(taken, wait, awaited, alignments,
-                                             round(1000 * seconds))
+                                             round(1000 * seconds), os.getpid())
         if self._progress is not None and (progress != self._progress or (wait and repeats_wait)):
             self.output += wire.frame(wire.PROGRESS, progress)
             self._progress = progress
