@@ -121,6 +121,13 @@ struct shuffle_sink_progress {
     uint64_t wait_began_ms;
     uint64_t taken_ms; /* When a report last showed that the program had read something. */
     uint64_t taken_per_minute; /* The program's reading rate as of `taken_ms`. */
+    /* The rate is measured from the first of these samples. The second one will replace it. */
+    struct shuffle_taken_sample {
+        uint64_t at_ms;
+        uint64_t taken;
+    } rate_samples[2];
+    uint64_t sent_ms; /* When the program last sent a message. Written by route.c. */
+    uint64_t charged_ms; /* The part of the current alignment that is in the stage's `pairs`. */
     /* When the program was last responsive: reading a message, idle with nothing to read, or
      * blocked in a call on the handle. */
     uint64_t responsive_ms;

@@ -8,6 +8,7 @@ enum {
     USUAL_START_MS = 3000, /* A wait for peers is reported only once it lasts this long. */
     REPORT_INTERVAL_MS = 1000,
     WAIT_EXPIRY_MS = 4000,
+    RATE_PERIOD_MS = 5000, /* A rate covers between one and two of these periods. */
 };
 
 void shuffle_progress_invite(struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -21,14 +22,32 @@ void shuffle_progress_invite(struct shuffle_streams *st, struct shuffle_sink *si
     }
 }
 
+/* A single report would give a wrong rate, because a program often reads in bursts. */
+static void update_rate(struct shuffle_sink_progress *p, uint64_t taken, uint64_t now_ms)
+{
+    struct shuffle_taken_sample *first = &p->rate_samples[0];
+    struct shuffle_taken_sample *next = &p->rate_samples[1];
+
+    if (p->taken_ms == 0 || now_ms >= p->taken_ms + RATE_PERIOD_MS) {
+        /* The program has been idle, and began to read about one report ago. */
+        *first = (struct shuffle_taken_sample){
+                now_ms - MIN(now_ms, REPORT_INTERVAL_MS), p->latest.taken};
+        *next = *first;
+    } else if (now_ms >= next->at_ms + RATE_PERIOD_MS) {
+        *first = *next;
+        *next = (struct shuffle_taken_sample){now_ms, taken};
+    }
+    p->taken_per_minute =
+            (taken - first->taken) * 60000 / MAX(now_ms - first->at_ms, REPORT_INTERVAL_MS);
+}
+
 static void note_reading(
         struct shuffle_sink *sink, const struct shuffle_wire_progress *frame, uint64_t now_ms)
 {
     struct shuffle_sink_progress *p = &sink->progress;
 
     if (frame->taken > p->latest.taken) {
-        p->taken_per_minute = (frame->taken - p->latest.taken) * 60000 /
-                              MAX(now_ms - p->reported_ms, REPORT_INTERVAL_MS);
+        update_rate(p, frame->taken, now_ms);
         p->taken_ms = now_ms;
         p->responsive_ms = now_ms;
     }
@@ -41,6 +60,31 @@ static void note_reading(
         p->responsive_ms = now_ms;
     } else {
         p->responsive_ms = MAX(p->responsive_ms, sink->output.progress_ms);
+    }
+}
+
+/* Charges the time that the program has waited for barriers to the peer whose barrier was missing.
+ * An alignment during which the program keeps reading is charged only once it is complete. */
+static void charge_alignment(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_progress *frame)
+{
+    struct shuffle_sink_progress *p = &sink->progress;
+    const struct shuffle_wire_progress *waiting =
+            p->latest.wait == SHUFFLE_PEER_WAIT_BARRIER ? &p->latest : frame;
+    uint64_t waited_ms = 0;
+
+    if (frame->alignments > p->latest.alignments) {
+        waited_ms = MAX(frame->aligned_ms - p->latest.aligned_ms, p->charged_ms) - p->charged_ms;
+        p->charged_ms = 0;
+    } else if (frame->taken == p->latest.taken && waiting == &p->latest) {
+        waited_ms = st->now_ms - p->reported_ms;
+        p->charged_ms += waited_ms;
+    }
+    if (waiting->wait == SHUFFLE_PEER_WAIT_BARRIER && waiting->awaited != st->options.id &&
+            shuffle_streams_path_to(st, waiting->awaited) == SHUFFLE_PATH_CLEAR) {
+        shuffle_pair_add_wait(
+                shuffle_pairs_touch(&sink->stage->pairs, waiting->awaited, st->now_ms), st->now_ms,
+                waited_ms);
     }
 }
 
@@ -72,6 +116,7 @@ bool shuffle_progress_receive(
         return false;
     }
     note_reading(sink, &frame, st->now_ms);
+    charge_alignment(st, sink, &frame);
     note_waiting(sink, &frame, st->now_ms);
     sink->progress.latest = frame;
     sink->progress.reported_ms = st->now_ms;
@@ -124,6 +169,45 @@ uint8_t shuffle_progress_wait(const struct shuffle_sink *sink, uint64_t now_ms)
         return SHUFFLE_PEER_WAIT_NONE;
     }
     return sink->progress.latest.wait;
+}
+
+/* A handle that sends no reports acknowledges records only while its program calls it. */
+uint64_t shuffle_progress_read_ms(const struct shuffle_sink *sink)
+{
+    if (!sink->progress.is_reported) {
+        return MAX(sink->attached_ms, sink->output.progress_ms);
+    }
+    return MAX(sink->attached_ms, sink->progress.taken_ms);
+}
+
+static bool waits_for_others(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink, uint64_t now_ms)
+{
+    uint8_t wait = shuffle_progress_wait(sink, now_ms);
+
+    if (wait == SHUFFLE_PEER_WAIT_BARRIER) {
+        return sink->progress.latest.awaited != st->options.id;
+    }
+    return wait == SHUFFLE_PEER_WAIT_RECEIVER || wait == SHUFFLE_PEER_WAIT_PEERS;
+}
+
+struct shuffle_process_progress shuffle_progress_of_process(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink, uint64_t now_ms)
+{
+    struct shuffle_process_progress process = {.moved_ms = 0};
+
+    for (const struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
+        if (!shuffle_sink_is_handle(s) ||
+                s->progress.latest.process != sink->progress.latest.process) {
+            continue;
+        }
+        process.moved_ms = MAX(process.moved_ms, shuffle_progress_read_ms(s));
+        process.moved_ms = MAX(process.moved_ms, s->progress.sent_ms);
+        if (s != sink && waits_for_others(st, s, now_ms)) {
+            process.waits_in = s->stage;
+        }
+    }
+    return process;
 }
 
 uint64_t shuffle_progress_missing_peers(const struct shuffle_stage *stage, uint64_t now_ms)

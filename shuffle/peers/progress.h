@@ -32,5 +32,18 @@ uint64_t shuffle_progress_silent_ms(const struct shuffle_sink *sink, uint64_t no
 /* Returns what the program is waiting for, or SHUFFLE_PEER_WAIT_NONE if the report has expired. */
 uint8_t shuffle_progress_wait(const struct shuffle_sink *sink, uint64_t now_ms);
 
+/* Returns the time at which the program last read a message of this stage, or else opened it. */
+uint64_t shuffle_progress_read_ms(const struct shuffle_sink *sink);
+
+struct shuffle_process_progress {
+    uint64_t moved_ms; /* When the process last opened a stage, or read or sent a message. */
+    const struct shuffle_stage *waits_in; /* Another stage in which it waits for peers, or NULL. */
+};
+
+/* Combines the progress of all handles in the process of this one. Libraries before release 0.12 do
+ * not identify their process, so their handles on a node count as one process. */
+struct shuffle_process_progress shuffle_progress_of_process(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink, uint64_t now_ms);
+
 /* Returns how many peers the local program is still waiting for, or 0 in the first few seconds. */
 uint64_t shuffle_progress_missing_peers(const struct shuffle_stage *stage, uint64_t now_ms);

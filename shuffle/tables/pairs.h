@@ -1,5 +1,5 @@
-/* Statistics about the local peer of a stage and each other peer: waits for credit, and losses.
- * They outlast the streams, which a flush or a failure ends. */
+/* Statistics about the local peer of a stage and each other peer: waits for credit or barriers, and
+ * losses. They outlast the streams, which a flush or a failure ends. */
 #pragma once
 
 #include <stdbool.h>
