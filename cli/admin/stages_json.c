@@ -360,10 +360,15 @@ static void put_notes(FILE *out, struct json_object *answer)
     struct json_object *stages = json_field(answer, "stages");
     struct json_object *unanswered = json_field(answer, "unanswered");
     struct json_object *faults = json_field(answer, "faults");
+    struct json_object *crashed = json_field(answer, "crashed_programs");
     bool has_notes = false;
 
     for (size_t i = 0; i < json_count(faults); i++) {
         put_fault(out, json_item(faults, i));
+    }
+    for (size_t i = 0; i < json_count(crashed); i++) {
+        begin_note(out, &has_notes, json_text(json_item(crashed, i), "note"));
+        (void)fputc('\n', out);
     }
     if (json_text(answer, "trouble").size > 0) {
         begin_note(out, &has_notes, bytes_text("cluster"));
@@ -487,9 +492,12 @@ static void put_peers(FILE *out, struct json_object *stage, const struct columns
     end_note(out, "\nThe peers of ", json_text(stage, "name"));
     columns_finish(&c, out);
     for (size_t i = 0; i < json_count(peers); i++) {
-        if (json_text(json_item(peers, i), "note").size > 0) {
+        struct bytes note = json_text(json_item(peers, i), "note");
+
+        /* The stage's cause is printed with the faults. */
+        if (note.size > 0 && !bytes_equal(note, json_text(stage, "cause"))) {
             begin_note(out, &has_notes, json_text(stage, "name"));
-            end_note(out, ": ", json_text(json_item(peers, i), "note"));
+            end_note(out, ": ", note);
         }
     }
 }

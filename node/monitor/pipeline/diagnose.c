@@ -13,6 +13,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/complete.h"
+#include "node/monitor/pipeline/peers_json.h"
 #include "shuffle/wire/legacy_texts.h"
 
 enum {
@@ -134,6 +135,9 @@ static struct finding find_fault(const struct pipeline_stage *stage)
             NULL};
     bool has_sink = has_running_sink(stage);
 
+    if (stage->verdict.is_crash_loop) {
+        found.fault = FAULT_CRASH_LOOP;
+    }
     for (size_t i = 0; i < stage->sinks_count; i++) {
         const struct pipeline_sink *sink = &stage->sinks[i];
         enum pipeline_fault fault = pipeline_fault_of(stage, sink, has_sink);
@@ -368,6 +372,7 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
     case FAULT_BEHIND:
         describe_behind(d, n, view, sink);
         break;
+    case FAULT_CRASH_LOOP:
     case FAULT_NO_WORKER:
     case FAULT_WAIT:
     case FAULT_FULL:
@@ -405,6 +410,16 @@ static void describe_source(struct pipeline_diagnosis *d, const struct node *n,
                 stage->name);
         say_text(d, " ", source->row.name);
     }
+}
+
+static void describe_peer(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_peer *peer)
+{
+    struct error note;
+
+    pipeline_peer_note(n, peer, &note);
+    d->node = peer->node;
+    say(d, "%s", note.text);
 }
 
 /* A slow disk is not a fault of the stage, but it explains why commits are rare. */
@@ -552,6 +567,8 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         say(result, " is full: %s", stage->full_status);
     } else if (found.fault == FAULT_WAIT) {
         describe_wait(result, n, view, &stage->wait);
+    } else if (stage->verdict.named != NULL) {
+        describe_peer(result, n, stage->verdict.named);
     } else if (stage->has_database && stage->has_unknown_backlog && !result->has_sink) {
         say(result, "no worker is running, so the backlog in the database is unknown");
     } else {

@@ -13,12 +13,13 @@
  *   stalled   the stage has been waiting for some seconds, and the directory of a sink is full
  *   stalled   the stage has been waiting for some seconds, for any other reason
  *   stalled   no PostgreSQL worker is running, and the backlog in the database is unknown
+ *   failing   a peer keeps crashing
  *   failing   a program reports an error, a named source has crashed, or records have been set
  *             aside
  *   behind    a batch has been waiting for more than PIPELINE_BEHIND_MS
  *
  * A few failing keys change no state, so that they cannot hide a worse fault. They are a cause.
- * The same holds for a full connection.
+ * The same holds for a full connection, and for a peer that is slow or unresponsive.
  *
  * A stage waits only while a program needs it, so a finished job is idle and not stalled. If
  * the last holder of a partition is dead, the job may or may not have finished, so the stage keeps
@@ -55,6 +56,7 @@ enum pipeline_fault {
     FAULT_SOURCE,
     FAULT_LEFT_BEHIND,
     FAULT_ERROR,
+    FAULT_CRASH_LOOP,
     FAULT_NO_WORKER, /* This fault and all later ones stall the stage. */
     FAULT_WAIT,
     FAULT_FULL,

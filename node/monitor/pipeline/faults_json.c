@@ -95,6 +95,12 @@ static bool differ_only_in_numbers(struct bytes a, struct bytes b)
     return i == a.size && k == b.size;
 }
 
+/* In a sentence about a peer, another number may be another node or another exit code. */
+static bool is_same_cause(const struct listing *l, struct bytes a, struct bytes b)
+{
+    return l->stage->verdict.named != NULL ? bytes_equal(a, b) : differ_only_in_numbers(a, b);
+}
+
 /* Returns NULL if the fault is new and the list has no room for it. */
 static struct json_object *find_or_add(
         const struct listing *l, const char *cause, const char *remedy)
@@ -103,7 +109,7 @@ static struct json_object *find_or_add(
 
     for (size_t i = 0; i < json_count(l->faults) && i < FAULTS_MAX; i++) {
         fault = json_item(l->faults, i);
-        if (differ_only_in_numbers(json_text(fault, "cause"), bytes_text(cause)) &&
+        if (is_same_cause(l, json_text(fault, "cause"), bytes_text(cause)) &&
                 bytes_equal_text(json_text(fault, "remedy"), remedy)) {
             return fault;
         }
@@ -386,6 +392,9 @@ void pipeline_faults_add(struct json_object *faults, const struct node *n,
                 "It attaches again once half of its batches are processed. If they cannot be, as "
                 "when pipes form a circle, restart it with a higher --max-bytes or max_bytes.",
                 "%s", stage->full_status);
+    } else if (diagnosis->fault == FAULT_CRASH_LOOP) {
+        add(&l, 0, "Check the log of its program, and the memory limit of its container.", "%s",
+                diagnosis->cause);
     } else if (diagnosis->fault == FAULT_NO_WORKER) {
         add(&l, 0, "Start a worker, or use weft forget stage if the stage is no longer needed.",
                 "no worker is running, so the backlog in the database is unknown");

@@ -5,67 +5,236 @@
 
 #include "base/array.h"
 #include "base/macros.h"
-#include "base/sort.h"
-#include "node/core/cluster/member_view.h"
 #include "node/monitor/pipeline/peer_incidents.h"
 
 enum {
     SLOW_PERCENT = 50,
-    /* A wait is about a second old when it is first reported. */
-    LONG_REPORTED_MS = PIPELINE_LONG_WAIT_MS - 1000,
+    REPORT_DELAY_MS = 1000, /* A wait is about this old when it is first reported. */
     CHAIN_MAX = 16, /* A longer chain of waits counts as a cycle. */
 };
 
-/* --- alignments --- */
+enum need {
+    NEED_CREDIT,
+    NEED_BARRIER,
+    NEED_RESUME,
+};
 
-static bool has_waited(const struct pipeline_peer *peer)
+/* One link in a chain of waits. */
+struct link {
+    const struct pipeline_stage *stage;
+    struct pipeline_peer *peer; /* The awaited peer, or NULL if there is no wait. */
+    enum need need;
+    uint64_t duration_ms; /* How long the chain up to this link has stood still. */
+};
+
+/* Returns true if the peer has left messages unread for five seconds, and either a sender is
+ * waiting for it, or its process does nothing else. */
+static bool is_unresponsive(const struct pipeline_peer *peer)
 {
-    return peer->wait != SHUFFLE_PEER_WAIT_NONE && peer->progress.wait_ms >= LONG_REPORTED_MS;
+    if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
+        return true;
+    }
+    if (peer->silent_ms < PIPELINE_LONG_WAIT_MS) {
+        return false;
+    }
+    return peer->held_ms > 0 || (peer->quiet_ms >= PIPELINE_LONG_WAIT_MS && peer->waits_in == NULL);
 }
 
-/* Returns the peer that delays the alignment of `peer`, or NULL if it is unknown. Each step moves
- * to the peer whose barrier is awaited, until one is not waiting for another peer's barrier. In a
- * cycle, the blame falls on the peer awaited by the member with the fewest completed alignments. */
-static struct pipeline_peer *find_late_peer(
-        const struct pipeline_stage *stage, struct pipeline_peer *peer)
+/* --- chains of waits --- */
+
+static uint64_t waited_ms(const struct pipeline_peer *peer)
 {
-    const struct pipeline_peer *earliest = peer;
+    return peer->wait == SHUFFLE_PEER_WAIT_NONE ? 0 : peer->progress.wait_ms + REPORT_DELAY_MS;
+}
+
+/* Returns the wait of a peer for another peer of the same stage. */
+static struct link wait_of(const struct pipeline_stage *stage, const struct pipeline_peer *peer)
+{
+    if (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->progress.awaited != peer->node) {
+        return (struct link){
+                stage, pipeline_find_peer(stage, peer->progress.awaited), NEED_BARRIER, 0};
+    }
+    if (peer->receiver != peer->node && peer->wait != SHUFFLE_PEER_WAIT_RESUME) {
+        return (struct link){stage, pipeline_find_peer(stage, peer->receiver), NEED_CREDIT, 0};
+    }
+    return (struct link){.peer = NULL};
+}
+
+/* Returns what the awaited peer is itself waiting for, in any stage. */
+static struct link next_link(struct link link)
+{
+    const struct pipeline_stage *other = link.peer->waits_in;
+    struct link next = wait_of(link.stage, link.peer);
+
+    if (next.peer == NULL && other != NULL && pipeline_find_peer(other, link.peer->node) != NULL) {
+        next = wait_of(other, pipeline_find_peer(other, link.peer->node));
+    }
+    next.duration_ms = link.duration_ms;
+    return next;
+}
+
+/* Returns how long the awaited peer has done nothing that could end the wait. */
+static uint64_t idle_ms(struct link link)
+{
+    if (link.need == NEED_BARRIER && link.stage->congestion[0] != '\0' &&
+            !is_unresponsive(link.peer)) {
+        return 0; /* The barrier may be on its way. */
+    }
+    if (!link.peer->is_attached || link.peer->wait == SHUFFLE_PEER_WAIT_RESUME) {
+        return UINT64_MAX;
+    }
+    /* A peer that has paused a sender cannot read from it before its own barrier is sent. */
+    if (link.need == NEED_CREDIT && (link.peer->wait != SHUFFLE_PEER_WAIT_BARRIER ||
+                                            link.peer->progress.awaited != link.peer->node)) {
+        return link.peer->read_ms;
+    }
+    return link.peer->quiet_ms;
+}
+
+/* Follows a chain to its last link. In a cycle, the blame falls on the peer that is awaited by the
+ * member with the fewest completed alignments. */
+static struct link follow(struct link link)
+{
+    struct link earliest = link;
+    uint64_t fewest = UINT64_MAX;
 
     for (int i = 0; i < CHAIN_MAX; i++) {
-        if (peer == NULL || peer->wait != SHUFFLE_PEER_WAIT_BARRIER ||
-                peer->progress.awaited == peer->node) {
-            return peer;
+        struct link next;
+
+        link.duration_ms = MIN(link.duration_ms, idle_ms(link));
+        if (link.peer->wait == SHUFFLE_PEER_WAIT_RESUME) {
+            link.need = NEED_RESUME;
+            link.duration_ms = MIN(link.duration_ms, waited_ms(link.peer));
+            return link;
         }
-        if (peer->progress.alignments < earliest->progress.alignments) {
-            earliest = peer;
+        next = next_link(link);
+        if (next.peer == NULL || is_unresponsive(link.peer)) {
+            return link;
         }
-        peer = pipeline_find_peer(stage, peer->progress.awaited);
+        if (link.peer->progress.alignments < fewest) {
+            fewest = link.peer->progress.alignments;
+            earliest = next;
+        }
+        link = next;
     }
-    return pipeline_find_peer(stage, earliest->progress.awaited);
+    earliest.duration_ms = link.duration_ms;
+    return earliest;
 }
 
-static void note_late_peer(const struct pipeline_stage *stage, struct pipeline_peer *peer)
+/* Returns the first link of the peer's wait in an alignment. */
+static struct link alignment_of(const struct pipeline_stage *stage, struct pipeline_peer *peer)
 {
-    bool is_aligning =
-            peer->wait == SHUFFLE_PEER_WAIT_BARRIER || peer->wait == SHUFFLE_PEER_WAIT_RESUME;
-    struct pipeline_peer *late = find_late_peer(stage, peer);
+    struct link link = {stage, NULL, NEED_BARRIER, waited_ms(peer)};
 
-    if (is_aligning && has_waited(peer) && late != NULL && late->progress.is_known) {
-        late->late_ms = MAX(late->late_ms, peer->progress.wait_ms);
+    if (peer->wait == SHUFFLE_PEER_WAIT_RESUME) {
+        link.peer = peer;
+    } else if (peer->wait == SHUFFLE_PEER_WAIT_BARRIER) {
+        link.peer = pipeline_find_peer(stage, peer->progress.awaited);
+    }
+    /* A program that keeps reading may well have decided to do without an absent peer. */
+    if (link.peer != NULL && !link.peer->is_attached) {
+        link.duration_ms = MIN(link.duration_ms, peer->read_ms);
+    }
+    return link;
+}
+
+struct stall {
+    struct link cause;
+    uint64_t waiter;
+};
+
+/* Follows one wait, and keeps it if it is the longest stall so far. */
+static void examine(struct stall *longest, uint64_t waiter, struct link link)
+{
+    if (link.peer == NULL || link.duration_ms < PIPELINE_LONG_WAIT_MS) {
+        return;
+    }
+    link = follow(link);
+    if (link.duration_ms < PIPELINE_LONG_WAIT_MS) {
+        return;
+    }
+    if (link.need != NEED_CREDIT) {
+        link.peer->late_ms = MAX(link.peer->late_ms, link.duration_ms);
+    }
+    if (link.duration_ms > longest->cause.duration_ms) {
+        *longest = (struct stall){link, waiter};
     }
 }
 
-/* --- states --- */
-
-/* True if the peer is reading a backlog that will last for more than two seconds. */
-static bool is_catching_up(const struct pipeline_peer *peer)
+static const char *action_of(struct link cause)
 {
-    return peer->wait == SHUFFLE_PEER_WAIT_NONE && peer->progress.taken_per_minute > 0 &&
-           peer->progress.unread > peer->progress.taken_per_minute / 30;
+    if (cause.need == NEED_CREDIT || is_unresponsive(cause.peer)) {
+        return "read its messages";
+    }
+    if (cause.need == NEED_RESUME) {
+        return "resume its senders";
+    }
+    return cause.peer->is_attached ? "send its barrier" : "return and send its barrier";
 }
 
-static enum pipeline_peer_state state_of(const struct pipeline_view *view, const struct node *n,
-        const struct pipeline_peer *peer, bool has_back_pressure)
+static void blame(struct pipeline_stage *stage, struct stall stall)
+{
+    bool is_elsewhere = stall.cause.stage != stage;
+
+    stage->wait = (struct pipeline_wait){.node = stall.waiter,
+            .duration_ms = stall.cause.duration_ms,
+            .reason = {SHUFFLE_WAIT_SINK_NOT_READING, stall.cause.peer->node}};
+    (void)snprintf(stage->wait.text, sizeof(stage->wait.text),
+            "waiting for the peer on node %" PRIu64 " to %s%s%s", stall.cause.peer->node,
+            action_of(stall.cause), is_elsewhere ? " in stage " : "",
+            is_elsewhere ? stall.cause.stage->name : "");
+}
+
+/* Replaces the wait that the nodes have reported with the stage's longest stall, if it has one. */
+static void find_stall(struct pipeline_stage *stage)
+{
+    struct pipeline_peer *awaited = pipeline_find_peer(stage, stage->wait.reason.node);
+    struct stall longest = {.waiter = 0};
+
+    if (stage->wait.node != 0 && stage->wait.reason.code != SHUFFLE_WAIT_SINK_NOT_READING &&
+            stage->wait.duration_ms >= PIPELINE_LONG_WAIT_MS) {
+        return;
+    }
+    /* The sender that waits longest may be an ordinary source. */
+    if (awaited != NULL && stage->wait.reason.code == SHUFFLE_WAIT_SINK_NOT_READING) {
+        awaited->held_ms = stage->wait.duration_ms;
+    }
+    for (size_t i = 0; i < stage->peers_count; i++) {
+        struct pipeline_peer *peer = &stage->peers[i];
+
+        if (!pipeline_is_broken_link(stage->wait.reason)) {
+            examine(&longest, peer->node, alignment_of(stage, peer));
+        }
+        if (peer->is_attached) {
+            examine(&longest, stage->wait.node,
+                    (struct link){stage, peer, NEED_CREDIT, peer->held_ms});
+        }
+    }
+    if (longest.waiter != 0) {
+        blame(stage, longest);
+    } else if (awaited != NULL && awaited->progress.is_known) {
+        stage->wait = (struct pipeline_wait){.node = 0};
+    }
+}
+
+/* --- states and the verdict --- */
+
+static bool is_waiting(const struct pipeline_peer *peer)
+{
+    bool awaits_itself =
+            peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->progress.awaited == peer->node;
+
+    if (peer->waiting_percent >= SLOW_PERCENT) {
+        return true;
+    }
+    if (peer->waits_in != NULL && peer->quiet_ms >= PIPELINE_LONG_WAIT_MS) {
+        return true;
+    }
+    return waited_ms(peer) >= PIPELINE_LONG_WAIT_MS && !awaits_itself;
+}
+
+static enum pipeline_peer_state state_of(
+        const struct pipeline_view *view, const struct node *n, const struct pipeline_peer *peer)
 {
     const struct pipeline_member *asked = pipeline_view_member(view, peer->node);
     bool has_answered = peer->node == n->options.id || (asked != NULL && asked->has_answered);
@@ -73,106 +242,81 @@ static enum pipeline_peer_state state_of(const struct pipeline_view *view, const
     if (!has_answered && pipeline_is_present(n, peer->node)) {
         return PEER_UNKNOWN;
     }
-    if (!peer->is_attached && peer->crashes > 0) {
+    if (!peer->is_attached && peer->has_crashed_last) {
         return PEER_CRASHED;
     }
-    if (peer->silent_ms >= PIPELINE_LONG_WAIT_MS || peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
+    if (!peer->is_attached && !peer->has_sender) {
+        return PEER_GONE;
+    }
+    if (is_unresponsive(peer)) {
         return PEER_UNRESPONSIVE;
     }
-    if (peer->late_ms > 0 && is_catching_up(peer)) {
-        return PEER_SLOW;
-    }
-    if (peer->late_ms > 0 && !has_back_pressure) {
+    if (peer->late_ms > 0 && peer->is_attached) {
         return PEER_BLOCKING;
     }
-    if (peer->waiting_percent >= SLOW_PERCENT || has_waited(peer)) {
+    if (is_waiting(peer)) {
         return PEER_WAITING;
     }
     if (peer->awaited_percent >= SLOW_PERCENT) {
         return PEER_SLOW;
     }
     if (!peer->is_attached) {
-        return peer->has_sender ? PEER_UNKNOWN : PEER_GONE;
+        return PEER_UNKNOWN;
     }
     return peer->is_leaving ? PEER_LEAVING : PEER_RUNNING;
 }
 
-const struct pipeline_peer *pipeline_find_stuck_peer(const struct pipeline_stage *stage)
-{
-    const struct pipeline_peer *blocking = NULL;
-
-    for (size_t i = 0; i < stage->peers_count; i++) {
-        if (stage->peers[i].state == PEER_UNRESPONSIVE) {
-            return &stage->peers[i];
-        }
-        if (stage->peers[i].state == PEER_BLOCKING) {
-            blocking = &stage->peers[i];
-        }
-    }
-    return blocking;
-}
-
-static void blame(struct pipeline_wait *wait, const struct pipeline_peer *peer)
-{
-    const char *action = "read its messages";
-
-    if (peer->state == PEER_BLOCKING) {
-        action = peer->wait == SHUFFLE_PEER_WAIT_RESUME ? "resume its senders" : "send its barrier";
-    }
-    if (wait->node == 0) {
-        wait->node = peer->node;
-    }
-    if (peer->late_ms > 0) {
-        wait->duration_ms = MAX(peer->late_ms, PIPELINE_LONG_WAIT_MS);
-    }
-    wait->reason = (struct shuffle_wire_reason){SHUFFLE_WAIT_SINK_NOT_READING, peer->node};
-    (void)snprintf(wait->text, sizeof(wait->text), "waiting for the peer on node %" PRIu64 " to %s",
-            peer->node, action);
-}
-
-/* Corrects the stage's wait with the peers' progress reports. The wait may be for a peer that is
- * merely slow or is itself waiting, so blame a stuck peer instead, or clear the wait. */
-static void correct_wait(struct pipeline_stage *stage, bool has_back_pressure)
-{
-    const struct pipeline_peer *stuck = pipeline_find_stuck_peer(stage);
-    const struct pipeline_peer *awaited = pipeline_find_peer(stage, stage->wait.reason.node);
-
-    if (stage->wait.node != 0 && stage->wait.reason.code != SHUFFLE_WAIT_SINK_NOT_READING) {
-        return;
-    }
-    if (stuck != NULL && (stage->wait.node != 0 || stuck->late_ms > 0)) {
-        blame(&stage->wait, stuck);
-    } else if (awaited != NULL && awaited->progress.is_known &&
-               (has_back_pressure || awaited->progress.taken_per_minute > 0)) {
-        stage->wait = (struct pipeline_wait){.node = 0};
-    }
-}
-
-static void complete_stage(
+/* Sets the states, and removes the peers that have gone and left nothing to report. */
+static void set_states(
         const struct pipeline_view *view, const struct node *n, struct pipeline_stage *stage)
 {
-    bool has_back_pressure = stage->congestion[0] != '\0';
-    /* A barrier that is missing may have been sent long ago. */
-    bool waits_for_network = has_back_pressure || pipeline_is_broken_link(stage->wait.reason);
+    for (size_t i = stage->peers_count; i > 0; i--) {
+        struct pipeline_peer *peer = &stage->peers[i - 1];
 
-    for (size_t i = 0; i < stage->peers_count; i++) {
-        if (!waits_for_network) {
-            note_late_peer(stage, &stage->peers[i]);
+        peer->state = state_of(view, n, peer);
+        if (peer->state == PEER_GONE && peer->late_ms == 0 && peer->crashes == 0 &&
+                peer->lost_messages == 0) {
+            array_remove(stage->peers, &stage->peers_count, i - 1, 1, sizeof(*peer));
         }
-        has_back_pressure |= is_catching_up(&stage->peers[i]);
+    }
+}
+
+static struct pipeline_verdict judge(const struct pipeline_stage *stage)
+{
+    const struct pipeline_peer *cause = pipeline_find_peer(stage, stage->wait.reason.node);
+    struct pipeline_verdict verdict = {.named = NULL};
+
+    /* A wait for a peer that keeps crashing is only a symptom. */
+    if (stage->wait.duration_ms >= PIPELINE_LONG_WAIT_MS) {
+        return (struct pipeline_verdict){
+                cause, cause != NULL && cause->is_crash_loop, stage->wait.duration_ms};
     }
     for (size_t i = 0; i < stage->peers_count; i++) {
-        stage->peers[i].state = state_of(view, n, &stage->peers[i], has_back_pressure);
+        const struct pipeline_peer *peer = &stage->peers[i];
+
+        if (peer->is_crash_loop) {
+            return (struct pipeline_verdict){.named = peer, .is_crash_loop = true};
+        }
+        if (peer->state == PEER_UNRESPONSIVE && peer->silent_ms >= verdict.stuck_ms) {
+            verdict.named = peer;
+            verdict.stuck_ms = MIN(peer->silent_ms, peer->quiet_ms);
+        } else if (peer->state == PEER_SLOW && verdict.named == NULL &&
+                   stage->congestion[0] == '\0') {
+            verdict.named = peer;
+        }
     }
-    correct_wait(stage, has_back_pressure);
+    return verdict;
 }
 
 void pipeline_peers_complete(struct pipeline_view *view, const struct node *n)
 {
     pipeline_add_incidents(view, n);
+    /* A chain can end in another stage, so all stalls must be known before any state is set. */
     for (size_t i = 0; i < view->stages_count; i++) {
-        if (view->stages[i]->peers_count > 0) {
-            complete_stage(view, n, view->stages[i]);
-        }
+        find_stall(view->stages[i]);
+    }
+    for (size_t i = 0; i < view->stages_count; i++) {
+        set_states(view, n, view->stages[i]);
+        view->stages[i]->verdict = judge(view->stages[i]);
     }
 }

@@ -7,7 +7,6 @@
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/pipeline/peer_states.h"
 #include "node/monitor/programs/incidents_json.h"
 #include "shuffle/data_path/network.h"
 #include "shuffle/data_path/sink_state.h"
@@ -63,14 +62,39 @@ static void write_progress(
     json_add_number(row, "alignment_ms", p->alignment_ms);
 }
 
+/* Waits for barriers concern peers to which this node may have no stream. */
+static void write_late_peers(
+        struct json_object *rows, const struct node *n, const struct shuffle_pairs *pairs)
+{
+    for (size_t i = 0; i < pairs->count; i++) {
+        uint64_t percent = shuffle_pair_wait_percent(pairs->items[i], n->now_ms, 0);
+
+        if (percent > 0) {
+            struct json_object *row = json_append_object(rows);
+
+            json_add_digits(row, "node", pairs->items[i].node);
+            json_add_number(row, "wait_percent", percent);
+        }
+    }
+}
+
 static void write_peer(
         struct json_object *peer, const struct node *n, const struct shuffle_sink *sink)
 {
+    struct shuffle_process_progress process =
+            shuffle_progress_of_process(&n->streams, sink, n->now_ms);
+
     json_add_flag(peer, "is_leaving", sink->departure != SHUFFLE_DEPARTURE_NONE);
     json_add_number(peer, "wait", shuffle_progress_wait(sink, n->now_ms));
     json_add_number(peer, "silent_ms", shuffle_progress_silent_ms(sink, n->now_ms));
+    json_add_number(peer, "read_ms", n->now_ms - shuffle_progress_read_ms(sink));
+    json_add_number(peer, "quiet_ms", n->now_ms - process.moved_ms);
+    if (process.waits_in != NULL) {
+        json_add_text(peer, "waits_in", process.waits_in->name);
+    }
     if (sink->progress.is_reported) {
         write_progress(peer, n, sink);
+        write_late_peers(json_add_array(peer, "late"), n, &sink->stage->pairs);
     }
 }
 
@@ -97,61 +121,115 @@ void pipeline_peers_write(
     }
 }
 
-/* Returns the share of its time that the sender waits for the peer. */
-static uint64_t read_receiver(struct pipeline_peer *peer, struct json_object *row)
+/* Finds or adds the peer whose node is in a field of the row. Returns NULL if there is none. */
+static struct pipeline_peer *peer_in(struct pipeline_view *view, struct pipeline_stage *stage,
+        struct json_object *row, const char *field)
 {
-    uint64_t percent = MIN(json_number(row, "wait_percent"), 100);
-    uint64_t lost = MIN(json_number(row, "lost_messages"), INT64_MAX - peer->lost_messages);
+    uint64_t id;
 
-    if (lost > 0) {
-        peer->lost_messages += lost;
-        peer->lost_ms = MIN(peer->lost_ms, json_number(row, "lost_ms"));
-    } else {
-        peer->has_sender = true;
-        peer->awaited_percent = MAX(peer->awaited_percent, percent);
+    if (!bytes_to_u64(json_text(row, field), &id) || id == 0) {
+        return NULL;
     }
-    return percent;
+    return pipeline_peer_of(view, stage, id);
+}
+
+/* Reads a node's waits and losses towards other peers. Returns the largest share of its time that
+ * it waits for one of them. */
+static uint64_t read_pairs(struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node,
+        struct json_object *rows, bool are_receivers)
+{
+    uint64_t waiting_percent = 0;
+
+    for (size_t i = 0; i < json_count(rows); i++) {
+        struct json_object *row = json_item(rows, i);
+        struct pipeline_peer *peer = peer_in(view, stage, row, "node");
+        uint64_t percent = MIN(json_number(row, "wait_percent"), 100);
+        uint64_t lost = json_number(row, "lost_messages");
+
+        if (peer == NULL) {
+            continue;
+        }
+        if (lost > 0) {
+            peer->lost_messages += MIN(lost, INT64_MAX - peer->lost_messages);
+            peer->lost_ms = MIN(peer->lost_ms, json_number(row, "lost_ms"));
+            continue;
+        }
+        peer->has_sender |= are_receivers;
+        peer->awaited_percent = MAX(peer->awaited_percent, percent);
+        if (peer->node != node) {
+            waiting_percent = MAX(waiting_percent, percent);
+        }
+    }
+    return waiting_percent;
+}
+
+/* Notes the node's wait for credit. Returns the node of the awaited receiver, or 0. */
+static uint64_t read_credit_wait(
+        struct pipeline_view *view, struct pipeline_stage *stage, struct json_object *row)
+{
+    struct pipeline_peer *receiver;
+
+    if (json_number(row, "obstacle_code") != SHUFFLE_WAIT_SINK_NOT_READING ||
+            (receiver = peer_in(view, stage, row, "obstacle_node")) == NULL) {
+        return 0;
+    }
+    receiver->held_ms = MAX(receiver->held_ms, json_number(row, "obstacle_ms"));
+    return receiver->node;
+}
+
+static void read_progress(struct pipeline_peer *peer, struct json_object *own)
+{
+    peer->progress =
+            (struct pipeline_progress){.taken_per_minute = json_number(own, "taken_per_minute"),
+                    .wait_ms = json_number(own, "wait_ms"),
+                    .alignments = json_number(own, "alignments"),
+                    .alignment_ms = json_number(own, "alignment_ms")};
+    peer->progress.is_known = bytes_to_u64(json_text(own, "awaited"), &peer->progress.awaited);
+    peer->wait = json_number(own, "wait");
+    peer->silent_ms = json_number(own, "silent_ms");
+    peer->read_ms = json_number(own, "read_ms");
+    peer->quiet_ms = json_number(own, "quiet_ms");
+    if (json_field(own, "quiet_ms") != NULL) {
+        return;
+    }
+    /* A node before release 0.12 reports only whether its peer is reading. */
+    if (!peer->progress.is_known) {
+        peer->read_ms = peer->silent_ms;
+    } else if (peer->progress.taken_per_minute == 0) {
+        peer->read_ms = UINT64_MAX;
+    }
+    peer->quiet_ms = peer->read_ms;
 }
 
 void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stage,
         const struct pipeline_node *node, struct json_object *row)
 {
-    struct json_object *receivers = json_field(row, "receivers");
     struct json_object *own = json_field(row, "peer");
+    uint64_t credit_percent = read_pairs(view, stage, node->id, json_field(row, "receivers"), true);
+    uint64_t barrier_percent = read_pairs(view, stage, node->id, json_field(own, "late"), false);
     struct pipeline_peer *peer;
-    uint64_t waiting_percent = 0;
+    uint64_t receiver;
 
-    for (size_t i = 0; i < json_count(receivers); i++) {
-        struct json_object *receiver = json_item(receivers, i);
-        uint64_t percent;
-        uint64_t id;
-
-        if (!bytes_to_u64(json_text(receiver, "node"), &id) ||
-                (peer = pipeline_peer_of(view, stage, id)) == NULL) {
-            continue;
-        }
-        percent = read_receiver(peer, receiver);
-        if (id != node->id) {
-            waiting_percent = MAX(waiting_percent, percent);
-        }
+    if (own == NULL) {
+        return;
     }
-    if (own == NULL || (peer = pipeline_peer_of(view, stage, node->id)) == NULL) {
+    receiver = read_credit_wait(view, stage, row);
+    if (json_number(own, "wait") == SHUFFLE_PEER_WAIT_BARRIER) {
+        (void)peer_in(view, stage, own, "awaited"); /* An absent peer has no other report. */
+    }
+    peer = pipeline_peer_of(view, stage, node->id);
+    if (peer == NULL) {
         return;
     }
     peer->is_attached = true;
-    peer->wait = json_number(own, "wait");
     peer->is_leaving = json_flag(own, "is_leaving");
     peer->generation = node->generation;
     peer->sent = node->counters.records_in;
     peer->received = node->counters.records_out;
-    peer->silent_ms = json_number(own, "silent_ms");
-    peer->waiting_percent = waiting_percent;
-    peer->progress = (struct pipeline_progress){.unread = json_number(own, "unread"),
-            .taken_per_minute = json_number(own, "taken_per_minute"),
-            .wait_ms = json_number(own, "wait_ms"),
-            .alignments = json_number(own, "alignments"),
-            .alignment_ms = json_number(own, "alignment_ms")};
-    peer->progress.is_known = bytes_to_u64(json_text(own, "awaited"), &peer->progress.awaited);
+    peer->receiver = receiver;
+    peer->waits_in = pipeline_view_stage(view, json_text(own, "waits_in"));
+    peer->waiting_percent = MAX(credit_percent, barrier_percent);
+    read_progress(peer, own);
 }
 
 /* --- the answer --- */
@@ -174,10 +252,30 @@ static bool is_superseded(const struct node *n, const struct pipeline_peer *peer
 {
     for (size_t i = 0; i < n->incidents.count; i++) {
         if (n->incidents.items[i].is_crash && n->incidents.items[i].node == peer->node) {
-            return peer->state == PEER_GONE;
+            return peer->state == PEER_GONE && peer->crashes == 0 && peer->late_ms == 0;
         }
     }
     return false;
+}
+
+static void describe_crashes(const struct pipeline_peer *peer, struct error *note)
+{
+    struct error ending = {.text = ""};
+    char count[FORMAT_TEXT_BYTES];
+    char time[FORMAT_TEXT_BYTES];
+
+    if (peer->signal != 0) {
+        (void)error_set(&ending, 0, " with signal %" PRIu64, peer->signal);
+    } else if (peer->exit_code != 0) {
+        (void)error_set(&ending, 0, " with exit code %" PRIu64, peer->exit_code);
+    }
+    (void)format_ms(peer->crashed_ms, time);
+    if (peer->crashes == 1) {
+        (void)error_set(note, 0, "crashed %s ago%s", time, ending.text);
+    } else {
+        (void)error_set(note, 0, "has crashed %s times, most recently %s ago%s",
+                format_count(peer->crashes, count), time, ending.text);
+    }
 }
 
 /* Completes the sentence "the peer on node 2", unless there is nothing to report. */
@@ -186,7 +284,9 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     char count[FORMAT_TEXT_BYTES];
     char time[FORMAT_TEXT_BYTES];
 
-    if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
+    if (peer->is_crash_loop) {
+        describe_crashes(peer, note);
+    } else if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
         (void)error_set(note, 0, SHUFFLE_OTHER_HANDLE_TEXT);
     } else if (peer->state == PEER_UNRESPONSIVE) {
         (void)error_set(
@@ -197,18 +297,15 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     } else if (peer->late_ms > 0) {
         (void)error_set(note, 0, "has kept an alignment waiting for its barrier for %s",
                 format_ms(peer->late_ms, time));
-    } else if (peer->crashes == 1) {
-        (void)error_set(note, 0, "crashed %s ago", format_ms(peer->crashed_ms, time));
-    } else if (peer->crashes > 1) {
-        (void)error_set(note, 0, "has crashed %s times, most recently %s ago",
-                format_count(peer->crashes, count), format_ms(peer->crashed_ms, time));
     } else if (peer->state == PEER_WAITING && peer->wait == SHUFFLE_PEER_WAIT_PEERS) {
         (void)error_set(note, 0, "has been waiting for %s until the stage has %s peers",
                 format_ms(peer->progress.wait_ms, time),
                 format_count(peer->progress.awaited, count));
     } else if (peer->state == PEER_SLOW) {
-        (void)error_set(note, 0, "is slow, and a sender waits for it %" PRIu64 "%% of the time",
+        (void)error_set(note, 0, "is slow, and a peer waits for it %" PRIu64 "%% of the time",
                 peer->awaited_percent);
+    } else if (peer->crashes > 0) {
+        describe_crashes(peer, note);
     } else if (peer->crashed_sender != 0) {
         (void)error_set(note, 0, "has missed messages from the crashed peer on node %" PRIu64,
                 peer->crashed_sender);
@@ -218,22 +315,21 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     }
 }
 
-static void add_note(
-        struct json_object *row, const struct node *n, const struct pipeline_peer *peer)
+void pipeline_peer_note(const struct node *n, const struct pipeline_peer *peer, struct error *note)
 {
     struct bytes name = name_of(n, peer->node);
-    struct error note = {.text = ""};
 
-    describe(peer, &note);
-    if (note.text[0] == '\0' || is_superseded(n, peer)) {
-        json_add(row, "note", NULL);
+    note->text[0] = '\0';
+    if (!is_superseded(n, peer)) {
+        describe(peer, note);
+    }
+    if (note->text[0] == '\0') {
         return;
     }
     if (name.size > 0 && name.size < NODE_INCIDENT_NAME_BYTES) {
-        (void)error_prefix(&note, 0, "(%.*s) ", (int)name.size, (const char *)name.data);
+        (void)error_prefix(note, 0, "(%.*s) ", (int)name.size, (const char *)name.data);
     }
-    (void)error_prefix(&note, 0, "the peer on node %" PRIu64 " ", peer->node);
-    json_add_text(row, "note", note.text);
+    (void)error_prefix(note, 0, "the peer on node %" PRIu64 " ", peer->node);
 }
 
 static void add_peer(
@@ -241,6 +337,7 @@ static void add_peer(
 {
     struct bytes name = name_of(n, peer->node);
     const struct pipeline_progress *p = &peer->progress;
+    struct error note;
 
     json_add_digits(row, "node", peer->node);
     json_add_bytes_or_null(row, "name", name);
@@ -255,7 +352,10 @@ static void add_peer(
     json_add_number_or_null(row, "alignment_ms", p->alignments > 0, p->alignment_ms);
     json_add_number(row, "crashes", peer->crashes);
     json_add_number_or_null(row, "crashed_ms", peer->crashes > 0, peer->crashed_ms);
-    add_note(row, n, peer);
+    json_add_number_or_null(row, "exit_code", peer->exit_code != 0, peer->exit_code);
+    json_add_number_or_null(row, "signal", peer->signal != 0, peer->signal);
+    pipeline_peer_note(n, peer, &note);
+    json_add_text_or_null(row, "note", note.text);
 }
 
 size_t pipeline_peers_answer(struct json_object *rows, const struct node *n,

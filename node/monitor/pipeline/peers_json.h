@@ -15,6 +15,9 @@ void pipeline_peers_write(
 void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stage,
         const struct pipeline_node *node, struct json_object *row);
 
+/* Writes a sentence about the peer, which is empty if there is nothing to report. */
+void pipeline_peer_note(const struct node *n, const struct pipeline_peer *peer, struct error *note);
+
 /* Appends at most `limit` rows, and returns how many it left out. Peers that have gone come
  * last. */
 size_t pipeline_peers_answer(struct json_object *rows, const struct node *n,

@@ -83,7 +83,6 @@ enum pipeline_peer_state {
 /* What follows from the progress reports of a peer's handle. */
 struct pipeline_progress {
     bool is_known;
-    uint64_t unread;
     uint64_t taken_per_minute;
     uint64_t awaited; /* See enum shuffle_peer_wait. */
     uint64_t wait_ms;
@@ -94,14 +93,19 @@ struct pipeline_progress {
 /* The peer of a stage on one node, as that node and its senders report it. */
 struct pipeline_peer {
     uint64_t node;
-    bool is_attached; /* Its own node has reported it, with the next six fields. */
+    bool is_attached; /* Its own node has reported it, with the fields up to `waits_in`. */
     uint64_t wait; /* An enum shuffle_peer_wait. */
     bool is_leaving;
     uint64_t generation;
     uint64_t sent;
     uint64_t received;
     uint64_t silent_ms; /* How long the peer has left its delivered messages unread. */
+    uint64_t read_ms; /* How long ago it last read a message of this stage. */
+    uint64_t quiet_ms; /* How long ago its process last read or sent a message in any stage. */
+    uint64_t receiver; /* The node for whose credit it is waiting, or 0. */
+    const struct pipeline_stage *waits_in; /* Another stage in which its process waits, or NULL. */
     bool has_sender;
+    uint64_t held_ms; /* The longest present wait of a sender for this peer's credit. */
     uint64_t awaited_percent; /* The largest share of its time that a sender waits for this peer. */
     uint64_t waiting_percent; /* The largest share of its own time that it waits for another. */
     uint64_t lost_messages;
@@ -110,7 +114,7 @@ struct pipeline_peer {
 
     /* pipeline_peers_complete sets the remaining fields. */
     enum pipeline_peer_state state;
-    uint64_t late_ms; /* How long an alignment has been held up by this peer, or 0. */
+    uint64_t late_ms; /* How long this peer has stalled an alignment, or 0. */
     uint64_t crashes;
     uint64_t crashed_ms; /* The age of the latest crash. */
     bool has_crashed_last; /* No later run has replaced the run that crashed. */
@@ -126,6 +130,13 @@ struct pipeline_wait {
     uint64_t duration_ms;
     struct shuffle_wire_reason reason;
     char text[PIPELINE_TEXT_BYTES];
+};
+
+/* The verdict on the peers of a stage (peer_states.h). A stall is also the stage's `wait`. */
+struct pipeline_verdict {
+    const struct pipeline_peer *named; /* The peer that an operator should look at, or NULL. */
+    bool is_crash_loop;
+    uint64_t stuck_ms; /* How long the stall, or the silence of the named peer, has lasted. */
 };
 
 struct pipeline_stage {
@@ -157,6 +168,7 @@ struct pipeline_stage {
     size_t sources_count;
     struct pipeline_peer *peers; /* Sorted by node. */
     size_t peers_count;
+    struct pipeline_verdict verdict;
     uint64_t rows_left_out;
 };
 

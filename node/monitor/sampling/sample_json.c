@@ -10,7 +10,6 @@
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "node/monitor/pipeline/faults_json.h"
-#include "node/monitor/pipeline/peer_states.h"
 
 enum {
     ENVELOPE_BYTES = 128, /* This is enough for everything in a sample except its stages. */
@@ -21,6 +20,7 @@ void sample_free(struct sample *sample)
     for (size_t i = 0; sample != NULL && i < sample->stages_count; i++) {
         free(sample->stages[i].cause);
         free(sample->stages[i].summary);
+        free(sample->stages[i].remark);
     }
     free(sample);
 }
@@ -51,6 +51,7 @@ static struct bytes cut_cause(struct bytes cause)
 
 static void write_peers(struct json_object *row, const struct pipeline_stage *stage)
 {
+    const struct pipeline_peer *named = stage->verdict.named;
     uint64_t wait_percent = 0;
     uint64_t alignment_ms = 0;
     bool has_aligned = false;
@@ -62,6 +63,13 @@ static void write_peers(struct json_object *row, const struct pipeline_stage *st
         alignment_ms = MAX(alignment_ms, peer->progress.alignment_ms);
         has_aligned |= peer->progress.alignments > 0;
     }
+    if (named != NULL && (named->state == PEER_UNRESPONSIVE || named->state == PEER_BLOCKING)) {
+        json_add_digits(row, "stuck_peer", named->node);
+        json_add_flag(row, "is_peer_blocking", named->state == PEER_BLOCKING);
+    }
+    if (!stage->is_exactly_once) {
+        json_add_number(row, "stuck_ms", stage->verdict.stuck_ms);
+    }
     json_add_number(row, "wait_percent", wait_percent);
     if (has_aligned) {
         json_add_number(row, "alignment_ms", alignment_ms);
@@ -72,7 +80,6 @@ static struct json_object *write_stage(const struct node *n, const struct pipeli
         const struct pipeline_stage *stage, const struct pipeline_diagnosis *diagnosis)
 {
     struct json_object *row = json_object_new_object();
-    const struct pipeline_peer *stuck = pipeline_find_stuck_peer(stage);
 
     json_add_text(row, "name", stage->name);
     json_add_text(row, "state", pipeline_state_name(diagnosis->state));
@@ -82,11 +89,9 @@ static struct json_object *write_stage(const struct node *n, const struct pipeli
         pipeline_faults_add(faults, n, view, stage, diagnosis);
         json_add_bytes(row, "summary", cut_cause(json_text(json_item(faults, 0), "cause")));
         json_close(faults);
-        json_add_bytes(row, "cause", cut_cause(bytes_text(diagnosis->cause)));
     }
-    if (stuck != NULL) {
-        json_add_digits(row, "stuck_peer", stuck->node);
-        json_add_flag(row, "is_peer_blocking", stuck->state == PEER_BLOCKING);
+    if (pipeline_state_is_fault(diagnosis->state) || stage->peers_count > 0) {
+        json_add_bytes(row, "cause", cut_cause(bytes_text(diagnosis->cause)));
     }
     if (stage->peers_count > 0) {
         write_peers(row, stage);
@@ -179,7 +184,9 @@ static bool read_stage(struct json_object *row, struct sample_stage *stage)
         stage->stuck_peer = 0;
     }
     stage->is_peer_blocking = json_flag(row, "is_peer_blocking");
-    if (pipeline_state_is_fault(stage->state)) {
+    if (!pipeline_state_is_fault(stage->state)) {
+        stage->remark = read_cause(row, "cause");
+    } else {
         stage->cause = read_cause(row, "cause");
         stage->summary = read_cause(row, "summary");
     }

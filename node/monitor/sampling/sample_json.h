@@ -21,6 +21,7 @@ struct sample_stage {
     enum pipeline_state state;
     char *cause; /* NULL unless the state is a fault. */
     char *summary; /* The cause as the list of faults words it, or NULL. */
+    char *remark; /* The cause of a stage of peers that has no fault, or NULL. */
     uint64_t stuck_peer; /* The node of a peer that is unresponsive or blocking, or 0. */
     bool is_peer_blocking;
     uint64_t counters_id; /* Counters can be compared only between samples with the same id. */
