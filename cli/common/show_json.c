@@ -728,5 +728,6 @@ void show_health(struct json_object *answer, const struct columns_style *style, 
     (void)style;
     (void)fputs(json_flag(answer, "healthy") ? "healthy: " : "unhealthy: ", out);
     print_template(out, answer, has_value(answer, "reason") ? "{reason}" : "{state}");
-    print_template(out, answer, "[; {commit_trouble}]\n");
+    print_template(out, answer, "[; {commit_trouble}]");
+    print_template(out, answer, "[; the stage is {stage_state}][: {stage_cause}]\n");
 }

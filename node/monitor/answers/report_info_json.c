@@ -8,6 +8,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
+#include "node/monitor/sampling/sample_json.h"
 #include "node/monitor/metrics/counters.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
@@ -339,6 +340,26 @@ static bool add_health(struct json_object *object, const struct node *n, struct 
     return is_healthy;
 }
 
+/* The verdict comes from the latest sample, so that a probe never waits for other nodes. */
+static void add_stage_verdict(struct json_object *object, const struct node *n, struct bytes name)
+{
+    const struct sample *sample = n->sampling.latest;
+    size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
+    const char *state = "";
+    const char *cause = NULL;
+
+    for (size_t i = 0; i < count; i++) {
+        const struct sample_stage *stage = &sample->stages[i];
+
+        if (bytes_equal_text(name, stage->name)) {
+            state = pipeline_state_name(stage->state);
+            cause = stage->cause != NULL ? stage->cause : stage->remark;
+        }
+    }
+    json_add_text_or_null(object, "stage_state", state);
+    json_add_text_or_null(object, "stage_cause", cause != NULL ? cause : "");
+}
+
 char *report_health(const struct node *n, struct bytes stage, bool *is_healthy)
 {
     struct json_object *object = json_object_new_object();
@@ -346,6 +367,7 @@ char *report_health(const struct node *n, struct bytes stage, bool *is_healthy)
     *is_healthy = add_health(object, n, stage);
     if (stage.size > 0) {
         json_add_bytes(object, "stage", stage);
+        add_stage_verdict(object, n, stage);
     }
     json_add_text(object, "state", node_state_name(n->state));
     return json_finish(object);

@@ -10,9 +10,11 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/dead_members.h"
+#include "node/monitor/pipeline/view.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/link/info.h"
+#include "shuffle/peers/progress.h"
 #include "shuffle/report.h"
 
 enum {
@@ -560,6 +562,18 @@ bool node_is_healthy(const struct node *n, struct error *reason)
     return true;
 }
 
+/* A program that has once made progress after its first seconds is trusted from then on. Otherwise
+ * a readiness probe would fail during every long round or snapshot. */
+static bool hangs_since_start(const struct node *n, const struct shuffle_sink *sink)
+{
+    struct shuffle_process_progress process =
+            shuffle_progress_of_process(&n->streams, sink, n->now_ms);
+
+    return process.moved_ms < sink->attached_ms + PEER_STEADY_S * UINT64_C(1000) &&
+           process.waits_in == NULL && n->now_ms >= process.moved_ms + PIPELINE_LONG_WAIT_MS &&
+           shuffle_progress_silent_ms(sink, n->now_ms) >= PIPELINE_LONG_WAIT_MS;
+}
+
 bool node_is_peer_healthy(const struct node *n, struct bytes stage, struct error *reason)
 {
     const struct shuffle_stage *found = shuffle_stage_find(&n->streams, stage);
@@ -583,6 +597,12 @@ bool node_is_peer_healthy(const struct node *n, struct bytes stage, struct error
                 "the peer on this node has had the stage open for %" PRIu64
                 " of the required %d seconds",
                 open_s, PEER_STEADY_S);
+        return false;
+    }
+    if (hangs_since_start(n, found->sink)) {
+        (void)error_set(reason, 0,
+                "the peer on this node has unread messages, and has made no progress since it "
+                "started");
         return false;
     }
     return true;

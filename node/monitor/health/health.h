@@ -17,8 +17,9 @@ enum {
 bool node_is_healthy(const struct node *n, struct error *reason);
 
 /* Works like node_is_healthy, but also requires that the same local peer has had `stage` open for
- * ten seconds, and that a node with seeds has met another node. A rollout can then trust a new
- * program, which has neither hung nor crashed at its start. */
+ * ten seconds without hanging, and that a node with seeds has met another node. A rollout can then
+ * trust a new program. Other peers and earlier runs do not count, or a rollout could not repair a
+ * broken cluster. */
 bool node_is_peer_healthy(const struct node *n, struct bytes stage, struct error *reason);
 
 /* Records that a peer has refused this node. `key` is the fingerprint of the peer's cluster key,
