@@ -17,6 +17,8 @@ import time
 import unittest
 from collections.abc import Callable
 
+from peers import verdict_incidents as incidents
+from peers.verdict_incidents import dropped_packets, programs, repeated_exits, repeated_kills
 from support import ROOT
 from support.admin import ask, port_of
 from support.browser import Browser
@@ -24,9 +26,6 @@ from support.c_programs import compile_sources
 from support.cluster import LIMIT_S
 from support.machine import isolate_network, needs
 from support.metrics import promtool
-
-from peers import verdict_incidents as incidents
-from peers.verdict_incidents import dropped_packets, programs, repeated_exits, repeated_kills
 
 RULES = pathlib.Path(ROOT, "conf/alerts.yml")
 STAGE = "count"
