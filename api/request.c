@@ -143,6 +143,13 @@ char *request_format(const struct request *r)
         json_write(&w, ",\"error\":");
         json_write_text(&w, r->source.error);
     }
+    if (r->command == REQUEST_PROGRAM_ENDED) {
+        json_write(&w, ",\"exit_code\":");
+        json_write_number(&w, r->end.exit_code);
+        json_write(&w, ",\"signal\":");
+        json_write_number(&w, r->end.signal);
+        add_flag(&w, ",\"was_stopped\":", r->end.was_stopped);
+    }
     if (r->command == REQUEST_FORGET_PARTITION) {
         json_write(&w, ",\"partition\":");
         json_write_number(&w, r->partition);

@@ -32,6 +32,12 @@ struct request_source {
     struct bytes error;
 };
 
+struct request_end {
+    uint64_t exit_code;
+    uint64_t signal; /* The signal that has ended the program, or 0. */
+    bool was_stopped; /* The program had been asked to stop. */
+};
+
 enum {
     REQUEST_SECRET_BYTES = 256, /* room for a cluster key and a comment */
 };
@@ -61,6 +67,7 @@ struct request {
     /* For REQUEST_STATUS. It is parsed, but request_format does not write it. */
     struct request_report report;
     struct request_source source; /* For REQUEST_SOURCE_STATUS. */
+    struct request_end end; /* For REQUEST_PROGRAM_ENDED. */
 
     void *document; /* The parsed json-c object, from which the strings above are borrowed. */
     uint8_t secret[REQUEST_SECRET_BYTES]; /* holds the bytes of `key` if it is a cluster key */

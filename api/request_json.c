@@ -175,6 +175,17 @@ static int read_source(struct request *r, struct json_object *object, struct err
             err, ERR_INVALID, "\"state\" must be running, waiting, losing, stopped or failed");
 }
 
+static int read_end(struct request_end *end, struct json_object *object, struct error *err)
+{
+    end->exit_code = json_number(object, "exit_code");
+    end->signal = json_number(object, "signal");
+    end->was_stopped = json_flag(object, "was_stopped");
+    if (end->exit_code > UINT8_MAX || end->signal > UINT8_MAX) {
+        return error_set(err, ERR_INVALID, "\"exit_code\" and \"signal\" can be at most 255");
+    }
+    return 0;
+}
+
 static int read_fields(struct request *r, struct json_object *object, struct error *err)
 {
     struct bytes node = json_text(object, "node");
@@ -209,6 +220,8 @@ static int read_fields(struct request *r, struct json_object *object, struct err
         return read_partition(r, object, err);
     case REQUEST_OWNER:
         return read_hash(r, object, err);
+    case REQUEST_PROGRAM_ENDED:
+        return read_end(&r->end, object, err);
     case REQUEST_SOURCE_STATUS:
         return read_source(r, object, err);
     case REQUEST_STATUS:

@@ -37,6 +37,9 @@
     X(REQUEST_STATUS, "status", request_status, SOCKET_ONLY)                                       \
     /* The source `name` of `stage` is running, has stopped or has failed. */                      \
     X(REQUEST_SOURCE_STATUS, "source_status", request_source_status, SOCKET_ONLY)                  \
+    /* `weft run` and `weft dev` report on the program that they run beside the node. */           \
+    X(REQUEST_PROGRAM_STARTED, "program_started", request_program, SOCKET_ONLY)                    \
+    X(REQUEST_PROGRAM_ENDED, "program_ended", request_program, SOCKET_ONLY)                        \
     /* Finds the partition and the node that hold a key of `stage`. */                             \
     X(REQUEST_OWNER, "owner", node_request_owner, SOCKET_ONLY)                                     \
     /* Sets the `address` at which this node connects to `node`. */                                \

@@ -24,6 +24,7 @@
 
 enum {
     POLL_MS = 50,
+    REPORT_MS = 1000, /* How long the command waits for a node to accept a report. */
     OUTPUT_MS = 2000, /* How long an interrupted command waits for the reader of its output. */
     /* These two exit codes are the same as in a shell. */
     EXIT_CANNOT_EXECUTE = 126,
@@ -101,6 +102,19 @@ int programs_open(struct programs *p, const struct cli *cli)
     (void)sigprocmask(SIG_BLOCK, &p->signals, NULL);
     (void)signal(SIGCHLD, SIG_DFL); /* waitpid needs the default action. */
     return CLI_EXIT_DONE;
+}
+
+/* Waits for the answer, because the node may be stopped next. A node that is down is skipped. */
+static void report_to_node(const char *socket, const struct request *report)
+{
+    struct client_answer answer;
+    struct client client;
+
+    if (client_connect(&client, socket, NULL) == 0) {
+        client_call(&client, report);
+        (void)client_wait_full_answer(&client, client_now_ms() + REPORT_MS, &answer, NULL);
+        client_close(&client);
+    }
 }
 
 /* --- starting --- */
@@ -260,6 +274,10 @@ void programs_start(struct programs *p, const char *const *sockets, size_t count
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     p->is_supervising = true;
     for (size_t copy = 0; copy < count; copy++) {
+        p->sockets[copy] = sockets[copy];
+        report_to_node(sockets[copy], &(struct request){.command = REQUEST_PROGRAM_STARTED});
+    }
+    for (size_t copy = 0; copy < count; copy++) {
         pid_t pid = fork_child(NULL);
 
         if (pid == 0) {
@@ -416,9 +434,14 @@ static void note_program_exit(struct programs *p, size_t copy, int status)
     int number = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
     int code = number != 0 ? CLI_EXIT_SIGNAL + number : WEXITSTATUS(status);
     char place[sizeof(" on node4294967295")] = "";
+    struct request report = {.command = REQUEST_PROGRAM_ENDED,
+            .end = {.exit_code = number != 0 ? 0 : (uint64_t)code, .signal = (uint64_t)number}};
 
     accept_signals(p, 0); /* The signal that has ended the program may be pending here too. */
     stop_policy_exit(&p->policy, client_now_ms(), code, number == SIGINT);
+    report.end.was_stopped =
+            stop_policy_expects_deaths(&p->policy) || is_due_to_closed_output(p, code);
+    report_to_node(p->sockets[copy], &report);
     if (is_due_to_closed_output(p, code) && (number == 0 || !is_crash(number))) {
         p->pids[copy] = 0;
         return;

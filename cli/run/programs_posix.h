@@ -31,6 +31,7 @@ enum {
 struct programs {
     const struct cli *cli; /* Its arguments are the command line of the programs. */
     sigset_t signals; /* The blocked signals, which programs_wait accepts. */
+    const char *sockets[CLI_DEV_NODES_MAX]; /* The socket of each copy's node. */
     struct stop_policy policy;
     int fatal_signal; /* The latest signal that would have ended an ordinary command, or 0. */
     bool is_node_active; /* The node of `weft run` has sent SIGRTMIN. */
@@ -68,7 +69,8 @@ int programs_close(struct programs *p, int code);
 pid_t programs_fork_node(const struct programs *p);
 
 /* Starts one copy of the program for the node at each socket. Only the first copy can read the
- * standard input. A failure is reported, and counts as a program that has failed. */
+ * standard input. A failure is reported, and counts as a program that has failed. The paths are
+ * borrowed until the programs are over. */
 void programs_start(struct programs *p, const char *const *sockets, size_t count);
 
 /* Waits for signals for a fraction of a second, and sends the signals that are due. */

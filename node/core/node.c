@@ -31,6 +31,7 @@
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/programs/incidents_json.h"
+#include "node/monitor/programs/runs_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/sampling.h"
@@ -217,6 +218,7 @@ int node_init(
     node_placement_init(n);
     node_checkpoint_init(n);
     node_values_init(n);
+    node_incidents_init(n, node_timeline_note_crash);
     code = node_commit_init(n, err);
     local_init(&n->local, &n->blocks, options->pool.max_frame_bytes);
     n->local.admit_record = admit_record;
@@ -242,6 +244,7 @@ void node_close(struct node *n)
     node_destinations_close(n);
     node_sources_close(n);
     node_incidents_close(n);
+    node_runs_close(n);
     node_events_close(n);
     node_commit_close(n);
     stage_reasons_clear(&n->waits.logged);
@@ -450,6 +453,7 @@ static void become_active(struct node *n)
 /* Publishes the state `left`, once the streams have finished or run out of time. */
 static void publish_left(struct node *n)
 {
+    node_update_runs(n);
     node_publish_incidents(n);
     set_state(n, NODE_LEFT);
     checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, false);
@@ -555,7 +559,7 @@ void node_tick(struct node *n, uint64_t now_ms)
         node_attach_waiting(n);
     }
     node_check_backlog(n);
-    node_check_incidents(n);
+    node_check_runs(n);
     node_store_sources(n, node_check_sources(n));
     node_check_keys(n);
     node_check_values(n);

@@ -17,6 +17,7 @@
 #include "node/monitor/health/health.h"
 #include "node/monitor/metrics/metrics.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "node/monitor/programs/runs_json.h"
 #include "node/monitor/sampling/sampling.h"
 #include "shuffle/link/info.h"
 
@@ -459,6 +460,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
             node_destinations_read_entry(n, event->entry);
             node_job_turns_read_entry(n, event->entry);
             node_backlog_read_entry(n, m, event->entry);
+            node_runs_read_entry(n, m, event->entry);
             node_gone_read_entry(n, m, event->entry);
         } else if (n->options.checkpoint.has_disk &&
                    node_destination_is_persistent(event->entry->node.key)) {

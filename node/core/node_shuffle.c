@@ -14,6 +14,7 @@
 #include "node/local/area_transfer.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/health.h"
+#include "node/monitor/programs/runs_json.h"
 #include "shuffle/link/info.h"
 #include "shuffle/sources_sinks/named_source.h"
 #include "shuffle/data_path/network.h"
@@ -477,6 +478,7 @@ bool node_publish_changed_sinks(struct node *n)
         return false;
     }
     n->sinks_changed = false;
+    node_update_runs(n);
     node_publish_sinks(n);
     node_publish_detours(n);
     node_publish_committing_sinks(n);

@@ -37,6 +37,24 @@ struct shuffle_stage_demand {
     uint64_t overlapped_cut; /* The latest cut during which the next cut was already requested. */
 };
 
+/* The latest run of the stage's local peer. Written by node/monitor/programs/runs_json.c.
+ *
+ *   NONE ──► OPEN ─┬─► CLOSED ──the program ends well──► NONE
+ *                  └─► CRASHED
+ *
+ * A launcher's report of a failure leads from OPEN, CLOSED or CRASHED to REPORTED. */
+struct shuffle_peer_run {
+    enum {
+        SHUFFLE_RUN_NONE,
+        SHUFFLE_RUN_OPEN,
+        SHUFFLE_RUN_CLOSED,
+        SHUFFLE_RUN_CRASHED,
+        SHUFFLE_RUN_REPORTED,
+    } state;
+    uint64_t sink_number;
+    uint64_t opened_ms;
+};
+
 /* The rest of a message that begins with "the peer on node N". */
 #define SHUFFLE_OTHER_HANDLE_TEXT                                                                  \
     "does not read, because its thread waits in another stage; use a thread for each handle, "     \
@@ -71,6 +89,7 @@ struct shuffle_stage {
     uint64_t slow_marks;
     struct shuffle_job job;
     struct shuffle_pairs pairs;
+    struct shuffle_peer_run peer_run;
     uint64_t new_crashes; /* How many crashes of local peers the node has yet to publish. */
     /* The number and total duration of the barrier alignments that local peers have reported. */
     uint64_t alignments;

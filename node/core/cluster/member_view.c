@@ -10,6 +10,13 @@ const struct gossip_member *node_member(const struct node *n, uint64_t id)
     return gossip_members_newest(&n->gossip.members, bytes_text(gossip_node_name(id, name)));
 }
 
+bool node_is_running(const struct node *n, uint64_t id)
+{
+    const struct gossip_member *m = node_member(n, id);
+
+    return m != NULL && gossip_member_is_live(m) && !node_member_has_left(m);
+}
+
 bool node_is_alone(const struct node *n)
 {
     return gossip_live_count(&n->gossip) == 0;

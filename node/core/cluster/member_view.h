@@ -34,6 +34,9 @@ bool node_member_has_left(const struct gossip_member *m);
 /* Returns the newest known generation of a node, or NULL if the node is unknown. */
 const struct gossip_member *node_member(const struct node *n, uint64_t id);
 
+/* Returns true if the node is live and has not left. */
+bool node_is_running(const struct node *n, uint64_t id);
+
 /* Returns true if no other member is live. */
 bool node_is_alone(const struct node *n);
 

@@ -15,6 +15,7 @@
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/metrics/metrics.h"
 #include "node/monitor/pipeline/gather.h"
+#include "node/monitor/programs/runs_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/timeline_json.h"
@@ -252,6 +253,18 @@ static void request_source_status(
 {
     node_store_source_status(n, r);
     node_store_sources(n, node_publish_sources(n));
+    node_answer_report(n, client, call, 0, report_state(n->state));
+}
+
+/* --- launchers --- */
+
+static void request_program(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    if (r->command == REQUEST_PROGRAM_STARTED) {
+        node_note_program_start(n);
+    } else {
+        node_note_program_end(n, &r->end);
+    }
     node_answer_report(n, client, call, 0, report_state(n->state));
 }
 

@@ -328,12 +328,27 @@ struct node_sources {
     uint64_t check_ms;
 };
 
+struct node;
+typedef void node_crash_listener(struct node *n, uint64_t node, const char *name, const char *stage,
+        uint64_t exit_code, uint64_t signal, uint64_t age_ms);
+
 /* The crashes and losses of peers (node/monitor/programs/incidents_json.c). */
 struct node_incidents {
     struct node_incident *items; /* The newest comes first. */
     size_t count;
-    uint64_t check_ms;
+    uint64_t run; /* The first generation of this process. */
     uint64_t clock_offset_ms; /* Converts the node's time to Unix time. */
+    node_crash_listener *on_crash;
+};
+
+/* The runs of programs (node/monitor/programs/runs_json.c). */
+struct node_runs {
+    bool is_launched; /* A launcher's program is running, and its end will be reported. */
+    uint64_t launched_ms;
+    bool has_opened_stage; /* A peer has attached since the start of the node or the launch. */
+    struct node_remote_run *remote;
+    size_t remote_count;
+    uint64_t check_ms;
 };
 
 /* A KV entry that lists some of this node's reports. */

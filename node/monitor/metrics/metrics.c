@@ -482,30 +482,50 @@ static void put_stuck_peers(struct writer *w, const struct node *n)
     }
 }
 
-static void put_crashes(struct writer *w, const struct node *n)
+static void put_stuck_times(struct writer *w, const struct node *n)
 {
-    const struct node_incident *rows = n->incidents.items;
+    const struct sample *sample = n->sampling.latest;
+    size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
+    char cluster[LABEL_BYTES];
+
+    put_family(w, "stage_stuck_seconds",
+            "How long the present stall of the stage's peers, or of one of them, has lasted.");
+    for (size_t i = 0; i < count; i++) {
+        if (sample->stages[i].stuck_ms != ROW_UNKNOWN) {
+            put(w, "weft_stage_stuck_seconds{cluster=\"%s\",stage=\"%s\"} %.15g\n",
+                    label(bytes_text(n->options.cluster), cluster), sample->stages[i].name,
+                    (double)sample->stages[i].stuck_ms / 1e3);
+        }
+    }
+}
+
+static void put_crash_rows(struct writer *w, const struct node *n, bool of_loops)
+{
     char labels[2][LABEL_BYTES];
 
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        const struct node_incident *row = &n->incidents.items[i];
+        struct node_crash_total total = node_sum_crashes(n, row);
+
+        if (total.crashes > 0) {
+            put(w,
+                    "weft_%s{cluster=\"%s\",stage=\"%s\",id=\"%" PRIu64 "\",name=\"%s\"} %" PRIu64
+                    "\n",
+                    of_loops ? "crash_loop" : "stage_peer_crashes",
+                    label(bytes_text(n->options.cluster), labels[0]), row->stage, row->node,
+                    label(bytes_text(row->name), labels[1]),
+                    of_loops ? total.is_loop : total.crashes);
+        }
+    }
+}
+
+static void put_crashes(struct writer *w, const struct node *n)
+{
     put_family(w, "stage_peer_crashes",
             "Recent crashes of the stage's peers, by the name of their node and its latest id.");
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        uint64_t crashes = 0;
-
-        if (!rows[i].is_crash || node_latest_crash(n, &rows[i]) != &rows[i]) {
-            continue;
-        }
-        for (size_t k = i; k < n->incidents.count; k++) {
-            if (node_incidents_are_repeated(&rows[i], &rows[k])) {
-                crashes += rows[k].count;
-            }
-        }
-        put(w,
-                "weft_stage_peer_crashes{cluster=\"%s\",stage=\"%s\",id=\"%" PRIu64
-                "\",name=\"%s\"} %" PRIu64 "\n",
-                label(bytes_text(n->options.cluster), labels[0]), rows[i].stage, rows[i].node,
-                label(bytes_text(rows[i].name), labels[1]), crashes);
-    }
+    put_crash_rows(w, n, false);
+    put_family(w, "crash_loop", "1 while the program on the node with this name keeps crashing.");
+    put_crash_rows(w, n, true);
 }
 
 static void put_alignments(struct writer *w, const struct node *n)
@@ -692,6 +712,7 @@ char *node_metrics(const struct node *n)
         put_backlogs(&w, n);
         put_stage_states(&w, n);
         put_stuck_peers(&w, n);
+        put_stuck_times(&w, n);
         put_crashes(&w, n);
         put_alignments(&w, n);
         put_groups(&w, n);

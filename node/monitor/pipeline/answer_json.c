@@ -1,15 +1,19 @@
 #include "node/monitor/pipeline/answer_json.h"
 
+#include <inttypes.h>
+
 #include <json-c/json.h>
 
 #include "base/macros.h"
 #include "base/text/build_json.h"
+#include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/faults_json.h"
 #include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/pipeline/peers_json.h"
+#include "node/monitor/programs/incidents_json.h"
 #include "shuffle/data_path/placements.h"
 #include "shuffle/sources_sinks/open_send.h"
 
@@ -284,6 +288,53 @@ static void add_unanswered(struct json_object *ids, const struct pipeline_view *
     }
 }
 
+static void add_crash_note(struct json_object *row, const struct node *n,
+        const struct node_incident *latest, uint64_t crashes)
+{
+    char age[FORMAT_TEXT_BYTES];
+    struct error note = {.text = ""};
+
+    if (latest->signal != 0) {
+        (void)error_set(&note, 0, " with signal %" PRIu64, latest->signal);
+    } else if (latest->exit_code != 0) {
+        (void)error_set(&note, 0, " with exit code %" PRIu64, latest->exit_code);
+    }
+    (void)format_ms(node_incident_age_ms(n, latest), age);
+    if (crashes == 1) {
+        (void)error_prefix(&note, 0, "crashed %s ago", age);
+    } else {
+        (void)error_prefix(
+                &note, 0, "has crashed %" PRIu64 " times, most recently %s ago", crashes, age);
+    }
+    if (latest->name[0] != '\0') {
+        (void)error_prefix(&note, 0, "(%s) ", latest->name);
+    }
+    (void)error_prefix(&note, 0, "the program on node %" PRIu64 " ", latest->node);
+    json_add_text(row, "note", note.text);
+}
+
+static void add_crashed_programs(struct json_object *rows, const struct node *n)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        const struct node_incident *latest = &n->incidents.items[i];
+        struct node_crash_total total = node_sum_crashes(n, latest);
+        struct json_object *row;
+
+        if (total.crashes == 0 || latest->stage[0] != '\0') {
+            continue;
+        }
+        row = json_append_object(rows);
+        json_add_digits(row, "node", latest->node);
+        json_add_text_or_null(row, "name", latest->name);
+        json_add_number(row, "crashes", total.crashes);
+        json_add_number(row, "crashed_ms", node_incident_age_ms(n, latest));
+        json_add_number_or_null(row, "exit_code", latest->exit_code != 0, latest->exit_code);
+        json_add_number_or_null(row, "signal", latest->signal != 0, latest->signal);
+        json_add_flag(row, "is_crash_loop", total.is_loop);
+        add_crash_note(row, n, latest, total.crashes);
+    }
+}
+
 char *pipeline_answer(const struct node *n, const struct pipeline_view *view, struct bytes name,
         const struct pipeline_stage *only)
 {
@@ -311,6 +362,7 @@ char *pipeline_answer(const struct node *n, const struct pipeline_view *view, st
         add_stage(json_append_object(stages), faults, n, view, view->stages[i],
                 PIPELINE_ANSWER_ROWS_MAX / view->stages_count);
     }
+    add_crashed_programs(json_add_array(object, "crashed_programs"), n);
     pipeline_groups_answer(json_add_array(object, "groups"), n, view, name);
     return json_finish(object);
 }

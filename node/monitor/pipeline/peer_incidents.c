@@ -4,11 +4,21 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/programs/incidents_json.h"
 
+enum {
+    SAME_EVENT_MS = 1500, /* A node records its losses up to a second late. */
+};
+
 bool pipeline_is_present(const struct node *n, uint64_t node)
 {
     const struct gossip_member *m = node_member(n, node);
 
     return m != NULL && !node_member_has_left(m);
+}
+
+static bool has_caused(const struct node_incident *crash, const struct node_incident *loss)
+{
+    return crash->origin == loss->origin && loss->origin != loss->node &&
+           loss->unix_ms >= crash->unix_ms && loss->unix_ms < crash->unix_ms + SAME_EVENT_MS;
 }
 
 /* Updates the peer's count of lost messages. It already holds the total that the senders' nodes
@@ -27,7 +37,7 @@ static void add_loss(
         }
         if (!other->is_crash && other->node == loss->node) {
             total += other->count;
-        } else if (other->is_crash && other->origin == loss->origin && loss->origin != loss->node) {
+        } else if (other->is_crash && has_caused(other, loss)) {
             peer->crashed_sender = other->origin;
         }
     }
@@ -36,7 +46,7 @@ static void add_loss(
 }
 
 /* Adds a crash or a loss to its peer. A restarted container gets a new node id, so a crash on a
- * node that is gone is listed under the id of the latest crash with the same node name. */
+ * node that is gone is listed under the id of the latest run with the same node name. */
 static void add_incident(
         struct pipeline_view *view, const struct node *n, const struct node_incident *incident)
 {
@@ -44,8 +54,10 @@ static void add_incident(
     uint64_t node = incident->node;
     struct pipeline_peer *peer;
 
-    if (incident->is_crash && !pipeline_is_present(n, node)) {
-        node = node_latest_crash(n, incident)->node;
+    if (incident->is_crash && !node_is_running(n, node)) {
+        const struct node_incident *latest = node_latest_crash(n, incident);
+
+        node = latest->successor != 0 ? latest->successor : latest->node;
     }
     if (stage == NULL || (peer = pipeline_peer_of(view, stage, node)) == NULL) {
         return;
@@ -56,13 +68,21 @@ static void add_incident(
     }
     if (peer->crashes == 0) {
         peer->crashed_ms = node_incident_age_ms(n, incident);
+        peer->exit_code = incident->exit_code;
+        peer->signal = incident->signal;
+        peer->has_crashed_last = !peer->is_attached && incident->successor == 0;
     }
     peer->crashes += incident->count;
+    peer->is_crash_loop |= node_is_crash_loop(n, incident);
 }
 
 void pipeline_add_incidents(struct pipeline_view *view, const struct node *n)
 {
     for (size_t i = 0; i < n->incidents.count; i++) {
-        add_incident(view, n, &n->incidents.items[i]);
+        const struct node_incident *incident = &n->incidents.items[i];
+
+        if (incident->count > 0 && incident->stage[0] != '\0') {
+            add_incident(view, n, incident);
+        }
     }
 }

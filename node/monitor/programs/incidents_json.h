@@ -2,9 +2,10 @@
  *
  * The node of a crashed peer often leaves, and gossip forgets it when another takes its address.
  * Every node therefore merges the others' tables into its own, and publishes the rows of the stages
- * that it uses in NODE_INCIDENTS_KEY. Only the origin of a row changes it, and the later version
- * wins. A row expires NODE_INCIDENT_MS after its latest change, and a full table drops its oldest
- * row. Times are Unix times, so clocks that differ show an incident for longer or shorter. */
+ * that it uses in NODE_INCIDENTS_KEY. The later version of a row wins, and versions with the same
+ * time are merged. A row expires NODE_INCIDENT_MS after its latest change, and a full table drops
+ * its oldest row. Times are Unix times, so clocks that differ show an incident for longer or
+ * shorter. runs_json.h decides what is a crash. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -18,30 +19,63 @@ enum {
 
 struct node_incident {
     /* The first five fields identify the row. */
-    uint64_t origin; /* The node whose peer has crashed, or has sent the lost messages. */
-    uint64_t run; /* Tells the runs of that node apart. */
-    char stage[SHUFFLE_STAGE_MAX + 1];
-    uint64_t node; /* The receiver of the lost messages, or the origin of a crash. */
+    uint64_t origin; /* The reporting node, or 0 if other nodes have seen `node` die. */
+    uint64_t run; /* The first generation of the node's process, which is the time of its start. */
+    char stage[SHUFFLE_STAGE_MAX + 1]; /* Empty for a program that has opened no stage. */
+    uint64_t node; /* The receiver of the lost messages, or the node of a crash. */
     bool is_crash;
     char name[NODE_INCIDENT_NAME_BYTES]; /* The name of `node`, which may be empty. */
-    uint64_t count; /* The number of crashes or lost messages. */
+    uint64_t count; /* The number of crashes or lost messages. It is 0 in a withdrawn row. */
     uint64_t unix_ms;
+
+    /* The remaining fields describe the latest crash, and are 0 until they are known. */
+    uint64_t exit_code;
+    uint64_t signal;
+    uint64_t successor; /* The node with the same id or name on which the program ran again. */
+    bool is_repaired; /* A later run has lasted for a minute, or has ended well. */
 };
 
-/* Adds the new local incidents, and updates NODE_INCIDENTS_KEY. */
+/* `on_crash` is called for each new crash, and again when its code or signal becomes known. */
+void node_incidents_init(struct node *n, node_crash_listener *on_crash);
+
+/* Merges the rows of the other nodes, and removes the rows that have expired. */
+void node_merge_incidents(struct node *n);
+
+/* Adds the new local losses, and updates NODE_INCIDENTS_KEY. */
 void node_publish_incidents(struct node *n);
 
-/* Call this on every tick. Once a second, it merges, expires and publishes the rows. */
-void node_check_incidents(struct node *n);
+/* Adds local crashes. With a count of 0, it only adds the code or signal to the latest crash. */
+void node_add_crashes(
+        struct node *n, const char *stage, uint64_t count, uint64_t exit_code, uint64_t signal);
+
+/* Adds the death of another node, unless a different witness has already reported it. */
+void node_add_remote_crash(struct node *n, const struct node_incident *crash);
+
+/* Updates the crashes that a local run replaces. `began_ms` is in the node's own time. */
+void node_note_later_run(struct node *n, const char *stage, uint64_t began_ms, bool is_good);
+
+/* Fills in the names of a new row. Returns false if the stage is invalid. */
+bool node_incident_set_names(struct node_incident *row, struct bytes stage, struct bytes name);
+
+/* Returns the present Unix time. */
+uint64_t node_incidents_now_ms(const struct node *n);
 
 uint64_t node_incident_age_ms(const struct node *n, const struct node_incident *incident);
 
-/* True if both rows are crashes in one stage, on nodes with the same name or id. A container
- * returns with a new id, but keeps its name. */
-bool node_incidents_are_repeated(const struct node_incident *a, const struct node_incident *b);
-
-/* Returns the newest row that repeats this crash, which may be the row itself. */
+/* Returns the newest crash in the same stage under the same node name or id, which may be the row
+ * itself. A container can return with a new id, but keeps its name. */
 const struct node_incident *node_latest_crash(
         const struct node *n, const struct node_incident *crash);
+
+/* True if this row of the table ends a series of at least three crashes, and is not repaired. */
+bool node_is_crash_loop(const struct node *n, const struct node_incident *crash);
+
+struct node_crash_total {
+    uint64_t crashes;
+    bool is_loop;
+};
+
+/* Adds up the rows whose node_latest_crash is `latest`. For any other row, the total is 0. */
+struct node_crash_total node_sum_crashes(const struct node *n, const struct node_incident *latest);
 
 void node_incidents_close(struct node *n);

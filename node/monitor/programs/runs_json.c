@@ -1,0 +1,275 @@
+#include "node/monitor/programs/runs_json.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <json-c/json.h>
+
+#include "base/macros.h"
+#include "base/text/build_json.h"
+#include "base/text/read_json.h"
+#include "base/xmalloc.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/state/output.h"
+#include "node/monitor/programs/incidents_json.h"
+#include "shuffle/data_path/sink_state.h"
+
+enum {
+    CHECK_MS = 1000,
+    GOOD_RUN_MS = 60000,
+    SETTLE_MS = 2000, /* The time in which the last news of a process can still arrive. */
+    /* An older process has started out of this node's sight, perhaps after a clean leave. */
+    NEW_PROCESS_MS = 15000,
+    LISTED_STAGES_MAX = 32,
+    REMOTE_RUNS_MAX = 4096, /* Further runs are not watched. */
+};
+
+/* A run on another node. It is kept here because gossip soon forgets a dead member. */
+struct node_remote_run {
+    struct node_incident crash; /* The row to store if the process turns out to have died. */
+    uint64_t generation;
+    uint64_t expiry_ms;
+    uint64_t replaced_ms; /* When a new process with its id or name appeared, or 0. */
+};
+
+/* --- local runs --- */
+
+static void end_peer_run(struct node *n, struct shuffle_stage *stage)
+{
+    struct shuffle_peer_run *run = &stage->peer_run;
+
+    if (stage->new_crashes > 0 && run->state != SHUFFLE_RUN_REPORTED) {
+        node_add_crashes(n, stage->name, stage->new_crashes, 0, 0);
+        run->state = SHUFFLE_RUN_CRASHED;
+    } else if (run->state == SHUFFLE_RUN_OPEN) {
+        run->state = SHUFFLE_RUN_CLOSED;
+    }
+    stage->new_crashes = 0;
+}
+
+static bool is_running(const struct shuffle_peer_run *run)
+{
+    return run->state == SHUFFLE_RUN_OPEN || run->state == SHUFFLE_RUN_CLOSED;
+}
+
+static void update_peer_run(struct node *n, struct shuffle_stage *stage)
+{
+    struct shuffle_peer_run *run = &stage->peer_run;
+    const struct shuffle_sink *sink = stage->sink;
+
+    if (sink == NULL || sink->number != run->sink_number) {
+        end_peer_run(n, stage);
+        if (sink != NULL && shuffle_sink_is_handle(sink)) {
+            *run = (struct shuffle_peer_run){SHUFFLE_RUN_OPEN, sink->number, n->now_ms};
+            n->runs.has_opened_stage = true;
+        }
+    }
+    if (run->state == SHUFFLE_RUN_CLOSED && !n->runs.is_launched) {
+        node_note_later_run(n, stage->name, run->opened_ms, true);
+        run->state = SHUFFLE_RUN_NONE;
+    } else if (is_running(run)) {
+        node_note_later_run(
+                n, stage->name, run->opened_ms, n->now_ms >= run->opened_ms + GOOD_RUN_MS);
+    }
+}
+
+static void list_stages(struct json_object *names, const struct node *n)
+{
+    for (const struct shuffle_stage *s = n->streams.stages; s != NULL; s = s->next) {
+        if (is_running(&s->peer_run) && json_count(names) < LISTED_STAGES_MAX) {
+            (void)json_object_array_add(names, json_object_new_string(s->name));
+        }
+    }
+    if (n->runs.is_launched && !n->runs.has_opened_stage) {
+        (void)json_object_array_add(names, json_object_new_string(""));
+    }
+}
+
+static void publish_runs(struct node *n)
+{
+    struct json_object *object = json_object_new_object();
+    struct json_object *names = json_add_array(object, "stages");
+    char *text;
+
+    if (n->state < NODE_DRAINING) {
+        list_stages(names, n);
+    }
+    json_add_digits(object, "run", n->incidents.run);
+    text = json_finish(object);
+    if (!bytes_equal_text(node_member_value(n->gossip.self, NODE_RUNS_KEY), text)) {
+        node_publish(n, NODE_RUNS_KEY, text);
+    }
+    free(text);
+}
+
+void node_update_runs(struct node *n)
+{
+    for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
+        update_peer_run(n, stage);
+    }
+    if (n->runs.is_launched) {
+        node_note_later_run(
+                n, "", n->runs.launched_ms, n->now_ms >= n->runs.launched_ms + GOOD_RUN_MS);
+    }
+    if (n->runs.launched_ms != 0 || n->runs.has_opened_stage) {
+        publish_runs(n);
+    }
+}
+
+void node_note_program_start(struct node *n)
+{
+    n->runs.is_launched = true;
+    n->runs.launched_ms = n->now_ms;
+    n->runs.has_opened_stage = false;
+    node_update_runs(n);
+}
+
+static void count_failure(struct node *n, const struct request_end *end)
+{
+    for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
+        struct shuffle_peer_run *run = &stage->peer_run;
+
+        if (is_running(run) || run->state == SHUFFLE_RUN_CRASHED) {
+            node_add_crashes(n, stage->name, is_running(run) ? 1 : 0, end->exit_code, end->signal);
+            run->state = SHUFFLE_RUN_REPORTED;
+        }
+    }
+    if (!n->runs.has_opened_stage) {
+        node_add_crashes(n, "", 1, end->exit_code, end->signal);
+    }
+}
+
+void node_note_program_end(struct node *n, const struct request_end *end)
+{
+    node_merge_incidents(n); /* A short run can end before the node has read the earlier crashes. */
+    node_update_runs(n);
+    if (end->exit_code == 0 && end->signal == 0) {
+        node_note_later_run(n, "", n->runs.launched_ms, true);
+    } else if (!end->was_stopped) {
+        count_failure(n, end);
+    }
+    n->runs.is_launched = false;
+    node_update_runs(n);
+    node_publish_incidents(n);
+}
+
+/* --- runs on other nodes --- */
+
+static void forget_remote_run(struct node_runs *runs, size_t index)
+{
+    runs->remote[index] = runs->remote[--runs->remote_count];
+}
+
+static void read_runs(struct node *n, const struct gossip_member *m, uint64_t id)
+{
+    struct json_object *object = json_parse(node_member_value(m, NODE_RUNS_KEY));
+    struct json_object *names = json_field(object, "stages");
+    const struct gossip_member *newest = node_member(n, id);
+    bool is_outdated = newest != NULL && newest->id.generation > m->id.generation;
+    struct node_runs *runs = &n->runs;
+    uint64_t process = 0;
+
+    (void)bytes_to_u64(json_text(object, "run"), &process);
+    for (size_t i = runs->remote_count; i > 0; i--) {
+        const struct node_remote_run *run = &runs->remote[i - 1];
+
+        if (run->crash.node == id && run->crash.run == process &&
+                run->generation <= m->id.generation) {
+            forget_remote_run(runs, i - 1);
+        }
+    }
+    for (size_t i = 0; i < MIN(json_count(names), LISTED_STAGES_MAX); i++) {
+        struct node_remote_run run = {
+                .crash = {.run = process, .node = id, .is_crash = true, .count = 1},
+                .generation = m->id.generation,
+                .expiry_ms = n->now_ms + NEW_PROCESS_MS};
+
+        if (!is_outdated && runs->remote_count < REMOTE_RUNS_MAX &&
+                node_incident_set_names(&run.crash, json_string(json_item(names, i)),
+                        node_member_value(m, NODE_NAME_KEY))) {
+            runs->remote = xreallocarray(runs->remote, runs->remote_count + 1, sizeof(run));
+            runs->remote[runs->remote_count++] = run;
+        }
+    }
+    json_close(object);
+}
+
+/* A node that rejoins is a newcomer too, but its NODE_RUNS_KEY then renews its runs. A crash is
+ * dated at the start of the new process, because all witnesses agree on that time. */
+static void note_newcomer(struct node *n, const struct gossip_member *m, uint64_t id)
+{
+    struct bytes name = node_member_value(m, NODE_NAME_KEY);
+    bool is_new = m->id.generation + NEW_PROCESS_MS > node_incidents_now_ms(n);
+
+    for (size_t i = 0; i < n->runs.remote_count; i++) {
+        struct node_remote_run *run = &n->runs.remote[i];
+
+        if (run->replaced_ms != 0 || m->id.generation <= run->generation) {
+            continue;
+        }
+        if (is_new && (run->crash.node == id || bytes_equal_text(name, run->crash.name))) {
+            run->replaced_ms = n->now_ms;
+            run->crash.unix_ms = m->id.generation;
+        } else if (run->crash.node == id) {
+            run->expiry_ms = 0;
+        }
+    }
+}
+
+void node_runs_read_entry(
+        struct node *n, const struct gossip_member *m, const struct kv_entry *entry)
+{
+    struct bytes key = entry->node.key;
+    uint64_t id;
+
+    if (bytes_equal_text(key, NODE_RUNS_KEY) && gossip_member_node_id(m, &id)) {
+        read_runs(n, m, id);
+    } else if (bytes_equal_text(key, NODE_NAME_KEY) && gossip_member_node_id(m, &id)) {
+        note_newcomer(n, m, id);
+    }
+}
+
+/* Returns false if the run need not be watched any longer. */
+static bool check_remote_run(struct node *n, struct node_remote_run *run)
+{
+    const struct gossip_member *m = node_member(n, run->crash.node);
+    uint64_t silence_ms;
+
+    if (m != NULL && m->id.generation == run->generation &&
+            gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
+        run->expiry_ms = n->now_ms - silence_ms + NODE_INCIDENT_MS;
+        if (n->now_ms - silence_ms > run->replaced_ms + SETTLE_MS) {
+            run->replaced_ms = 0; /* The two processes merely share a name. */
+        }
+        if (m->is_live || m->is_beating) {
+            return true;
+        }
+    }
+    if (run->replaced_ms != 0 && n->now_ms >= run->replaced_ms + SETTLE_MS) {
+        node_add_remote_crash(n, &run->crash);
+        return false;
+    }
+    return n->now_ms < run->expiry_ms;
+}
+
+void node_check_runs(struct node *n)
+{
+    if (n->now_ms < n->runs.check_ms) {
+        return;
+    }
+    n->runs.check_ms = n->now_ms + CHECK_MS;
+    node_merge_incidents(n);
+    for (size_t i = n->runs.remote_count; i > 0; i--) {
+        if (!check_remote_run(n, &n->runs.remote[i - 1])) {
+            forget_remote_run(&n->runs, i - 1);
+        }
+    }
+    node_update_runs(n);
+    node_publish_incidents(n);
+}
+
+void node_runs_close(struct node *n)
+{
+    free(n->runs.remote);
+    n->runs = (struct node_runs){.remote = NULL};
+}

@@ -1,0 +1,32 @@
+/* Crash detection: follows the runs of programs, and records their ends as incidents.
+ *
+ * A crash can have three witnesses, and is counted once:
+ *
+ *   - The program's node sees a handle disconnect without notice.
+ *   - The *launcher*, which is `weft run` or `weft dev`, reports the exit code or signal.
+ *   - If the node dies too, the other nodes see its id or name return in a new process. Each node
+ *     lists the stages of its running programs in NODE_RUNS_KEY for that purpose. All witnesses
+ *     write the same row, and a node that was only cut off withdraws that row when it returns.
+ *
+ * The node of a later run marks a crash as repaired once that run has lasted for a minute or has
+ * ended well. */
+#pragma once
+
+#include "api/request.h"
+#include "node/core/state/state.h"
+
+/* These two functions handle the reports of a launcher. */
+void node_note_program_start(struct node *n);
+void node_note_program_end(struct node *n, const struct request_end *end);
+
+/* Records what has happened to the local peers, and updates NODE_RUNS_KEY. */
+void node_update_runs(struct node *n);
+
+/* Handles a changed KV entry of another node. */
+void node_runs_read_entry(
+        struct node *n, const struct gossip_member *m, const struct kv_entry *entry);
+
+/* Call this on every tick. Once a second, it updates the runs and the table of incidents. */
+void node_check_runs(struct node *n);
+
+void node_runs_close(struct node *n);

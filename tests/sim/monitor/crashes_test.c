@@ -1,0 +1,280 @@
+/* Who counts a crash, and when a crash loop begins and ends. Node 1 observes, and all simulated
+ * nodes have the same name unless a test renames them. */
+#include "node/monitor/programs/incidents_json.h"
+#include "tests/sim/node/requests.h"
+#include "tests/sim/peers/library.h"
+
+#define EXIT_0 "{\"cmd\":\"program_ended\"}"
+#define EXIT_1 "{\"cmd\":\"program_ended\",\"exit_code\":1}"
+#define KILLED "{\"cmd\":\"program_ended\",\"signal\":9}"
+#define STOPPED "{\"cmd\":\"program_ended\",\"signal\":15,\"was_stopped\":true}"
+
+enum {
+    MINUTE_MS = 60000,
+};
+
+static struct world *begin_cluster(size_t nodes)
+{
+    struct world *w = story_open_with((struct world_options){.nodes = nodes,
+            .seed = 1,
+            .link = {.delay_us = 500},
+            .node_template = harness_settings(500, NULL)});
+
+    assert_true(world_within(w, world_agrees, 0, 20000));
+    return w;
+}
+
+static void report(struct world *w, uint64_t node, const char *request)
+{
+    expect_answer(w, node, request, 0, "active");
+}
+
+static void launch(struct world *w, uint64_t node)
+{
+    report(w, node, "{\"cmd\":\"program_started\"}");
+    world_run(w, 2000);
+}
+
+static struct library *open_peer(struct world *w, uint64_t node)
+{
+    struct library *l = library_open(w, node, 0);
+
+    for (int i = 0; i < 20; i++) {
+        library_tend(l);
+        world_run(w, 100);
+    }
+    return l;
+}
+
+static void run_peer(struct world *w, uint64_t node, bool is_crash)
+{
+    library_close(open_peer(w, node), is_crash);
+    world_run(w, 100);
+}
+
+static void end_node(struct world *w, uint64_t node, enum world_fault fault)
+{
+    world_apply(w, node, fault);
+    assert_true(world_within(w, world_is_down, node, 10000));
+    world_run(w, 100);
+}
+
+static void start_node(struct world *w, uint64_t node, uint64_t id)
+{
+    world_set_id(w, node, id);
+    world_restart(w, node, false);
+    world_run(w, 4000);
+}
+
+static void expect_crashes(struct world *w, uint64_t crashes, bool is_loop)
+{
+    const struct node *n = world_node(w, 1);
+    struct node_crash_total all = {.crashes = 0};
+
+    world_run(w, 8000);
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        struct node_crash_total total = node_sum_crashes(n, &n->incidents.items[i]);
+
+        all.crashes += total.crashes;
+        all.is_loop |= total.is_loop;
+    }
+    assert_int_equal(all.crashes, crashes);
+    assert_int_equal(all.is_loop, is_loop);
+}
+
+static const char *expect_pipeline(struct world *w, const char *part)
+{
+    size_t program = call(w, 1, "{\"cmd\":\"pipeline\"}");
+
+    world_run(w, 3000);
+    return expect_reply(w, program, 0, part);
+}
+
+TEST(failure_counts_once_whether_the_report_or_the_disconnect_comes_first)
+{
+    struct world *w = begin_cluster(2);
+    struct library *l;
+
+    launch(w, 2);
+    run_peer(w, 2, true);
+    expect_crashes(w, 1, false);
+    report(w, 2, KILLED);
+    expect_crashes(w, 1, false);
+    assert_int_equal(world_node(w, 1)->incidents.items[0].signal, 9);
+    launch(w, 2);
+    l = open_peer(w, 2);
+    report(w, 2, KILLED);
+    library_close(l, true);
+    expect_crashes(w, 2, false);
+    story_end(w);
+}
+
+TEST(failures_after_a_clean_close_are_a_loop_until_a_run_ends_well)
+{
+    struct world *w = begin_cluster(2);
+
+    for (uint64_t run = 1; run <= 3; run++) {
+        launch(w, 2);
+        run_peer(w, 2, false);
+        report(w, 2, EXIT_1);
+        expect_crashes(w, run, run == 3);
+    }
+    launch(w, 2);
+    run_peer(w, 2, false);
+    expect_crashes(w, 3, true);
+    report(w, 2, EXIT_0);
+    expect_crashes(w, 3, false);
+    story_end(w);
+}
+
+TEST(requested_stop_and_clean_restart_are_no_crashes)
+{
+    struct world *w = begin_cluster(2);
+
+    launch(w, 2);
+    report(w, 2, STOPPED);
+    launch(w, 2);
+    end_node(w, 2, WORLD_STOP);
+    start_node(w, 2, 2);
+    expect_answer(w, 2, "{\"cmd\":\"program_ended\",\"signal\":256}", 2, "at most 255");
+    expect_crashes(w, 0, false);
+    story_end(w);
+}
+
+TEST(killed_node_counts_once_for_all_witnesses_and_recovers_after_a_minute)
+{
+    for (uint64_t id_step = 0; id_step <= 10; id_step += 10) {
+        struct world *w = begin_cluster(4);
+        struct library *bystander = open_peer(w, 2);
+        struct library *l = open_peer(w, 4);
+
+        for (uint64_t run = 1; run <= 3; run++) {
+            end_node(w, 4, WORLD_KILL);
+            library_close(l, true);
+            start_node(w, 4, 4 + run * id_step);
+            l = open_peer(w, 4);
+            expect_crashes(w, run, run == 3);
+        }
+        world_run(w, MINUTE_MS);
+        expect_crashes(w, 3, false);
+        expect_pipeline(w, "\"crashes\":3");
+        library_close(l, false);
+        library_close(bystander, false);
+        story_end(w);
+    }
+}
+
+TEST(loop_lasts_through_a_back_off_of_five_minutes_and_then_expires)
+{
+    struct world *w = begin_cluster(2);
+
+    for (uint64_t run = 1; run <= 4; run++) {
+        launch(w, 2);
+        report(w, 2, EXIT_1);
+        end_node(w, 2, WORLD_STOP);
+        world_run(w, 5 * MINUTE_MS);
+        start_node(w, 2, 10 + run);
+        expect_crashes(w, MIN(run, 3), run >= 3);
+    }
+    assert_contains(expect_pipeline(w, "node 13 (loom) has crashed 3 times"), "with exit code 1");
+    assert_true(exports(w, 1, "loop{cluster=\"weft\",stage=\"\",id=\"13\",name=\"loom\"} 1\n"));
+    world_run(w, 10 * MINUTE_MS);
+    expect_crashes(w, 0, false);
+    story_end(w);
+}
+
+TEST(replacement_with_another_name_ends_a_loop_but_a_bystander_does_not)
+{
+    struct world *w = begin_cluster(2);
+
+    for (int run = 0; run < 3; run++) {
+        run_peer(w, 2, true);
+    }
+    end_node(w, 2, WORLD_STOP);
+    run_peer(w, 1, false);
+    expect_crashes(w, 3, true);
+    w->nodes[2]->settings.name = "spare";
+    start_node(w, 2, 12);
+    assert_string_equal(world_node(w, 2)->options.name, "spare");
+    run_peer(w, 2, false);
+    expect_crashes(w, 3, false);
+    story_end(w);
+}
+
+TEST(copies_that_fail_together_on_one_host_are_no_loop)
+{
+    struct world *w = begin_cluster(3);
+
+    for (uint64_t node = 1; node <= 3; node++) {
+        run_peer(w, node, true);
+    }
+    expect_crashes(w, 3, false);
+    story_end(w);
+}
+
+TEST(rejoin_after_a_pause_is_no_crash)
+{
+    struct world *w = begin_cluster(3);
+    uint64_t generation = world_generation(w, 3);
+
+    launch(w, 3);
+    world_apply(w, 3, WORLD_PAUSE);
+    assert_true(world_within(w, world_agrees_down, 3, MINUTE_MS));
+    world_run(w, 20 * MINUTE_MS);
+    world_apply(w, 3, WORLD_RESUME);
+    expect_crashes(w, 0, false);
+    assert_true(world_generation(w, 3) > generation);
+    assert_int_equal(world_node(w, 1)->incidents.count, 0);
+    story_end(w);
+}
+
+TEST(node_that_was_cut_off_while_a_namesake_started_withdraws_its_crash)
+{
+    struct world *w = begin_cluster(3);
+
+    launch(w, 3);
+    end_node(w, 2, WORLD_STOP);
+    world_isolate(w, 3);
+    assert_true(world_within(w, world_agrees_down, 3, MINUTE_MS));
+    expect_crashes(w, 0, false);
+    start_node(w, 2, 12);
+    expect_crashes(w, 1, false);
+    world_rejoin(w, 3);
+    expect_crashes(w, 0, false);
+    story_end(w);
+}
+
+TEST(clean_restart_behind_a_split_is_no_crash)
+{
+    struct world *w = begin_cluster(3);
+
+    launch(w, 3);
+    world_isolate(w, 1);
+    end_node(w, 3, WORLD_STOP);
+    start_node(w, 3, 3);
+    world_run(w, 20000);
+    assert_false(world_is_live(w, 1, 3));
+    world_rejoin(w, 1);
+    expect_crashes(w, 0, false);
+    story_end(w);
+}
+
+TEST(loss_is_blamed_on_the_crash_of_its_sender_only_if_they_coincide)
+{
+    for (uint64_t delay_ms = 0; delay_ms <= 5000; delay_ms += 5000) {
+        struct world *w = begin_cluster(3);
+        uint64_t now_ms = node_incidents_now_ms(world_node(w, 1));
+        char rows[512];
+
+        (void)snprintf(rows, sizeof(rows),
+                "[{\"origin\":\"9\",\"run\":\"1\",\"stage\":\"mesh\",\"node\":\"9\","
+                "\"crashes\":1,\"unix_ms\":%" PRIu64 "},"
+                "{\"origin\":\"9\",\"run\":\"1\",\"stage\":\"mesh\",\"node\":\"8\","
+                "\"lost\":7,\"unix_ms\":%" PRIu64 "}]",
+                now_ms, now_ms - delay_ms);
+        world_set(w, 1, NODE_INCIDENTS_KEY, rows);
+        world_run(w, 2000);
+        expect_pipeline(w, delay_ms == 0 ? "from the crashed peer on node 9" : "has lost 7");
+        story_end(w);
+    }
+}
