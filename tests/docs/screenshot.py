@@ -3,8 +3,9 @@
 
 usage: screenshot.py WEFT
 
-It needs Chromium and its driver, and the console's default port. It fails, and keeps the old
-picture, unless all six links between the three nodes have a rate and no value is unknown.
+It needs Chromium and its driver, and the console's default port, and runs for over a minute to fill
+the charts. It fails, and keeps the old picture, unless all six links between the three nodes have a
+rate and no value is unknown.
 """
 
 import contextlib
@@ -13,22 +14,28 @@ import pathlib
 import subprocess
 import sys
 import tempfile
+import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/e2e"))
 from support.browser import Browser
 from support.cluster import wait_until
 
+CHART_S = 70
 PEER = """
-import time, weft
-peers = weft.connect().peers("orders")
+import itertools, random, time, weft
+peers = weft.connect().peers("orders", align=True)
 nodes = peers.list(wait=3)
 print("connected", flush=True)
-while True:
-    for key in range(100):
+for checkpoint in itertools.count(1):
+    for key in range(2000):
         peers.send_to(peers.owner(nodes, str(key)), bytes(200))
-    peers.drain()
-    time.sleep(0.02)
+    time.sleep(random.uniform(0.2, 0.3))
+    peers.fan_out_barrier(nodes, checkpoint)
+    for _ in nodes:
+        while peers.recv().kind != "barrier":
+            pass
+    peers.resume()
 """
 
 
@@ -49,8 +56,9 @@ def main(weft: str) -> None:
         cleanups.callback(cluster.terminate)
         if not cluster.stdout or not cluster.stdout.readline():
             sys.exit("the peers did not start")
-        page = cleanups.enter_context(contextlib.closing(Browser(width=1200, height=850)))
-        page.open("http://127.0.0.1:7743/")
+        page = cleanups.enter_context(contextlib.closing(Browser(width=1200, height=865)))
+        page.open("http://127.0.0.1:7743/#stage=orders")
+        time.sleep(CHART_S)
         wait_until("every link has a rate, and no value is unknown", lambda: is_complete(page))
         page.screenshot(ROOT / "docs/operate/console.png")
 
