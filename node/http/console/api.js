@@ -22,7 +22,7 @@ const latest = {
 
 const memberName = (id) => latest.members.find((m) => m.id === String(id))?.name;
 const isNameShared = (id, name) =>
-  latest.members.some((m) => m.name === name && m.id !== String(id));
+  latest.members.some((m) => m.name === name && m.id !== String(id) && m.state !== "left");
 
 /* Ids are often random, so a node is called by its name. Nodes on one machine, or successive runs
  * of a container, may share a name. `reported` is for a node that gossip may have forgotten. */
@@ -35,11 +35,14 @@ function nameOf(id, reported = null) {
 /* Returns either the name or the id, for narrow places. */
 const shortNameOf = (id) => isNameShared(id, memberName(id)) ? `node ${id}` : nameOf(id);
 
-/* Applies nameOf to each "node ID (NAME)" in a sentence of the node. The sentence may quote a
- * user's text, so only the id and name of a known node are replaced. */
-const withNames = (text) => text.replace(/\bnode (\d+) \(([^()]+)\)/g, (mention, id, name) =>
-  memberName(id) === name || nodeEvents.some((event) => event.node === id && event.name === name)
-    ? nameOf(id, name) : mention);
+/* Applies nameOf to each "node ID (NAME)" and "peer on node ID" in a sentence of the node. The
+ * sentence may quote a command or a user's text, so other forms and unknown nodes are kept. */
+const withNames = (text) =>
+  text.replace(/\bnode (\d+)(?: \(([^()]+)\))?/g, (mention, id, given, offset) => {
+    const name = memberName(id) ?? nodeEvents.find((event) => event.node === id)?.name;
+    const isNode = given ? given === name : text.endsWith("peer on ", offset);
+    return isNode ? nameOf(id, name) : mention;
+  });
 
 const ownInfo = () => latest.infos.get(latest.members.find((m) => m.self)?.id)?.info;
 

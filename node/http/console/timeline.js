@@ -7,6 +7,7 @@ const CHART_MAX_MS = 900000;
 // A chart's line is interrupted where its points are further apart than this.
 const CHART_GAP_MS = 20000;
 const CHANGES_SHOWN_MAX = 20;
+const NODE_EVENTS_SHOWN_MAX = 10;
 const NODE_CHANGES = {joined: ["good", "The node has joined the cluster."],
   left: ["none", "The node has left the cluster."],
   died: ["bad", "The node has stopped responding, without leaving the cluster."]};
@@ -138,9 +139,11 @@ function nodeEventCells(event) {
 function showChanges() {
   const faults = changes.filter((change) => hasFault(change) ||
     (change.previous && hasFault({state: change.previous})));
-  // Each list has its own limit, so that a rolling update cannot displace the faults.
-  const rows = [faults, nodeEvents].flatMap((list) => list.slice(0, CHANGES_SHOWN_MAX))
-    .sort((a, b) => b.time - a.time);
+  const crashes = nodeEvents.filter(({kind}) => kind === "crashed");
+  const members = nodeEvents.filter(({kind}) => kind !== "crashed");
+  // Each list has its own limit, so that a rolling update does not hide the faults and crashes.
+  const rows = [...faults.slice(0, CHANGES_SHOWN_MAX), ...crashes.slice(0, NODE_EVENTS_SHOWN_MAX),
+    ...members.slice(0, NODE_EVENTS_SHOWN_MAX)].sort((a, b) => b.time - a.time);
   showSection("changes", rows.length > 0);
   fill(at("changes"),
     [["Time", ""], ["Stage", ""], ["Event", ""], ["Node", ""], ["Details", "text wide"]],

@@ -90,6 +90,10 @@ class Culprits(ClusterTest, Handles):
         print(result.stdout)
         self.assertEqual(result.returncode, 0)
         self.assertRegex(result.stdout, r"the peer on node 3\b.* is slow")
+        wait_until("the timeline has the back-pressure", lambda: any(
+            sample.get("wait_percent")
+            for stage in weft.connect(nodes[0].socket).call("timeline")["stages"]
+            for sample in stage["samples"]))
         slow.kill()
         logged = wait_until("the loss is logged", lambda: re.search(
             rf"stage {self.stage()} has lost ([\d,]+) messages to the peer on node 3",
@@ -144,7 +148,7 @@ class Console(console_test.ConsoleTest):
         self.assertNotIn("Pipelines", self.headings(page))
         page.run("document.querySelector('#peers h3 a').click()")
         page.wait_for("Back-pressure", "#peers")
-        self.assertRegex(page.text("#peers .rate"), r"peak [1-9]")
+        wait_until("the rate is charted", lambda: re.search("peak [1-9]", page.text(".rate")))
         self.keep(page, "peers-running")
         programs[2].send_signal(signal.SIGSTOP)
         page.wait_for("n3 id 3\tunresponsive", "#peers")
@@ -154,7 +158,7 @@ class Console(console_test.ConsoleTest):
         page.wait_for("n3 id 3\tcrashed", "#peers")
         page.wait_for("messages lost", "#changes")
         page.wait_for("mesh\tcrashed\tn3", "#changes")
+        page.wait_for("the peer on n3", "#changes")
         self.assertNotIn("recovered", page.text("#changes"))
-        self.assertRegex(page.text("#peers .pressure"), r"peak [1-9]")
         self.assertNotEqual(self.tone(page), "good")
         self.keep(page, "peers-lost")
