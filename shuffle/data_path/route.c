@@ -10,7 +10,6 @@
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/outstream.h"
 #include "shuffle/data_path/send.h"
-#include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/tables/key_owners.h"
@@ -544,8 +543,8 @@ static bool accept_records(struct shuffle_streams *st, struct shuffle_source *so
     struct shuffle_records records = records_of(source, bytes);
     uint64_t before = source->stage->records_in;
 
-    if (source->is_handle && source->stage->sink != NULL) {
-        source->stage->sink->progress.sent_ms = st->now_ms;
+    if (source->is_handle) {
+        source->stage->peer_sent_ms = st->now_ms;
     }
     if (forward_block(st, source, bytes, *own)) {
         *own = NULL;

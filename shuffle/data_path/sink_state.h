@@ -126,7 +126,6 @@ struct shuffle_sink_progress {
         uint64_t at_ms;
         uint64_t taken;
     } rate_samples[2];
-    uint64_t sent_ms; /* When the program last sent a message. Written by route.c. */
     uint64_t charged_ms; /* The part of the current alignment that is in the stage's `pairs`. */
     /* When the program was last responsive: reading a message, idle with nothing to read, or
      * blocked in a call on the handle. */

@@ -89,6 +89,7 @@ struct shuffle_stage {
     uint64_t slow_marks;
     struct shuffle_job job;
     struct shuffle_pairs pairs;
+    uint64_t peer_sent_ms; /* When the local peer last sent a message. */
     struct shuffle_peer_run peer_run;
     uint64_t new_crashes; /* How many crashes of local peers the node has yet to publish. */
     /* The number and total duration of the barrier alignments that local peers have reported. */

@@ -202,7 +202,7 @@ struct shuffle_process_progress shuffle_progress_of_process(
             continue;
         }
         process.moved_ms = MAX(process.moved_ms, shuffle_progress_read_ms(s));
-        process.moved_ms = MAX(process.moved_ms, s->progress.sent_ms);
+        process.moved_ms = MAX(process.moved_ms, s->stage->peer_sent_ms);
         if (s != sink && waits_for_others(st, s, now_ms)) {
             process.waits_in = s->stage;
         }

@@ -10,7 +10,6 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/dead_members.h"
-#include "node/monitor/pipeline/view.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/link/info.h"
@@ -30,6 +29,7 @@ enum {
     PROBES_MAX = 6, /* With more unanswered probes than this, the node is unhealthy. */
     PROBES_LOSSY_MAX = 25, /* The limit on a network that loses packets. */
     PEER_STEADY_S = 10, /* A local peer is healthy once it has had its stage open for this long. */
+    PEER_SILENT_MS = 5000, /* After this time, a peer with unread messages is unresponsive. */
     NAMED_MAX = 5, /* At most this many nodes with slow disks are named. */
     IDS_BYTES = NAMED_MAX * sizeof(", 18446744073709551615"),
 };
@@ -570,8 +570,8 @@ static bool hangs_since_start(const struct node *n, const struct shuffle_sink *s
             shuffle_progress_of_process(&n->streams, sink, n->now_ms);
 
     return process.moved_ms < sink->attached_ms + PEER_STEADY_S * UINT64_C(1000) &&
-           process.waits_in == NULL && n->now_ms >= process.moved_ms + PIPELINE_LONG_WAIT_MS &&
-           shuffle_progress_silent_ms(sink, n->now_ms) >= PIPELINE_LONG_WAIT_MS;
+           process.waits_in == NULL && n->now_ms >= process.moved_ms + PEER_SILENT_MS &&
+           shuffle_progress_silent_ms(sink, n->now_ms) >= PEER_SILENT_MS;
 }
 
 bool node_is_peer_healthy(const struct node *n, struct bytes stage, struct error *reason)
