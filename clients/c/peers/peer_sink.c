@@ -122,9 +122,10 @@ static bool expects_barrier(const struct peer_sink *sink, const struct peer_queu
  * gone counts only if the program has all other barriers, and still tries to receive. */
 static uint64_t find_missing_barrier(const struct peer_sink *sink)
 {
+    const struct peer_queue *returned = peer_inbox_find(&sink->inbox, sink->departed);
     uint64_t absent = 0;
 
-    if (peer_inbox_find(&sink->inbox, sink->departed) == NULL) {
+    if (returned == NULL || !returned->is_paused) {
         absent = sink->departed;
     }
     for (size_t i = 0; i < sink->inbox.count; i++) {

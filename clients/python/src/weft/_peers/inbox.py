@@ -399,7 +399,8 @@ class Inbox:
     def find_missing_barrier(self, peers: list[int]) -> int:
         """Returns a peer whose barrier has not been received yet, or 0. A peer that has gone counts
         only if the program has all other barriers, and still tries to receive."""
-        absent = 0 if self._departed in self.queues else self._departed
+        returned = self.queues.get(self._departed)
+        absent = 0 if returned and returned.is_stopped else self._departed
         for node in sorted(self.queues):
             if self._expects_barrier(self.queues[node]):
                 if node in peers:
