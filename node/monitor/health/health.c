@@ -29,7 +29,7 @@ enum {
     PROBES_MAX = 6, /* With more unanswered probes than this, the node is unhealthy. */
     PROBES_LOSSY_MAX = 25, /* The limit on a network that loses packets. */
     PEER_STEADY_S = 10, /* A local peer is healthy once it has had its stage open for this long. */
-    PEER_SILENT_MS = 5000, /* After this time, a peer with unread messages is unresponsive. */
+    PEER_SILENT_MS = 3000, /* A new peer may leave its messages unread for this long. */
     NAMED_MAX = 5, /* At most this many nodes with slow disks are named. */
     IDS_BYTES = NAMED_MAX * sizeof(", 18446744073709551615"),
 };

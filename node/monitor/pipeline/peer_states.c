@@ -153,6 +153,7 @@ static void examine(struct stall *longest, uint64_t waiter, struct link link)
     if (link.duration_ms < PIPELINE_LONG_WAIT_MS) {
         return;
     }
+    link.peer->awaited_percent = 100; /* The measured share leaves out the waits of a flush. */
     if (link.need != NEED_CREDIT) {
         link.peer->late_ms = MAX(link.peer->late_ms, link.duration_ms);
     }
