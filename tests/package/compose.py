@@ -374,7 +374,7 @@ class Peers(Project):
         working = self.container("peer").split()
         self.edit("update", "start_seconds=60", "start_seconds=35")
         for change, message in ((self.hang, "no program on this node has the stage open"),
-                                (self.hang_after_opening, "unhealthy: .*read"),
+                                (self.hang_after_opening, "has unread messages"),
                                 (self.crash, "the new container has exited"),
                                 (self.wrong_seed, "seed")):
             self.edit(*change)
