@@ -117,7 +117,9 @@ def good_run_after_crash(job):
 
 
 def frozen_program(job):
-    signal_program(job.start_pair("flood", "count"), signal.SIGSTOP)
+    node = job.start_pair("flood", "count")
+    await_output(node, "barrier 13:")  # A round takes a second, and a peer is new for ten.
+    signal_program(node, signal.SIGSTOP)
 
 
 def awaited_peer_leaves(job):

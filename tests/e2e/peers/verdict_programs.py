@@ -4,6 +4,7 @@ usage: verdict_programs.py FUNCTION [NUMBER...]
 """
 
 import contextlib
+import itertools
 import signal
 import sys
 import time
@@ -51,11 +52,12 @@ def flood():
 
 
 def trickle(node):
-    """Sends too little to be held back, and never receives."""
+    """Sends too little to be held back, and never receives. The first thousand messages come
+    quickly, to fill the socket of a receiver that does not read."""
     peers = join()
-    while True:
+    for sent in itertools.count():
         peers.send_to(int(node), b"row")
-        time.sleep(0.2)
+        time.sleep(0.01 if sent < 1000 else 0.2)
 
 
 def rounds(record_s=0, compute_s=0.2):
@@ -104,12 +106,9 @@ def omit_resume():
         align(peers)
 
 
-def hang(after_s=0):
-    peers = join()
-    end = time.monotonic() + after_s
-    while time.monotonic() < end:
-        peers.recv()
-    time.sleep(LIFETIME_S)
+def hang():
+    with join():
+        time.sleep(LIFETIME_S)
 
 
 def fail():

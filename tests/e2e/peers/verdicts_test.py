@@ -39,7 +39,7 @@ LOOP, FAILURE = {"WeftPeerCrashLoop"}, {"WeftStageFailing"}
 NOBODY = r"\A(?!(?s:.*)(slow|unresponsive|not read|waiting for|is full))"
 PEER = r"(node 2|\bn2)\b"
 SLOW_PEER = PEER + ".* slow"
-LINK = "connect.*" + PEER
+LINK = f"(connection.*{PEER}|{PEER}.*no connection)"
 
 
 @dataclasses.dataclass
@@ -84,10 +84,10 @@ TABLE = [
 
     Row("new program hangs and nobody waits", programs("trickle 2", "hang"),
         HEALTHY, ALARM, FAILS, STUCK, PEER),
-    Row("frozen program", incidents.frozen_program,
-        STALLED, ALARM, FAILS, STALL | STUCK, PEER),
-    Row("deadlock after a good start", programs("flood", "hang 14"),
+    Row("program is frozen after a good start", incidents.frozen_program,
         STALLED, ALARM, PASSES, STALL | STUCK, PEER),
+    Row("new program hangs and a sender waits", programs("flood", "hang"),
+        STALLED, ALARM, FAILS, STALL | STUCK, PEER),
     Row("missing barrier", programs("rounds", "omit_barrier"),
         STALLED, ALARM, PASSES, STALL | STUCK, PEER + ".* barrier"),
     Row("missing resume", programs("rounds", "omit_resume"),
@@ -101,7 +101,7 @@ TABLE = [
         STALLED, ALARM, DOWN, STALL, PEER),
     # A node fails every health check once it learns that no other node can connect to it.
     Row("cut link", dropped_packets(above_bytes=0),
-        STALLED, ALARM, PASSES | FAILS, STALL, LINK, observer_health=PASSES | FAILS),
+        STALLED, ALARM, FAILS, STALL, LINK, observer_health=FAILS),
     Row("large packets vanish", dropped_packets(above_bytes=1420),
         STALLED, ALARM, PASSES, STALL, LINK),
 
@@ -114,6 +114,14 @@ TABLE = [
     Row("repeated kills of a container", repeated_kills(incidents.signal_container),
         FAILING, ALARM, DOWN, LOOP | FAILURE, PEER),
 ]
+
+# A banner that is not green must name the culprit in a warning, so its remarks are left out.
+READ_BANNER = """
+const banner = document.getElementById("verdict");
+const lines = [...banner.children].filter(
+  (line) => banner.className === "good" || line.querySelector("b.warn, b.bad"));
+return [banner.className, lines.map((line) => line.innerText).join("\\n")];
+"""
 
 
 def eventually(check, *arguments, every=1.0):
@@ -174,9 +182,7 @@ class Verdicts(unittest.TestCase):
 
     def check_banner(self, row, job):
         def read():
-            tone, text = self.browser.run(
-                "const banner = document.getElementById('verdict');"
-                "return [banner.className, banner.innerText]")
+            tone, text = self.browser.run(READ_BANNER)
             self.assertIn(tone, GREEN | ALARM, text)
             return tone, text
 
@@ -187,6 +193,8 @@ class Verdicts(unittest.TestCase):
                 self.browser.screenshot(f"{folder}/{row.name.replace(' ', '-')}.png")
         self.assertIn(tone, row.banner, text)
         self.assertRegex(text, row.named)
+        shown = re.search(rf"Stage {STAGE} is (\w+)", text)
+        self.assertIn(shown[1] if shown else "ok", row.state, text)
 
     def check_health(self, row, job):
         result = job.nodes[0].run("health", STAGE, text=True)
