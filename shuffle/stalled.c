@@ -313,9 +313,11 @@ static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuff
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         bool is_unacked = in->acked_records < in->received_records;
 
-        if (in->waiting.blocks.head != NULL ||
-                (is_unacked &&
-                        (in->state == SHUFFLE_IN_DRAINED || !shuffle_instream_has_credit(in)))) {
+        /* A peer may put off reading for as long as its senders have credit. */
+        if (in->waiting.blocks.head != NULL && !shuffle_sink_is_handle(sink)) {
+            return true;
+        }
+        if (is_unacked && (in->state == SHUFFLE_IN_DRAINED || !shuffle_instream_has_credit(in))) {
             return true;
         }
     }

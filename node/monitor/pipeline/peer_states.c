@@ -164,7 +164,7 @@ static void examine(struct stall *longest, uint64_t waiter, struct link link)
 
 static const char *action_of(struct link cause)
 {
-    if (cause.need == NEED_CREDIT || is_unresponsive(cause.peer)) {
+    if (cause.need == NEED_CREDIT) {
         return "read its messages";
     }
     if (cause.need == NEED_RESUME) {
