@@ -31,12 +31,16 @@ static bool knows_stage(const struct node *n)
            n->commit.decided.placements_count > 0 || n->commit.decided.partitions.entries.count > 0;
 }
 
+static bool needs_samples(const struct node *n)
+{
+    return knows_stage(n) && node_live_count(n) < NODE_SAMPLING_MEMBERS_MAX;
+}
+
 /* A new candidate waits for one interval, in which it learns of the other new candidates. */
 static void update_candidacy(struct node *n)
 {
     struct node_sampling *s = &n->sampling;
-    bool is_candidate = knows_stage(n) && node_live_count(n) < NODE_SAMPLING_MEMBERS_MAX &&
-                        node_is_healthy(n, NULL);
+    bool is_candidate = needs_samples(n) && node_is_healthy(n, NULL);
 
     if (is_candidate && !s->is_candidate) {
         node_publish(n, NODE_SAMPLING_KEY, "1");
@@ -59,8 +63,16 @@ static bool is_sampler(const struct node *n)
     const struct shuffle_members *members = &n->streams.members;
     struct control_members table = {members->items, members->count, sizeof(members->items[0])};
 
-    return n->sampling.is_candidate &&
-           control_leader(table, n->options.id, is_live_candidate, n) == n->options.id;
+    if (n->sampling.is_candidate) {
+        return control_leader(table, n->options.id, is_live_candidate, n) == n->options.id;
+    }
+    for (size_t i = 0; i < members->count; i++) {
+        if (is_live_candidate(&members->items[i], n)) {
+            return false;
+        }
+    }
+    /* No node is healthy, perhaps because none can connect to another, so each reports its view. */
+    return n->state == NODE_ACTIVE && needs_samples(n);
 }
 
 /* --- the events of nodes --- */

@@ -9,7 +9,8 @@
  * sampler is the live candidate with the lowest id, which is usually the leader and is then
  * connected to the other nodes anyway. A cluster without stages has no candidate, and sends
  * nothing. Each side of a partition has its own sampler. Two samplers at once do no harm, because
- * a node ignores a sample that closely follows the previous one. */
+ * a node ignores a sample that closely follows the previous one. If no node is healthy, each
+ * active node takes its own samples. */
 #pragma once
 
 #include "node/core/state/state.h"
