@@ -313,11 +313,9 @@ static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuff
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         bool is_unacked = in->acked_records < in->received_records;
 
-        /* A peer may put off reading for as long as its senders have credit. */
-        if (in->waiting.blocks.head != NULL && !shuffle_sink_is_handle(sink)) {
-            return true;
-        }
-        if (is_unacked && (in->state == SHUFFLE_IN_DRAINED || !shuffle_instream_has_credit(in))) {
+        if (in->waiting.blocks.head != NULL ||
+                (is_unacked &&
+                        (in->state == SHUFFLE_IN_DRAINED || !shuffle_instream_has_credit(in)))) {
             return true;
         }
     }
@@ -349,13 +347,9 @@ static void update_sink(
         (void)shuffle_workers_why_waiting(st, sink, &why);
         stage_reasons_add(found, bytes_text(sink->stage->name), &why);
     } else if (shuffle_sink_is_handle(sink)) {
-        uint64_t moved_ms = MAX(sink->output.progress_ms, sink->progress.taken_ms + WAIT_MIN_MS);
-
+        /* A peer may put off reading. Only its senders' nodes know whether that delays them. */
         shuffle_progress_update(st, sink);
         if (find_stuck_alignment(st, sink, &why)) {
-            stage_reasons_add(found, bytes_text(sink->stage->name), &why);
-        } else if (is_stalled_since(st, moved_ms) && is_sink_awaited(st, sink)) {
-            (void)describe_peer_wait(SHUFFLE_WAIT_SINK_NOT_READING, st->options.id, &why);
             stage_reasons_add(found, bytes_text(sink->stage->name), &why);
         }
     } else if (is_stalled_since(st, sink->output.progress_ms) && is_sink_awaited(st, sink)) {
