@@ -162,6 +162,11 @@ static bool roll_back(void)
         recovery_close();
         errx(1, "the peers may have different queries; copy one executable to all of them");
     }
+    if (snapshots.lowest == 0 && snapshots_newest() > 0) {
+        warnx("discarding all snapshots, because the peer on node %" PRIu64 " has none; "
+              "its directory may be new or mistyped, or it may have rejected a row",
+                snapshots.lowest_node);
+    }
     position = snapshots_restore(snapshots.lowest, inputs.checksum);
     if (fseeko(input, (off_t)position.offset, SEEK_SET) != 0) {
         err(1, "cannot seek in %s", input_name);

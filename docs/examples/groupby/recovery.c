@@ -4,6 +4,7 @@
 
 #include <err.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -66,22 +67,41 @@ static bool must_keep_waiting(int result)
     return false;
 }
 
-/* The rows of a further peer would be missing from the totals. */
-static _Noreturn void reject_extra_peer(void)
+static _Noreturn void fail_with_all_peers(void)
 {
-    warnx("there are more peers than the %zu of this job; check PEERS and the ids of the nodes",
-            node_count);
     sleep(DISCOVERY_MS / 1000); /* The others must see this peer, so that they fail too. */
     exit(EXIT_FAILURE);
 }
 
+/* Another set of nodes would divide the keys differently. */
+static size_t index_of(uint64_t node)
+{
+    size_t index = 0;
+
+    /* The ids are sorted. Counting the lower ones avoids an unpredictable branch for each row. */
+    for (size_t i = 0; i < node_count; i++) {
+        index += nodes[i] < node;
+    }
+    if (index == node_count || nodes[index] != node) {
+        warnx("node %" PRIu64 " is not one of the %zu nodes with which this job began; "
+              "if it replaces a node, give it that node's id, and otherwise check PEERS",
+                node, node_count);
+        fail_with_all_peers();
+    }
+    return index;
+}
+
+/* Fails if there is a further peer, whose rows would be missing from the totals. */
 static int list_peers(size_t wait, uint64_t *found)
 {
     size_t count;
     int result = weft_peers_list(peers, wait, found, node_count, &count);
 
     if (count > node_count) {
-        reject_extra_peer();
+        warnx("there are more peers than the %zu of this job, or a node has just been replaced; "
+              "check PEERS and the ids of the nodes",
+                node_count);
+        fail_with_all_peers();
     }
     return result;
 }
@@ -121,26 +141,14 @@ static bool check_send(int result)
     warnx("%s", weft_peers_error(peers));
     usleep(RETRY_US); /* Sends to a peer that is listed but unreachable fail at once. */
     await_peers(found);
+    for (size_t i = 0; i < node_count; i++) {
+        (void)index_of(found[i]); /* This rejects a replacement that has another id. */
+    }
     begin_epoch(epoch + 1, 0);
     return false;
 }
 
 /* --- receiving --- */
-
-/* Another set of nodes would divide the keys differently. */
-static size_t index_of(uint64_t node)
-{
-    size_t index = 0;
-
-    /* The ids are sorted. Counting the lower ones avoids an unpredictable branch for each row. */
-    for (size_t i = 0; i < node_count; i++) {
-        index += nodes[i] < node;
-    }
-    if (index == node_count || nodes[index] != node) {
-        reject_extra_peer();
-    }
-    return index;
-}
 
 static void on_batch(struct weft_record batch)
 {
@@ -171,7 +179,10 @@ static bool on_barrier(uint64_t from, struct weft_barrier barrier)
         begin_epoch(epoch + 1, 0);
         return false;
     }
-    arrived.lowest = MIN(arrived.lowest, barrier.checkpoint);
+    if (barrier.checkpoint <= arrived.lowest) {
+        arrived.lowest = barrier.checkpoint;
+        arrived.lowest_node = from;
+    }
     arrived.highest = MAX(arrived.highest, barrier.checkpoint);
     arrived.checksum += hash_number(from, barrier.checkpoint);
     arrived.flags |= barrier.flags;

@@ -26,12 +26,13 @@ enum barrier_flag {
 /* A summary of the values and flags in the barriers of all peers. */
 struct agreement {
     uint64_t lowest;
+    uint64_t lowest_node; /* A node whose peer has sent the lowest value. */
     uint64_t highest;
     uint64_t checksum;
     uint64_t flags; /* A flag is set if any peer has set it. */
 };
 
-/* Waits for the peers, and begins an epoch. The program fails whenever a further peer appears. */
+/* Waits for the peers, and begins an epoch. The program fails whenever any other peer appears. */
 void recovery_open(size_t peer_count);
 
 /* Adds a row to the batch for the owner of its key. Rows that arrive are passed to query_add. */

@@ -165,6 +165,9 @@ class Reruns(GroupBy):
             if is_lost:
                 shutil.rmtree(self.folder / "2")
             self.assertEqual(self.totals(self.start_all()), self.expected)
+            for n in 1, 3:
+                self.assertEqual("the peer on node 2 has none" in self.log(n), is_lost)
+        self.assertNotIn("discarding", self.log(2))
         self.assertNotIn("lost", "".join(map(self.log, self.nodes)))
         self.assert_failure({3: self.start(3)}, "may be outdated")
         self.assertEqual(self.start(3, count=1).wait(LIMIT_S), 1)
@@ -226,10 +229,23 @@ class Mistakes(GroupBy):
 
     def test_wrong_count_is_reported(self):
         self.prepare(0)
-        self.assert_failure(self.start_all(count=2), "more peers than the 2")
+        self.assert_failure(self.start_all(count=2), "check PEERS")
+        self.assertIn("more peers than the 2", "".join(map(self.log, self.nodes)))
         self.assertEqual(self.results(), [])
         self.start_all(count=4)
         wait_until("the wait is reported", lambda: "waiting for 4 peers" in self.log(1))
+
+    def test_replacement_with_a_new_id_is_named(self):
+        self.prepare(0)
+        (self.folder / "3.csv").rename(self.folder / "4.csv")
+        (self.folder / "3.csv").write_text("key,value\n")  # This interrupts the job.
+        programs = self.start_all()
+        self.assert_failure({3: programs.pop(3)}, "header")
+        self.nodes.pop(3).stop()
+        self.nodes[4] = self.start_node(4, **FAST)
+        agree(list(self.nodes.values()), [1, 2, 4])
+        self.start(4)
+        self.assert_failure(programs, "node 4 is not one of the 3 nodes")
 
     def test_job_finishes_after_rejected_rows_are_removed(self):
         self.prepare(3000)
