@@ -279,7 +279,9 @@ install(FILES conf/weft.ini conf/a.ini conf/b.ini conf/c.ini
     docs/examples/sessions.py
     DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
 install(PROGRAMS docs/examples/peers/update DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples/peers)
-install(DIRECTORY docs/examples/groupby docs/examples/peers
+install(PROGRAMS docs/examples/auctions/generate
+    DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples/auctions)
+install(DIRECTORY docs/examples/auctions docs/examples/groupby docs/examples/peers
     DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples
     FILES_MATCHING REGEX "(\\.[ch]|\\.yaml|/weft\\.ini|/Dockerfile|/README\\.md)$"
     PATTERN weft-dev EXCLUDE)

@@ -1,0 +1,61 @@
+/* The interface of the query. To run a query of your own, replace query.c and nothing else.
+ *
+ *     line -> query_parse -> shuffle -> query_add -> query_advance
+ *                         -> shuffle -> query_add -> query_write_results
+ *
+ * A query keeps all of its state as rows in `tables`. The job saves these rows, restores them, and
+ * moves them between copies by their keys. Anything that a query keeps elsewhere will be wrong
+ * after a rollback.
+ *
+ * Rows arrive in no particular order. The watermark is the time before which all input rows have
+ * arrived. After the last row of the input, it is TIME_END, which is far beyond any row's time.
+ *
+ * A CHANGED QUERY NEEDS A NEW VERSION OR A NEW STORE. Otherwise, it continues from the old query's
+ * state, and its results are wrong. With a new version, the job refuses the old store. */
+#pragma once
+
+#include <stdint.h>
+#include <stdio.h>
+
+#include "group.h"
+#include "table.h"
+
+#define QUERY_TABLES 8
+
+/* query.c defines this struct, which serves for input, messages and state. It is sent and stored as
+ * bytes, so it must not contain pointers. Keep text in arrays of char. */
+struct row;
+
+struct query_info {
+    uint64_t version;
+    size_t row_size;
+    const char *line_format; /* Follows "expected" in the message about an invalid line. */
+};
+
+extern const struct query_info query_info;
+
+enum line_kind {
+    LINE_ROW,
+    LINE_IGNORED, /* For example, a header, or a row that the query filters out. */
+    LINE_INVALID
+};
+
+/* Fills in a zeroed row from a line, which is not empty and has no line break. */
+enum line_kind query_parse(const char *line, struct row *row);
+
+/* Returns the row's event time in milliseconds, which must not change while it is in a table. */
+uint64_t query_time(const struct row *row);
+
+/* Returns the row's key, which must not change either. Rows with equal keys meet in the same copy.
+ * For text or several fields, return hash_bytes of them, and compare the fields after a lookup. */
+uint64_t query_key(const struct row *row);
+
+/* Adds a row from either shuffle to the state. Whatever it stores must have that row's key. */
+void query_add(struct table tables[QUERY_TABLES], const struct row *row);
+
+/* Runs between the two shuffles of each round, and passes rows to the second with group_send. In a
+ * query that needs only one shuffle, it does nothing. */
+void query_advance(struct table tables[QUERY_TABLES], uint64_t watermark, struct group *group);
+
+/* Runs before each snapshot. Prints the results that are final, and expires their rows. */
+void query_write_results(struct table tables[QUERY_TABLES], uint64_t watermark, FILE *results);

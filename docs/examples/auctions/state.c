@@ -1,0 +1,133 @@
+/* A part contains the position of each of its copy's partitions, and then the size and the rows of
+ * each table. A checksum follows each of these blocks. Numbers have the machine's byte order, which
+ * all copies must therefore share. */
+#include "state.h"
+
+#include <err.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "util.h"
+
+static void write_block(FILE *file, const void *data, size_t size)
+{
+    uint64_t checksum = hash_bytes(1, data, size);
+
+    if (size > 0) {
+        fwrite(data, 1, size, file);
+    }
+    fwrite(&checksum, sizeof(checksum), 1, file);
+}
+
+static bool read_block(FILE *file, void *data, size_t size)
+{
+    uint64_t checksum;
+
+    return fread(data, 1, size, file) == size && fread(&checksum, sizeof(checksum), 1, file) == 1 &&
+           checksum == hash_bytes(1, data, size);
+}
+
+static void write_table(FILE *file, struct table *table)
+{
+    table_compact(table);
+    uint64_t count = table->count;
+
+    write_block(file, &count, sizeof(count));
+    write_block(file, table->rows, count * query_info.row_size);
+}
+
+static bool read_table(FILE *file, struct table *table, const struct group *group)
+{
+    uint64_t count;
+
+    if (!read_block(file, &count, sizeof(count))) {
+        return false;
+    }
+    char *rows = resize(NULL, count, query_info.row_size);
+    bool is_intact = read_block(file, rows, count * query_info.row_size);
+
+    for (size_t i = 0; is_intact && i < count; i++) {
+        const struct row *row = (const struct row *)(rows + i * query_info.row_size);
+
+        if (group_owner(group, row) == group->self) {
+            table_add(table, row);
+        }
+    }
+    free(rows);
+    return is_intact;
+}
+
+static bool save_results(
+        struct state *state, const struct store *store, struct snapshot next, size_t rank)
+{
+    struct name name = store_part_name(next, rank, "results");
+    FILE *file = store_create_file(store, name.text);
+
+    query_write_results(state->tables, next.watermark, file);
+    if (ferror(file) || ftello(file) != 0) {
+        return store_finish_file(store, file);
+    }
+    fclose(file);
+    unlinkat(store->fd, name.text, 0);
+    return true;
+}
+
+bool state_save(struct state *state, const struct store *store, struct snapshot next, size_t rank)
+{
+    input_require_unchanged(&state->input);
+    if (!save_results(state, store, next, rank)) {
+        return false;
+    }
+    FILE *file = store_create_file(store, store_part_name(next, rank, "state").text);
+
+    for (size_t i = rank; i < state->input.count; i += next.parts) {
+        write_block(file, &state->input.partitions[i].start, sizeof(struct position));
+    }
+    for (size_t i = 0; i < QUERY_TABLES; i++) {
+        write_table(file, &state->tables[i]);
+    }
+    bool is_saved = store_finish_file(store, file);
+
+    store_sync_directory(store, "parts");
+    return is_saved;
+}
+
+bool state_restore(struct state *state, const struct store *store, struct snapshot head,
+        const struct group *group)
+{
+    state_clear_tables(state);
+    for (size_t i = 0; i < state->input.count; i++) {
+        state->input.partitions[i].start = (struct position){0};
+    }
+    for (size_t rank = 0; rank < head.parts; rank++) {
+        struct name name = store_part_name(head, rank, "state");
+        FILE *file = store_open_file(store, name.text);
+        bool is_intact = file != NULL;
+
+        for (size_t i = rank; is_intact && i < state->input.count; i += head.parts) {
+            is_intact =
+                    read_block(file, &state->input.partitions[i].start, sizeof(struct position));
+        }
+        for (size_t i = 0; is_intact && i < QUERY_TABLES; i++) {
+            is_intact = read_table(file, &state->tables[i], group);
+        }
+        if (file != NULL) {
+            fclose(file);
+        }
+        if (!is_intact) {
+            if (store_read_head(store).number == head.number) {
+                errx(1, "%s/%s is missing or damaged", store->path, name.text);
+            }
+            return false;
+        }
+    }
+    input_assign(&state->input, group_rank(group), group->size);
+    return true;
+}
+
+void state_clear_tables(struct state *state)
+{
+    for (size_t i = 0; i < QUERY_TABLES; i++) {
+        table_clear(&state->tables[i]);
+    }
+}

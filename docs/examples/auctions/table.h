@@ -1,0 +1,42 @@
+/* A hash table of rows, in which keys may repeat and rows expire. A zeroed table is empty.
+ * A pointer to a row is valid until rows are added to its table or removed from it. */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+struct row;
+
+struct table {
+    char *rows; /* One array, which a snapshot can write at once. */
+    size_t count;
+    size_t capacity;
+    uint64_t horizon; /* Rows with earlier times have expired, and await the next compaction. */
+    size_t compacted_count; /* The number of rows after the last compaction. */
+
+    /* Lookups build the index, so a table that is only scanned needs none. */
+    size_t *buckets; /* The position of the first row in each bucket. */
+    size_t *links; /* For each row, the position of the next one in its bucket. */
+    size_t bucket_count;
+    size_t indexed_count;
+};
+
+/* Stores a copy of the row. */
+void table_add(struct table *table, const struct row *row);
+
+/* These iterate over all rows, and return NULL after the last. */
+struct row *table_first(const struct table *table);
+struct row *table_next(const struct table *table, const struct row *row);
+
+/* These iterate over the rows with one key, and return NULL after the last. */
+struct row *table_find(struct table *table, uint64_t key);
+struct row *table_find_next(const struct table *table, const struct row *row);
+
+/* Removes the rows for which time + lifetime_ms <= watermark. Do not add such rows afterwards. */
+void table_expire(struct table *table, uint64_t lifetime_ms, uint64_t watermark);
+
+/* Reclaims the space of expired rows. A query need not call this. */
+void table_compact(struct table *table);
+
+/* Frees the table's memory, and leaves it empty. */
+void table_clear(struct table *table);

@@ -1,0 +1,24 @@
+/* Hashing, parsing and other small tools. As everywhere in this program, an error that a rollback
+ * cannot repair ends the process. That is safe, because the job survives a crash at any point. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define TIME_MAX (UINT64_C(1) << 61) /* The latest time that a row may have. */
+#define TIME_END (UINT64_C(1) << 62) /* The watermark after the last row. */
+#define TICK_MS 50 /* The longest sleep, and thus the time that it takes to notice a signal. */
+
+/* To hash several fields, pass each result as the next seed. */
+uint64_t hash_bytes(uint64_t seed, const void *data, size_t size);
+
+/* These advance `*text` past a prefix or a decimal number, or return false if there is none. */
+bool scan_text(const char **text, const char *prefix);
+bool scan_number(const char **text, uint64_t *number);
+
+/* Works like reallocarray, but never returns NULL. */
+void *resize(void *array, size_t count, size_t size);
+
+uint64_t random_id(void);
+uint64_t now_ms(void);
