@@ -152,7 +152,7 @@ if(TARGET weft)
         process_test(docs_readme basic 30 docs/commands_test.py ${basic_build}/weft
             ${PROJECT_SOURCE_DIR}/README.md)
         label_test(docs_readme basic TARGETS weft libweft)
-        foreach(name peers groupby pagerank)
+        foreach(name peers groupby auctions pagerank)
             process_test(docs_${name} extended 30 docs/commands_test.py ${extended_build}/weft
                 ${PROJECT_SOURCE_DIR}/docs/learn/${name}.md)
             label_test(docs_${name} extended TARGETS weft libweft)
