@@ -57,7 +57,7 @@ BENCHES = {
     "checkpoint": ("the latency of a checkpoint, and its effect on throughput",
                    nodes("checkpoint")),
     "peers": ("an all-to-all shuffle, compared with ZeroMQ and bare TCP", nodes("peers")),
-    "streaming": ("a GROUP BY, latency and barriers, compared with timely and Flink",
+    "streaming": ("stream jobs, latency and barriers, compared with timely and Flink",
                   nodes("streaming")),
     "links": ("links of a limited rate, compared with a load on bare TCP", nodes("links")),
     "group": ("a round of a group, compared with Open MPI", nodes("group")),

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A GROUP BY, latency and barriers among peers, compared with timely-dataflow and Apache Flink.
+"""Stream jobs, latency and barriers among peers, compared with timely-dataflow and Apache Flink.
 
     [BASELINES="timely flink"] tests/bench/streaming_bench.py --weft build/release/weft
         [--rounds 9] [--json] [GROUP...]
@@ -24,12 +24,13 @@ from typing import Optional, Union
 
 import rows
 from job.measuring import Figures, interleave, percentiles
-from streaming import flink, systems
+from streaming import auctions, flink, systems
 from streaming.flink import FlinkJob
 from streaming.jobs import BARRIERS, Job
 from streaming.systems import ExampleJob, TimelyJob, WeftJob
 
 BASELINES = os.environ.get("BASELINES", "").split()
+FLINK_GROUPS = ("groupby", "latency", "pressure")
 PEERS = 3
 ROWS_PER_PEER = 1_000_000
 KEYS = (1000, 1_000_000)
@@ -37,6 +38,10 @@ LATENCY_RECORDS = 750  # Each peer sends so many, in equal parts to all peers.
 LATENCY_PERIOD_NS = PEERS * 1_000_000
 COSTS_US = (1000, 100)
 BARRIER_ROUNDS = {3: 2000, 30: 30}  # The rounds of a run, for each number of peers.
+RESIZED_LOADS = (auctions.Load(1000, auctions=15_000, bids_per_auction=9, rate=5000),
+                 auctions.Load(1_000_000, auctions=6_000_000, bids_per_auction=0.1, rate=200_000))
+FULL_SPEED_LOADS = (auctions.Load(1000, auctions=300_000, bids_per_auction=9),
+                    auctions.Load(1_000_000, auctions=2_000_000, bids_per_auction=1))
 
 Starters = dict[str, Callable[[], Job]]
 Results = dict[str, list[Figures]]
@@ -169,6 +174,25 @@ def bench_rounds(rounds: int) -> None:
                take_turns(rounds, starters, partial(measure_rounds, barriers)))
 
 
+def bench_resize(rounds: int) -> None:
+    for load in RESIZED_LOADS:
+        with tempfile.TemporaryDirectory() as folder:
+            source = auctions.Input(folder, load)
+            runs = [auctions.measure_pauses(source) for _ in range(rounds)]
+        for event, pauses in zip(auctions.EVENTS, zip(*runs)):
+            rows.tell(f"{load.open_auctions:,} auctions, pause, {event}", max(pauses), "s")
+
+
+def bench_auctions(rounds: int) -> None:
+    for load in FULL_SPEED_LOADS:
+        with tempfile.TemporaryDirectory() as folder:
+            source = auctions.Input(folder, load)
+            own, alone = interleave(rounds, partial(auctions.measure_cost, source),
+                                    partial(auctions.measure_cost_alone, source))
+        report(f"{load.open_auctions:,} auctions", {"processor": "s/Mrow"},
+               {"Weft": own, "one process": alone})
+
+
 def build(library: pathlib.Path) -> None:
     systems.build_for_weft(library)
     if "timely" in BASELINES:
@@ -178,7 +202,8 @@ def build(library: pathlib.Path) -> None:
 
 
 def main() -> None:
-    arguments = rows.begin(__doc__.splitlines()[0], ("rounds", "groupby", "latency", "pressure"))
+    arguments = rows.begin(__doc__.splitlines()[0],
+                           ("rounds", "resize", "auctions", *FLINK_GROUPS))
     if not set(BASELINES) <= {"timely", "flink"}:
         sys.exit(f'BASELINES is "{" ".join(BASELINES)}", and may contain only timely and flink')
     if os.getpid() != 1:
@@ -189,7 +214,11 @@ def main() -> None:
     tempfile.tempdir = "/dev/shm"
     if "rounds" in arguments.groups:
         bench_rounds(arguments.rounds)
-    needs_flink = "flink" in BASELINES and set(arguments.groups) != {"rounds"}
+    if "resize" in arguments.groups:
+        bench_resize(arguments.rounds)
+    if "auctions" in arguments.groups:
+        bench_auctions(arguments.rounds)
+    needs_flink = "flink" in BASELINES and set(arguments.groups) & set(FLINK_GROUPS)
     with flink.Cluster() if needs_flink else contextlib.nullcontext() as cluster:
         if "groupby" in arguments.groups:
             bench_groupby(arguments.rounds, cluster)

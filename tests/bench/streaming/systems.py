@@ -15,9 +15,14 @@ CARGO_TARGET = ROOT / "build/timely"
 
 def build_for_weft(library: pathlib.Path) -> None:
     PROGRAMS.mkdir(parents=True, exist_ok=True)
-    for name, folder in ("loads", SOURCES), ("groupby", ROOT / "docs/examples/groupby"):
+    examples = ROOT / "docs/examples"
+    query = [examples / f"auctions/{name}.c" for name in ("input", "query", "table", "util")]
+    for name, files in (("loads", [SOURCES / "loads.c"]),
+                        ("groupby", examples.glob("groupby/*.c")),
+                        ("auctions", examples.glob("auctions/*.c")),
+                        ("auctions-alone", [SOURCES / "auctions_alone.c", *query])):
         subprocess.run(["cc", "-O2", "-pthread", f"-I{ROOT}", f"-I{ROOT}/clients/c",
-                        *folder.glob("*.c"), "-o", PROGRAMS / name, f"-L{library}", "-lweft",
+                        *files, "-o", PROGRAMS / name, f"-L{library}", "-lweft",
                         f"-Wl,-rpath,{library}"], check=True)
 
 
