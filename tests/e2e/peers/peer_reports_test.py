@@ -93,3 +93,45 @@ class Waits(ClusterTest, Handles):
                    lambda: shown(nodes[1], "state")[self.stage()][0] == "unresponsive")
         wait_until("the culprit is exported", lambda:
                    'stage="c-paused",id="1",name="n1",state="blocking"} 1' in metrics(nodes[0]))
+
+
+class Chains(ClusterTest):
+    usual_seconds = 20
+
+    def align_once(self, nodes, stage):
+        """Returns the handles of a stage in which every peer expects the barriers of all."""
+        handles = [weft.connect(node.socket).peers(stage, LIMIT_S, align=True) for node in nodes]
+        for peers in handles:
+            self.addCleanup(peers.close)
+            peers.fan_out_barrier(peers.list(len(nodes)), 1)
+        for peers in handles:
+            self.assertEqual({peers.recv().kind for _ in nodes}, {"barrier"})
+            peers.resume()
+        return handles
+
+    def await_others(self, peers):
+        peers.fan_out_barrier([peers.id], 2)
+        next(message for message in peers if message.kind == "barrier")
+
+    def test_chain_through_two_stages_is_judged_by_its_end(self):
+        nodes = self.cluster.start(3)
+        first, second = self.align_once(nodes[1:], "first"), self.align_once(nodes[:2], "second")
+        self.await_others(first[0])
+        self.await_others(second[0])
+
+        def verdicts():
+            return {stage["name"]: (stage["state"], stage["cause"] or "")
+                    for stage in nodes[0].json("stages")["stages"]}
+
+        def is_ok_while_the_last_peer_sends():
+            first[1].send_to(3, b"x")
+            return {state for state, _ in verdicts().values()} == {"ok"}
+
+        wait_until("the end of the chain is named",
+                   lambda: "node 3 to send its barrier in stage first" in verdicts()["second"][1])
+        self.assertEqual(shown(nodes[0], "state"),
+                         {"first": ["waiting", "blocking"], "second": ["waiting", "waiting"]})
+        wait_until("its progress excuses both stages", is_ok_while_the_last_peer_sends)
+        self.await_others(first[1])
+        wait_until("the cycle of nodes 2 and 3 stalls both stages",
+                   lambda: {state for state, _ in verdicts().values()} == {"stalled"})
