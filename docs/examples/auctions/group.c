@@ -9,6 +9,7 @@
 #include "query.h"
 #include "util.h"
 
+#define BATCH_BYTES 32768
 #define FIRST_REPORT_MS 3000
 #define NEXT_REPORT_MS 30000
 #define LEAVE_MS 2000
@@ -41,11 +42,10 @@ size_t group_rank(const struct group *group)
     return rank_of(group, group->self);
 }
 
-uint64_t group_owner(const struct group *group, const struct row *row)
+/* Every copy reads the whole snapshot, so it does not matter how many keys change their owner. */
+size_t group_owner(const struct group *group, const struct row *row)
 {
-    uint64_t key = query_key(row);
-
-    return weft_peers_owner(group->members, group->size, &key, sizeof(key));
+    return (uint32_t)(hash_number(query_key(row)) >> 32) % (uint32_t)group->size;
 }
 
 static bool should_report_wait(struct group *group)
@@ -147,8 +147,9 @@ static bool receive(struct group *group)
     }
     switch (message.kind) {
     case WEFT_MESSAGE_RECORD:
-        if (is_member(group, message.from) && message.record.size == query_info.row_size) {
-            table_add(&group->inbox, (const struct row *)message.record.data);
+        if (is_member(group, message.from)) {
+            table_add_all(
+                    &group->inbox, message.record.data, message.record.size / query_info.row_size);
         }
         break;
     case WEFT_MESSAGE_BARRIER:
@@ -192,16 +193,37 @@ static bool check_send(struct group *group, uint64_t node, int result)
     return false;
 }
 
+static void send_outbox(struct group *group, size_t rank)
+{
+    struct table *outbox = &group->outboxes[rank];
+    uint64_t node = group->members[rank];
+    size_t size = outbox->count * query_info.row_size;
+
+    while (is_running(group) && outbox->count > 0) {
+        if (check_send(group, node, weft_peers_send_to(group->peers, node, outbox->rows, size))) {
+            table_truncate(outbox);
+        }
+    }
+}
+
 void group_send(struct group *group, const struct row *row)
 {
-    uint64_t node = group_owner(group, row);
+    if (!is_running(group)) {
+        return;
+    }
+    size_t rank = group_owner(group, row);
 
-    while (is_running(group)) {
-        int result = weft_peers_send_to(group->peers, node, row, query_info.row_size);
+    table_add(&group->outboxes[rank], row);
+    if (group->outboxes[rank].count * query_info.row_size >= BATCH_BYTES) {
+        send_outbox(group, rank);
+    }
+}
 
-        if (check_send(group, node, result)) {
-            return;
-        }
+static void discard_rows(struct group *group)
+{
+    table_clear(&group->inbox);
+    for (size_t rank = 0; rank < MEMBERS_MAX; rank++) {
+        table_clear(&group->outboxes[rank]);
     }
 }
 
@@ -222,6 +244,7 @@ static void send_barrier(struct group *group, uint64_t node, uint64_t value)
 bool group_align(struct group *group, uint64_t *value)
 {
     for (size_t rank = 0; rank < group->size; rank++) {
+        send_outbox(group, rank);
         send_barrier(group, group->members[rank], *value);
     }
     for (size_t rank = 0; rank < group->size; rank++) {
@@ -262,7 +285,7 @@ bool group_greet(struct group *group, uint64_t snapshot_hash, uint64_t *attempt)
     if (group->failure[0] != '\0' && should_report_wait(group)) {
         warnx("waiting for the copies to agree: %s", group->failure);
     }
-    table_clear(&group->inbox); /* Rows that precede a greeting belong to an abandoned attempt. */
+    discard_rows(group); /* Rows that precede a greeting belong to an abandoned attempt. */
     return has_agreed;
 }
 
@@ -316,5 +339,5 @@ void group_close(struct group *group)
         warnx("%s", weft_peers_error(group->peers));
     }
     weft_peers_close(group->peers);
-    table_clear(&group->inbox);
+    discard_rows(group);
 }

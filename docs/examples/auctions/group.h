@@ -30,6 +30,7 @@ struct group {
 
     bool has_arrived[MEMBERS_MAX]; /* The members that are paused at the current barrier. */
     uint64_t minimum; /* The smallest value in their barriers. */
+    struct table outboxes[MEMBERS_MAX]; /* Rows are sent in batches, which is much cheaper. */
     struct table inbox; /* The rows that have arrived. The caller clears it. */
     uint64_t report_at_ms;
 };
@@ -43,8 +44,9 @@ void group_close(struct group *group);
 bool group_greet(struct group *group, uint64_t snapshot_hash, uint64_t *attempt);
 void group_abandon(struct group *group, const char *format, ...);
 
+/* These return the rank of this copy, and of the member that owns a row's key. */
 size_t group_rank(const struct group *group);
-uint64_t group_owner(const struct group *group, const struct row *row);
+size_t group_owner(const struct group *group, const struct row *row);
 
 /* Sends a row to the member that owns its key. */
 void group_send(struct group *group, const struct row *row);

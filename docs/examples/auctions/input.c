@@ -4,6 +4,7 @@
 #include <err.h>
 #include <fnmatch.h>
 #include <inttypes.h>
+#include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -32,11 +33,11 @@ static const char *read_line(struct input *input, struct partition *partition)
     }
     partition->end.bytes += (uint64_t)length;
     partition->end.lines++;
+    if (strlen(line) != (size_t)length) {
+        reject_line(partition, "text in UTF-8, but found a zero byte");
+    }
     while (length > 0 && (line[length - 1] == '\n' || line[length - 1] == '\r')) {
         input->line[--length] = '\0';
-    }
-    if (strcspn(line, "\r") != (size_t)length) {
-        reject_line(partition, "text in UTF-8, with lines that end in LF or CRLF");
     }
     if (partition->start.bytes == 0) {
         scan_text(&line, BYTE_ORDER_MARK);
@@ -100,6 +101,7 @@ static void add_partition(struct input *input, const char *directory, const char
     if (partition->file == NULL || fstat(fileno(partition->file), &partition->status) != 0) {
         err(1, "cannot open %s", partition->path);
     }
+    __fsetlocking(partition->file, FSETLOCKING_BYCALLER); /* This saves a lock for each line. */
     input->checksum = hash_bytes(input->checksum, name, strlen(name));
     do {
         size = fread(block, 1, sizeof(block), partition->file);

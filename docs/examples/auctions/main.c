@@ -75,7 +75,7 @@ static bool finish_shuffle(struct job *job, uint64_t *value)
     for (const struct row *row = table_first(inbox); row; row = table_next(inbox, row)) {
         query_add(job->state.tables, row);
     }
-    table_clear(inbox);
+    table_truncate(inbox);
     return true;
 }
 

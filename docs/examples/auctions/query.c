@@ -83,7 +83,7 @@ uint64_t query_key(const struct row *row)
     if (row->kind == BID) {
         return row->bid.auction;
     }
-    return hash_bytes(row->time, &row->sum.seller, sizeof(row->sum.seller));
+    return hash_number(row->time) + row->sum.seller;
 }
 
 static void add_to_sum(struct table *sums, const struct row *row)

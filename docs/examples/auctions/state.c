@@ -38,6 +38,7 @@ static void write_table(FILE *file, struct table *table)
 
 static bool read_table(FILE *file, struct table *table, const struct group *group)
 {
+    size_t rank = group_rank(group);
     uint64_t count;
 
     if (!read_block(file, &count, sizeof(count))) {
@@ -49,7 +50,7 @@ static bool read_table(FILE *file, struct table *table, const struct group *grou
     for (size_t i = 0; is_intact && i < count; i++) {
         const struct row *row = (const struct row *)(rows + i * query_info.row_size);
 
-        if (group_owner(group, row) == group->self) {
+        if (group_owner(group, row) == rank) {
             table_add(table, row);
         }
     }

@@ -18,20 +18,26 @@ static size_t position_of(const struct table *table, const struct row *row)
     return (size_t)((const char *)row - table->rows) / query_info.row_size;
 }
 
-void table_add(struct table *table, const struct row *row)
+void table_add_all(struct table *table, const void *rows, size_t count)
 {
-    if (table->count == table->capacity) {
-        table->capacity = 2 * table->capacity + 64;
+    if (table->count + count > table->capacity) {
+        table->capacity = 2 * (table->count + count);
         table->rows = resize(table->rows, table->capacity, query_info.row_size);
     }
-    memcpy(row_at(table, table->count++), row, query_info.row_size);
+    memcpy(row_at(table, table->count), rows, count * query_info.row_size);
+    table->count += count;
 }
 
-static struct row *scan_from(const struct table *table, size_t position)
+void table_add(struct table *table, const struct row *row)
 {
-    for (; position < table->count; position++) {
-        if (query_time(row_at(table, position)) >= table->horizon) {
-            return row_at(table, position);
+    table_add_all(table, row, 1);
+}
+
+static struct row *scan_from(const struct table *table, const char *bytes)
+{
+    for (; bytes < (char *)row_at(table, table->count); bytes += query_info.row_size) {
+        if (query_time((const struct row *)bytes) >= table->horizon) {
+            return (struct row *)bytes;
         }
     }
     return NULL;
@@ -39,23 +45,26 @@ static struct row *scan_from(const struct table *table, size_t position)
 
 struct row *table_first(const struct table *table)
 {
-    return scan_from(table, 0);
+    return table->count > 0 ? scan_from(table, table->rows) : NULL;
 }
 
 struct row *table_next(const struct table *table, const struct row *row)
 {
-    return scan_from(table, position_of(table, row) + 1);
+    return scan_from(table, (const char *)row + query_info.row_size);
 }
 
 static size_t *bucket_of(const struct table *table, uint64_t key)
 {
-    return &table->buckets[hash_bytes(0, &key, sizeof(key)) % table->bucket_count];
+    return &table->buckets[hash_number(key) & (table->bucket_count - 1)];
 }
 
 static void update_index(struct table *table)
 {
     if (table->count >= table->bucket_count) {
-        table->bucket_count = 2 * table->count + 64;
+        table->bucket_count = 64;
+        while (table->bucket_count < 2 * table->count) {
+            table->bucket_count *= 2;
+        }
         table->buckets = resize(table->buckets, table->bucket_count, sizeof(size_t));
         table->links = resize(table->links, table->bucket_count, sizeof(size_t));
         table->indexed_count = 0;
@@ -118,6 +127,12 @@ void table_compact(struct table *table)
     }
     table->count = kept;
     table->compacted_count = kept;
+}
+
+void table_truncate(struct table *table)
+{
+    table->count = 0;
+    table->bucket_count = 0;
 }
 
 void table_clear(struct table *table)

@@ -17,12 +17,13 @@ struct table {
     /* Lookups build the index, so a table that is only scanned needs none. */
     size_t *buckets; /* The position of the first row in each bucket. */
     size_t *links; /* For each row, the position of the next one in its bucket. */
-    size_t bucket_count;
+    size_t bucket_count; /* A power of two, or 0 if there is no index. */
     size_t indexed_count;
 };
 
-/* Stores a copy of the row. */
+/* These store a copy of one row, or of an array of rows. */
 void table_add(struct table *table, const struct row *row);
+void table_add_all(struct table *table, const void *rows, size_t count);
 
 /* These iterate over all rows, and return NULL after the last. */
 struct row *table_first(const struct table *table);
@@ -38,5 +39,6 @@ void table_expire(struct table *table, uint64_t lifetime_ms, uint64_t watermark)
 /* Reclaims the space of expired rows. A query need not call this. */
 void table_compact(struct table *table);
 
-/* Frees the table's memory, and leaves it empty. */
+/* Both remove all rows, and table_clear also frees the table's memory. */
+void table_truncate(struct table *table);
 void table_clear(struct table *table);

@@ -6,8 +6,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#define HASH_MULTIPLIER 0x9e3779b97f4a7c15
+
 /* This is the finalizer of SplitMix64. */
-static uint64_t mix(uint64_t bits)
+uint64_t hash_number(uint64_t bits)
 {
     bits = (bits ^ (bits >> 30)) * 0xbf58476d1ce4e5b9;
     bits = (bits ^ (bits >> 27)) * 0x94d049bb133111eb;
@@ -17,25 +19,27 @@ static uint64_t mix(uint64_t bits)
 uint64_t hash_bytes(uint64_t seed, const void *data, size_t size)
 {
     const unsigned char *bytes = data;
-    uint64_t hash = mix(seed + size);
+    uint64_t hash = hash_number(seed + size);
     size_t i = 0;
 
     for (uint64_t word; i + sizeof(word) <= size; i += sizeof(word)) {
         memcpy(&word, bytes + i, sizeof(word));
-        hash = mix(hash ^ word);
+        hash = hash * HASH_MULTIPLIER + hash_number(word);
     }
     for (; i < size; i++) {
-        hash = mix(hash ^ bytes[i]);
+        hash = hash_number(hash ^ bytes[i]);
     }
     return hash;
 }
 
 bool scan_text(const char **text, const char *prefix)
 {
-    size_t length = strlen(prefix);
+    size_t length = 0;
 
-    if (strncmp(*text, prefix, length) != 0) {
-        return false;
+    for (; prefix[length] != '\0'; length++) {
+        if ((*text)[length] != prefix[length]) {
+            return false;
+        }
     }
     *text += length;
     return true;
@@ -50,7 +54,7 @@ bool scan_number(const char **text, uint64_t *number)
     for (; digits[length] >= '0' && digits[length] <= '9'; length++) {
         uint64_t digit = (uint64_t)(digits[length] - '0');
 
-        if (value > (UINT64_MAX - digit) / 10) {
+        if (value >= UINT64_MAX / 10 && value > (UINT64_MAX - digit) / 10) {
             return false;
         }
         value = 10 * value + digit;

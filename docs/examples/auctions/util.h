@@ -10,6 +10,8 @@
 #define TIME_END (UINT64_C(1) << 62) /* The watermark after the last row. */
 #define TICK_MS 50 /* The longest sleep, and thus the time that it takes to notice a signal. */
 
+uint64_t hash_number(uint64_t bits);
+
 /* To hash several fields, pass each result as the next seed. */
 uint64_t hash_bytes(uint64_t seed, const void *data, size_t size);
 
