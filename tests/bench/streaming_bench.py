@@ -191,6 +191,8 @@ def bench_auctions(rounds: int) -> None:
                                     partial(auctions.measure_cost_alone, source))
         report(f"{load.open_auctions:,} auctions", {"processor": "s/Mrow"},
                {"Weft": own, "one process": alone})
+        rows.tell(f"{load.open_auctions:,} auctions, processor, start",
+                  statistics.median(start for _, start in own), "s/Mrow")
 
 
 def build(library: pathlib.Path) -> None:

@@ -146,15 +146,19 @@ def measure_pauses(source: Input) -> tuple[float, ...]:
                  for begin, end in zip(events, events[1:]))
 
 
-def measure_cost(source: Input) -> tuple[float]:
-    """Returns the processor seconds of all copies and nodes for a million rows."""
+def measure_cost(source: Input) -> tuple[float, float]:
+    """Returns the processor seconds of all copies and nodes for a million rows, and the part of
+    them that precedes the first attempt, in which the copies check the input."""
     with AuctionsJob(source) as job:
+        job.wait(lambda: "continuing from" in job.log.read_text())
+        start_s = job.processor_s()
         job.finish()
-        return (job.processor_s() / source.million_rows,)
+        assert f"of {COPIES}\n" in job.log.read_text(), "a copy has not taken part"
+        return job.processor_s() / source.million_rows, start_s / source.million_rows
 
 
 def measure_cost_alone(source: Input) -> tuple[float]:
-    """Returns the same figure for the query in one process, without Weft or snapshots."""
+    """Returns the processor seconds for a million rows in one process, without Weft."""
     with Job(0) as job:
         program = job.start(PROGRAMS / "auctions-alone", source.folder)
         os.waitid(os.P_PID, program.pid, os.WEXITED | os.WNOWAIT)
