@@ -461,6 +461,64 @@ class Peers(Project):
                          [("running", 0)] * 3)
 
 
+class Auctions(Project):
+    directory = "docs/examples/auctions"
+
+    def read(self, folder: str) -> list[str]:
+        return run("docker", "run", "--rm", "--network", "none", "--volume",
+                   f"{self.project}_data:/data:ro", "weft-sdk",
+                   "sh", "-c", f"cat /data/{folder}/*.csv").splitlines()
+
+    def expected(self) -> list[str]:
+        rows = [line.split(",") for line in self.read("input")]
+        auctions, prices = collections.defaultdict(list), collections.defaultdict(list)
+        for began, kind, key, seller in rows:
+            if kind == "auction":
+                auctions[key].append((int(began), seller))
+        for at, kind, key, price in rows:
+            for began, seller in auctions[key]:
+                if kind == "bid" and 0 <= int(at) - began < 60000:
+                    prices[int(at) // 10000 * 10000, seller].append(int(price))
+        return [f"{window},{seller},{len(bids)},{sum(bids)}"
+                for (window, seller), bids in prices.items()]
+
+    def attempt(self, container: str) -> tuple[int, ...]:
+        """Returns the snapshot and the number of copies with which a copy has last continued."""
+        log = run("sh", "-c", f"docker logs {container} 2>&1")
+        attempts = re.findall(r"continuing from snapshot (\d+) as copy \d+ of (\d+)", log)
+        return tuple(map(int, attempts[-1])) if attempts else (0, 0)
+
+    def await_results(self, count: int) -> set[str]:
+        """Returns the containers, once they have formed one job that has published results."""
+        peers = self.container("peer").split()
+        wait_until(f"{count} copies work together",
+                   lambda: [self.attempt(each)[1] for each in peers] == [count] * count)
+        seen = set()
+        wait_until(f"{count} copies publish results",
+                   lambda: seen.add(len(self.read("store/output"))) or len(seen) > 1)
+        print(f"{time.monotonic() - self.started:5.0f} s  {count} copies publish results")
+        return set(peers)
+
+    def test_results_are_exact_from_2_to_6_to_3_containers(self) -> None:
+        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
+        self.variables.update(ROWS="400000", RATE="2000")
+        self.compose("up", "--build", "--detach")
+        two = self.await_results(2)
+        self.compose("up", "--detach", "--scale", "peer=6")
+        six = self.await_results(6)
+        self.assertNotIn(0, [self.attempt(each)[0] for each in six])
+        self.compose("up", "--detach", "--scale", "peer=3")
+        three = self.await_results(3)
+        self.assertLessEqual(two | three, six, "Compose has replaced running containers")
+
+        wait_until("all copies have finished without a restart", lambda: "exited 0 0\n" * 3 == run(
+            "docker", "inspect", "--format",
+            "{{.State.Status}} {{.State.ExitCode}} {{.RestartCount}}", *three))
+        results = self.read("store/output")
+        self.assertCountEqual(results, self.expected())
+        print(f"each of {len(results)} results was published once")
+
+
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     unittest.main()
