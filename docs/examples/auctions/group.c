@@ -1,3 +1,4 @@
+#define _DEFAULT_SOURCE
 #include "group.h"
 
 #include <err.h>

@@ -1,3 +1,4 @@
+#define _DEFAULT_SOURCE
 #include "input.h"
 
 #include <dirent.h>
@@ -39,10 +40,21 @@ static const char *read_line(struct input *input, struct partition *partition)
     while (length > 0 && (line[length - 1] == '\n' || line[length - 1] == '\r')) {
         input->line[--length] = '\0';
     }
+    if (strchr(line, '\r') != NULL) {
+        reject_line(partition, "lines that end in LF or CRLF, but found a CR alone");
+    }
     if (partition->start.bytes == 0) {
         scan_text(&line, BYTE_ORDER_MARK);
     }
     return line;
+}
+
+static bool is_blank(const char *line)
+{
+    while (*line == ' ' || *line == '\t') {
+        line++;
+    }
+    return *line == '\0';
 }
 
 static void read_row(struct input *input, struct partition *partition)
@@ -56,7 +68,7 @@ static void read_row(struct input *input, struct partition *partition)
             partition->time = TIME_END;
             return;
         }
-        if (line[0] != '\0') {
+        if (!is_blank(line)) {
             memset(partition->row, 0, query_info.row_size);
             kind = query_parse(line, partition->row);
         }

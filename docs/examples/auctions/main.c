@@ -6,6 +6,7 @@
  * The copies restore the committed snapshot, and work in rounds of two shuffles. From time to time,
  * they commit a new snapshot together with its results. Whatever goes wrong, the remedy is the
  * same: the copies that are present begin a new attempt from the committed snapshot. */
+#define _DEFAULT_SOURCE
 #include <err.h>
 #include <inttypes.h>
 #include <string.h>

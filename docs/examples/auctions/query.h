@@ -40,7 +40,7 @@ enum line_kind {
     LINE_INVALID
 };
 
-/* Fills in a zeroed row from a line, which is not empty and has no line break. */
+/* Fills in a zeroed row from a line, which is not blank and has no line break. */
 enum line_kind query_parse(const char *line, struct row *row);
 
 /* Returns the row's event time in milliseconds, which must not change while it is in a table. */

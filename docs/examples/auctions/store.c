@@ -1,3 +1,4 @@
+#define _DEFAULT_SOURCE
 #include "store.h"
 
 #include <dirent.h>

@@ -1,3 +1,4 @@
+#define _DEFAULT_SOURCE
 #include "util.h"
 
 #include <err.h>
