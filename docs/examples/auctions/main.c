@@ -6,7 +6,7 @@
  * The copies restore the committed snapshot, and work in rounds of two shuffles. From time to time,
  * they commit a new snapshot together with its results. Whatever goes wrong, the remedy is the
  * same: the copies that are present begin a new attempt from the committed snapshot. */
-#define _DEFAULT_SOURCE
+#define _GNU_SOURCE
 #include <err.h>
 #include <inttypes.h>
 #include <string.h>
@@ -18,7 +18,7 @@
 #include "util.h"
 
 #define ROUND_ROWS 20000 /* The most rows that a copy reads in one round. */
-#define READ_AHEAD_MS 60000 /* How far a copy reads beyond the watermark. This bounds the state. */
+#define READ_AHEAD_MS 60000 /* How far beyond the watermark a copy may begin a round. */
 #define SNAPSHOT_INTERVAL_MS 250
 #define WORK_PER_SNAPSHOT 3 /* The job works at least so many times as long as a snapshot takes. */
 
@@ -55,10 +55,13 @@ static void refill_tokens(struct job *job)
 static void send_input(struct job *job, uint64_t watermark)
 {
     struct input *input = &job->state.input;
-    uint64_t limit = MIN(watermark + READ_AHEAD_MS, TIME_END);
 
+    /* A copy that is far ahead waits for the others, because its rows would fill the state. */
+    if (input_time(input) >= watermark + READ_AHEAD_MS) {
+        return;
+    }
     refill_tokens(job);
-    for (int i = 0; i < ROUND_ROWS && job->tokens >= 1 && input_time(input) < limit; i++) {
+    for (int i = 0; i < ROUND_ROWS && job->tokens >= 1 && input_time(input) != TIME_END; i++) {
         group_send(&job->group, input_peek(input));
         input_advance(input);
         job->tokens--;

@@ -1,7 +1,7 @@
 /* A part contains the position of each of its copy's partitions, and then the size and the rows of
  * each table. A checksum follows each of these blocks. Numbers have the machine's byte order, which
  * all copies must therefore share. */
-#define _DEFAULT_SOURCE
+#define _GNU_SOURCE
 #include "state.h"
 
 #include <err.h>
