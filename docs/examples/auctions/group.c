@@ -88,7 +88,7 @@ static void on_joined(struct group *group, uint64_t node)
     if (group->size == MEMBERS_MAX) {
         errx(1, "a job can have at most %d copies", MEMBERS_MAX);
     }
-    group_abandon(group, "node %" PRIu64 " joined", node);
+    group_abandon(group, "the copy on node %" PRIu64 " joined", node);
     if (!is_member(group, node)) {
         memmove(place + 1, place, (group->size - rank) * sizeof(*place));
         *place = node;
@@ -102,7 +102,7 @@ static void on_left(struct group *group, uint64_t node)
     uint64_t *place = &group->members[rank];
 
     if (is_member(group, node)) {
-        group_abandon(group, "node %" PRIu64 " left", node);
+        group_abandon(group, "the copy on node %" PRIu64 " left", node);
         group->size--;
         memmove(place, place + 1, (group->size - rank) * sizeof(*place));
     }

@@ -7,8 +7,9 @@
  * moves them between copies by their keys. Anything that a query keeps elsewhere will be wrong
  * after a rollback.
  *
- * Rows arrive in no particular order. The watermark is the time before which all input rows have
- * arrived. After the last row of the input, it is TIME_END, which is far beyond any row's time.
+ * Each input file must be ordered by time, but a shuffle delivers rows in no particular order. The
+ * watermark is the time before which all input rows have arrived. After the last row of the input,
+ * it is TIME_END, which is far beyond any row's time.
  *
  * A CHANGED QUERY NEEDS A NEW VERSION OR A NEW STORE. Otherwise, it continues from the old query's
  * state, and its results are wrong. With a new version, the job refuses the old store. */
@@ -50,11 +51,13 @@ uint64_t query_time(const struct row *row);
  * For text or several fields, return hash_bytes of them, and compare the fields after a lookup. */
 uint64_t query_key(const struct row *row);
 
-/* Adds a row from either shuffle to the state. Whatever it stores must have that row's key. */
+/* Adds a row from either shuffle to the state. Whatever it stores must have that row's key, but
+ * may have another time. To tell the shuffles apart, give the rows a field for their kind. */
 void query_add(struct table tables[QUERY_TABLES], const struct row *row);
 
-/* Runs between the two shuffles of each round, and passes rows to the second with group_send. In a
- * query that needs only one shuffle, it does nothing. */
+/* Runs between the two shuffles of each round, and passes rows to the second with group_send. They
+ * all arrive before query_write_results sees this watermark. In a query that needs only one
+ * shuffle, this function does nothing. */
 void query_advance(struct table tables[QUERY_TABLES], uint64_t watermark, struct group *group);
 
 /* Runs before each snapshot. Prints the results that are final, and expires their rows. */
