@@ -26,7 +26,7 @@ struct addr {
 struct addr addr_ipv4(uint8_t a, uint8_t b, uint8_t c, uint8_t d, uint16_t port);
 
 /* Parses HOST:PORT. Rejects spaces, leading zeros in an octet, and IPv6 without brackets. Leading
- * zeros in the port are allowed (docs/internals/wire.md, "Addresses as text"). */
+ * zeros in the port are allowed (docs/internals/gossip.md, "Addresses as text"). */
 bool addr_parse(struct bytes text, struct addr *addr);
 
 /* Parses an IP address that has neither a port nor brackets, and sets the port to 0. */

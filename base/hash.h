@@ -1,6 +1,6 @@
 /* XXH3, 64 bits, seed 0: the hash of the wire formats.
  *
- * It maps keys to vnodes and vnodes to nodes (docs/internals/wire.md, "Placement"), so its
+ * It maps keys to vnodes and vnodes to nodes (docs/internals/streams.md, "Placement"), so its
  * values are part of the protocol. */
 #pragma once
 

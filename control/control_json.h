@@ -41,8 +41,8 @@
  *
  * All numbers are exact to 64 bits. LaminarDB's fields and a few others, such as `left_ms`, are
  * JSON numbers. The remaining numbers are strings of digits. `term` and `round` are reserved and
- * written as 0. docs/internals/wire.md, "Control messages", defines every field and which texts are
- * accepted. */
+ * written as 0. docs/internals/agreement.md, "Control messages", defines every field and which
+ * texts are accepted. */
 #pragma once
 
 #include "base/bytes.h"

@@ -6,7 +6,8 @@
  * entries. The receiver replies with a SynAck, which contains its own digest and the entries that
  * the initiator lacks. The initiator answers with an Ack, which contains the entries that the
  * receiver lacks. This is scuttlebutt reconciliation (van Renesse et al., 2008) over UDP,
- * compatible with chitchat 0.10 to 0.13 (docs/internals/wire.md, "Gossip: what the messages mean").
+ * compatible with chitchat 0.10 to 0.13 (docs/internals/gossip.md, "Gossip: what the messages
+ * mean").
  * Weft nodes divide these messages into small datagrams (gossip/send.h). Digests also carry
  * heartbeats. An accrual failure detector uses them to decide which members are live
  * (gossip/members/phi.h).

@@ -1,4 +1,4 @@
-/* The names of the KV entries that nodes publish about themselves. docs/internals/wire.md describes
+/* The names of the KV entries that nodes publish about themselves. docs/internals describes
  * their values. Each *_PREFIX is followed by the name of a stage, a group or a node. */
 #pragma once
 

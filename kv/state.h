@@ -158,7 +158,7 @@ bool kv_state_is_reported(const struct kv_state *s, const struct kv_entry *entry
 /* True unless the entry is a tombstone. */
 bool kv_entry_is_visible(const struct kv_entry *entry);
 
-/* What a copy does with a delta from a peer (docs/internals/wire.md, "Applying"). The first
+/* What a copy does with a delta from a peer (docs/internals/gossip.md, "Applying"). The first
  * matching rule decides:
  *
  * 1. If the delta starts above the copy's max_version, reject it, because the entries in between

@@ -19,7 +19,7 @@
  *      have ended, the sink is sent the same mark. It answers DONE, which is passed to each source.
  *
  * After a failure, a source learns exactly how many of its records were acknowledged, and a sink
- * learns which source was lost after how many records (docs/internals/wire.md, "Streams"). If a
+ * learns which source was lost after how many records (docs/internals/streams.md, "Streams"). If a
  * broken connection is replaced within three times `connect_timeout`, its streams resume without
  * loss or duplicates. A stream to the local node works in the same way, but has no connection.
  *

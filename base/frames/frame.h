@@ -1,4 +1,4 @@
-/* Framing of TCP connections and of the local socket (docs/internals/wire.md, "Frames").
+/* Framing of TCP connections and of the local socket (docs/internals/transport.md, "Frames").
  *
  *   [length u32 BE][tag u8][payload]      length = 1 + payload bytes
  *

@@ -3,7 +3,8 @@
  *   {"step":"prepare","round":"3","by":"1","epoch":"7",…}
  *
  * Most messages consist of a *value*, which is a proposal for one epoch, or of a *state*, which is
- * everything that the sender stores on disk. docs/internals/wire.md, "Commits", defines the fields.
+ * everything that the sender stores on disk. docs/internals/agreement.md, "Commits", defines the
+ * fields.
  *
  * The wire format has fewer steps than there are kinds of message. A state request is a
  * "refuse" without an attempt, and all EPOCH_WANT kinds are a "want", told apart by the fields that

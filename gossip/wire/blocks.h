@@ -7,7 +7,7 @@
  *   [1][n u16 LE][n bytes: zstd]  or  [2][n u16 LE][n bytes: raw]  ...  [0]
  *
  * The items of a delta are operations, and the items of a V1 digest are digest entries. See
- * docs/internals/wire.md, "Gossip: blocks".
+ * docs/internals/gossip.md, "Gossip: blocks".
  *
  * The reader limits a decompressed block to 65,535 bytes, and a decompressed stream to
  * `plain_max_bytes`. The writer never exceeds its size limit, because it checks each item against

@@ -10,7 +10,7 @@
  * varint. The message is an ordinary Syn or SynAck with an empty digest.
  *
  * This file knows nothing about the member table; gossip/digest.h supplies the identities. See
- * docs/internals/wire.md, "Gossip: compact digests". Nothing is allocated. */
+ * docs/internals/gossip.md, "Gossip: compact digests". Nothing is allocated. */
 #pragma once
 
 #include "gossip/wire/parts.h"

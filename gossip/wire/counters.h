@@ -1,7 +1,7 @@
 /* Counters of gossip traffic, including the reasons why messages were dropped or not applied.
  *
  * A malformed datagram gets no reply; it is counted under the first of the
- * reasons below that applies (docs/internals/wire.md, "Gossip: what is malformed"). */
+ * reasons below that applies (docs/internals/gossip.md, "Gossip: what is malformed"). */
 #pragma once
 
 #include <stdint.h>

@@ -2,7 +2,7 @@
  *
  * A datagram is decoded completely before any of it is applied, so a message that is malformed
  * anywhere has no effect. Only its first error is counted. The decoder accepts the same messages as
- * chitchat, with three exceptions (docs/internals/wire.md, "Gossip: what is malformed"):
+ * chitchat, with three exceptions (docs/internals/gossip.md, "Gossip: what is malformed"):
  *
  * - A SetMaxVersion operation is malformed if an entry in the same node delta has a higher
  *   version. chitchat accepts it and then stops gossiping.

@@ -12,7 +12,7 @@
  *   datagram = gossip_encode_finish(&e);
  *
  * Each call writes its item completely, or returns false if the message would exceed its limit. The
- * limit is at most GOSSIP_DATAGRAM_BYTES (docs/internals/wire.md, "Gossip: budgets").
+ * limit is at most GOSSIP_DATAGRAM_BYTES (docs/internals/gossip.md, "Gossip: budgets").
  *
  * If a Node operation starts at version 0 and has a nonzero last_gc, the receiver may clear its
  * copy of that node's state. The receiver should never clear a copy without starting to refill it.

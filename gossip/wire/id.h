@@ -4,7 +4,7 @@
  * the node starts. Identities that differ in any of these fields belong to different members.
  *
  * The wire format is the name (u16 LE length, UTF-8), the generation (u64 LE) and the address
- * (family 4 or 6, octets in network order, port u16 LE). See docs/internals/wire.md, "Gossip:
+ * (family 4 or 6, octets in network order, port u16 LE). See docs/internals/gossip.md, "Gossip:
  * members".
  *
  * Weft names its nodes `node-<id>`, where the id is a decimal number from 1 to 2^64-1 without a

@@ -8,7 +8,8 @@
  * For each member, a digest lists the heartbeat and the highest KV version that the sender has. A
  * delta contains the KV entries that the peer lacks, in version order. This is scuttlebutt
  * reconciliation (van Renesse et al., 2008) in the UDP format of chitchat 0.10 to 0.13. The two
- * protocol versions differ only in how they encode the digest. See docs/internals/wire.md, "Gossip:
+ * protocol versions differ only in how they encode the digest. See docs/internals/gossip.md,
+ * "Gossip:
  * messages".
  *
  * gossip/wire/decode.h and gossip/wire/encode.h convert between these values
@@ -19,7 +20,7 @@
  * a range of the sorted members. A span ends with the digest's last entry. If `reaches_start` is
  * set, the span starts at the beginning of the member table. Otherwise the digest's first entry
  * repeats the end of the previous span, and the span starts after that entry. See
- * docs/internals/wire.md, "Gossip: spans". */
+ * docs/internals/gossip.md, "Gossip: spans". */
 #pragma once
 
 #include "gossip/wire/id.h"
@@ -51,7 +52,7 @@ enum gossip_type {
     GOSSIP_BAD_CLUSTER = 3,
 };
 
-/* The operations of a delta (docs/internals/wire.md, "Gossip: operations"):
+/* The operations of a delta (docs/internals/gossip.md, "Gossip: operations"):
  *
  *   Node           [0][id][last_gc u64][from_excluded u64]
  *   KeyValue       [1][key][value][version u64][status u8]

@@ -8,7 +8,7 @@
  * A part starts with chitchat's header. Its message type is 4, which only Weft understands. The
  * header is followed by the XXH3-64 hash of the message (u64 LE), the part's index (u8), the number
  * of parts (u8), and up to GOSSIP_PART_BYTES of data. Every part except the last is full. See
- * docs/internals/wire.md, "Gossip: spans".
+ * docs/internals/gossip.md, "Gossip: spans".
  *
  * Reassembly uses up to GOSSIP_REASSEMBLIES_MAX buffers of 64 KiB, each allocated when it is first
  * needed. When all are in use, the buffer that has waited longest for a part is reused. */

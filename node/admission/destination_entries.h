@@ -2,7 +2,8 @@
  *
  * A claim is a replicated register: claims have a total order, and every node keeps the greatest
  * claim that it has seen. The other entries describe the programs of one node. Release 0.6 knows
- * only the entries about workers and NODE_DESTINATIONS_KEY. docs/internals/wire.md has the formats. */
+ * only the entries about workers and NODE_DESTINATIONS_KEY. docs/internals/queries.md has the
+ * formats. */
 #pragma once
 
 #include "node/core/state/state.h"

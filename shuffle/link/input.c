@@ -2,8 +2,8 @@
  * must be reserved for it (base/frames/inbox.h). If memory is short, the link waits in a queue.
  *
  * The link's direction, dialect and state determine which frames are allowed. This file handles the
- * errors F1 to F9 of docs/internals/wire.md, "Frames". It relies on shuffle/wire/wire.h to check
- * formats, and on the inbox to check lengths. */
+ * errors F1 to F9 of docs/internals/transport.md, "Frames". It relies on shuffle/wire/wire.h to
+ * check formats, and on the inbox to check lengths. */
 #include "shuffle/link/internal.h"
 
 #include <assert.h>

@@ -18,7 +18,7 @@
  *
  * An accepted link expects Hello, which identifies the peer. If the next frame is GREET, the peer
  * is a Weft node, and is answered with WELCOME. Any other frame shows that the peer runs LaminarDB,
- * and the pool never writes to such a link. Each step has a deadline (docs/internals/wire.md,
+ * and the pool never writes to such a link. Each step has a deadline (docs/internals/transport.md,
  * "Greeting between Weft nodes").
  *
  * To collect the received frames, call `shuffle_pool_next` until it returns false. That function
@@ -233,8 +233,8 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
 void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         const struct shuffle_wire_barrier *barrier);
 
-/* Sends a control message (docs/internals/wire.md, "Checkpoints") to a Weft peer. If no link is up,
- * the pool queues the message and connects. If that attempt fails, the message is lost and
+/* Sends a control message (docs/internals/agreement.md, "Checkpoints") to a Weft peer. If no link
+ * is up, the pool queues the message and connects. If that attempt fails, the message is lost and
  * UNREACHABLE is reported. CONTROL, MARK and Barrier frames to one peer keep their order. Cluster
  * keys (SHUFFLE_CONTROL_KEYS) are sent only on encrypted links. Returns ERR_NOT_FOUND if there is
  * no such Weft peer, ERR_DENIED if keys would be sent unencrypted, ERR_IO while the peer is

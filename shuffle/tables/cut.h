@@ -1,7 +1,7 @@
 /* Aligned barrier snapshots: the checkpoint protocol as the streams of one node see it. A *cut*
  * divides the records of every stream into two parts, before and after the checkpoint. The method
  * is from Chandy and Lamport (1985), with in-band, aligned barriers as in Carbone et al. (2015).
- * docs/internals/wire.md, "Checkpoints", describes the messages.
+ * docs/internals/agreement.md, "Checkpoints", describes the messages.
  *
  * The leader sends Prepare to every participant, which then cuts its streams:
  *

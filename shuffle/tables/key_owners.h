@@ -9,7 +9,7 @@
  *
  * The placement id is a hash over everything that decides ownership, and over the generations and
  * numbers of the sinks. Two nodes with the same id send every key to the same sink
- * (docs/internals/wire.md, "Placement").
+ * (docs/internals/streams.md, "Placement").
  *
  * A placement is immutable. Its table of owners takes 2 bytes for each vnode, and one hash for each
  * pair of vnode and sink. The table depends only on the ids of the sinks' nodes, so all placements

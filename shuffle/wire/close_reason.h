@@ -1,7 +1,7 @@
 /* Reasons for closing a connection.
  *
  * Between Weft nodes the text of Close begins with a stable word and a colon,
- * followed by a message for people (docs/internals/wire.md, "Greeting between Weft nodes").
+ * followed by a message for people (docs/internals/transport.md, "Greeting between Weft nodes").
  * The word tells the connecting node whether to read the peer's address again, to
  * retry later, or to stop until the facts about the peer change. */
 #pragma once

@@ -1,8 +1,8 @@
 /* Connection statistics: traffic counters, and the reasons for dropping a frame or a connection.
  *
  * Malformed input from a peer increments a counter and is not logged. F1 to F9 refer to the
- * table of malformed frames in docs/internals/wire.md, "Frames". Every reason is reported, even if
- * its counter is zero. */
+ * table of malformed frames in docs/internals/transport.md, "Frames". Every reason is reported,
+ * even if its counter is zero. */
 #pragma once
 
 #include <stdint.h>

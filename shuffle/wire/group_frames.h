@@ -1,5 +1,5 @@
 /* The payloads of the frames of groups (shuffle/group/groups.h), which shuffle_wire_encode and
- * shuffle_wire_decode convert. docs/internals/local.md and wire.md describe them. */
+ * shuffle_wire_decode convert. docs/internals/local.md and streams.md describe them. */
 #pragma once
 
 #include "base/bytes.h"

@@ -6,7 +6,7 @@
  *   3  length u32, peer u64, vnode u32, bytes          from LaminarDB, no key
  *   4  hash u64, length u32, bytes                     XXH3-64 of the key
  *
- * `length` counts only `bytes`, and all integers are little-endian (docs/internals/wire.md,
+ * `length` counts only `bytes`, and all integers are little-endian (docs/internals/streams.md,
  * "Streams"). A record of format 1, 2 or 4 holds at most 16 MiB. A record is called *large* if it
  * exceeds 256 KiB with its header. A large record gets its own frame and block, and the receiver
  * reserves memory for it before it is sent. A record of format 3 is limited by `max_frame`, like

@@ -3,7 +3,7 @@
  *
  * The frames with the hexadecimal tags 02, 04, 05 and FF are identical to LaminarDB's. Tags 10 to
  * 3F are used between Weft nodes after the greeting. Tags 40 to 4F, and 30 to 36 with stream 0, are
- * used between a node and its local programs (docs/internals/wire.md, "Frames" and "Streams";
+ * used between a node and its local programs (docs/internals/transport.md and streams.md;
  * docs/internals/local.md). base/frames/frame.h defines the frame header, and shuffle/wire/record.h
  * defines the records in a DATA frame.
  *

@@ -71,8 +71,9 @@ class Pages(unittest.TestCase):
         self.assertEqual([each for each in mentioned if not (ROOT / each[1]).exists()], [])
 
     def test_index_lists_every_page(self) -> None:
-        index = ROOT / "docs/README.md"
-        listed = {index.parent / link for link in LINK.findall(index.read_text(encoding="utf-8"))}
+        listed = {index.parent / link
+                  for index in (ROOT / "docs/README.md", ROOT / "docs/internals/README.md")
+                  for link in LINK.findall(index.read_text(encoding="utf-8"))}
         self.assertEqual(set(ROOT.glob("docs/*/*.md")) - listed, set())
 
     def test_the_recipe_shows_the_python_example_that_is_tested(self) -> None:

@@ -1,5 +1,6 @@
 """Encrypted connections between Weft and the crate `snow`, an implementation of Noise
-that knows nothing of Weft. Keys and prologue are derived here, as docs/internals/wire.md says."""
+that knows nothing of Weft. Keys and prologue are derived here, as docs/internals/transport.md
+says."""
 
 import hashlib
 import secrets

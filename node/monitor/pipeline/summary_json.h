@@ -2,7 +2,7 @@
  *
  * The summary has the fields `generation`, `stages` and `programs` under the same names as `info`,
  * so one reader handles both the summary and the whole `info` of an earlier release. The format is
- * in docs/internals/wire.md, "Queries". */
+ * in docs/internals/queries.md, "Queries". */
 #pragma once
 
 #include "node/core/state/state.h"

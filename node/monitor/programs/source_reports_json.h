@@ -59,7 +59,7 @@ void node_sources_close(struct node *n);
 struct json_object;
 
 /* Appends a row for each current entry, and for each standby on this node. The format is in
- * docs/internals/wire.md, "Queries". */
+ * docs/internals/queries.md, "Queries". */
 void node_add_source_rows(struct json_object *rows, const struct node *n);
 
 /* Returns the rows that a member has published, or NULL. The caller releases them with

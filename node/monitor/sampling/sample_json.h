@@ -2,7 +2,7 @@
  *
  * It is the compact result of a gathering, and every node holds the latest one (sampling.h). The
  * metrics and the timeline are made from it. The sampler sends it to the other nodes in the format
- * of docs/internals/wire.md, "Samples". */
+ * of docs/internals/queries.md, "Samples". */
 #pragma once
 
 #include "node/core/state/state.h"

@@ -1,7 +1,7 @@
 """Checkpoints of real nodes: a consistent cut, or an error that names the missing
 members.
 
-docs/internals/wire.md, "Checkpoints" has the messages. Nodes fail during an attempt, which a
+docs/internals/agreement.md, "Checkpoints" has the messages. Nodes fail during an attempt, which a
 stopped sink keeps open, since it does not return its mark.
 """
 

@@ -1,7 +1,7 @@
 """Streams of real nodes whose connections break, or whose nodes end.
 
-The tests follow the table in docs/internals/wire.md, "End of a stream": exit codes, messages, and
-exact counts on both ends.
+The tests follow the table in docs/internals/streams.md, "End of a stream": exit codes, messages,
+and exact counts on both ends.
 """
 
 import threading

@@ -1,7 +1,7 @@
 """Streams of real nodes: each record reaches its owner once, and each loss is counted.
 
-The tests follow the table in docs/internals/wire.md, "End of a stream": exit codes, messages, and
-exact counts on both ends.
+The tests follow the table in docs/internals/streams.md, "End of a stream": exit codes, messages,
+and exact counts on both ends.
 """
 
 import collections

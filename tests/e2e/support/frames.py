@@ -1,4 +1,4 @@
-"""Frames that tests write at connections themselves: docs/internals/wire.md, "Frames"."""
+"""Frames that tests write at connections themselves: docs/internals/transport.md, "Frames"."""
 
 import struct
 

@@ -1,4 +1,4 @@
-/* Clusters of mixed protocol versions: docs/internals/wire.md, "Versions".
+/* Clusters of mixed protocol versions: docs/internals/gossip.md, "Versions".
  *
  * An old node (chitchat before 0.12) is simulated by a Weft node on v0 behind a
  * network that drops V1 to it. Old nodes and newer chitchat nodes lack the key

@@ -1,4 +1,4 @@
-/* Cuts through the streams of several nodes: each rule of docs/internals/wire.md,
+/* Cuts through the streams of several nodes: each rule of docs/internals/agreement.md,
  * "Barriers in streams". */
 #include "shuffle/data_path/window.h"
 #include "tests/sim/streams/cluster.h"

@@ -1,4 +1,4 @@
-/* How streams end: each row of docs/internals/wire.md, "Streams". */
+/* How streams end: each row of docs/internals/streams.md, "Streams". */
 #include "tests/sim/streams/cluster.h"
 
 enum {

@@ -1,4 +1,4 @@
-/* Streams between nodes (docs/internals/wire.md, "Streams"): waiting, formats and placement. */
+/* Streams between nodes (docs/internals/streams.md, "Streams"): waiting, formats and placement. */
 #include "tests/sim/streams/cluster.h"
 
 #include "base/hash.h"

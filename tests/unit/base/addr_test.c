@@ -1,4 +1,4 @@
-/* docs/internals/wire.md, "Addresses as text". */
+/* docs/internals/gossip.md, "Addresses as text". */
 #include "base/addr.h"
 
 #include "base/macros.h"

@@ -1,4 +1,4 @@
-/* docs/internals/wire.md, "Placement": the published values. */
+/* docs/internals/streams.md, "Placement": the published values. */
 #include "base/hash.h"
 #include "base/macros.h"
 #include "tests/cmocka.h"

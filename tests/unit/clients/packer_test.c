@@ -13,7 +13,7 @@ static struct bytes body_of(size_t size)
     return bytes_of(body, size);
 }
 
-/* docs/internals/wire.md has the first frame, with stream 1. */
+/* docs/internals/streams.md has the first frame, with stream 1. */
 TEST(the_head_is_written_when_the_frame_is_closed)
 {
     struct packer p = {0};

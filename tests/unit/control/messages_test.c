@@ -1,5 +1,5 @@
 /* Control messages: LaminarDB's fields byte for byte, with its accepted and rejected
- * forms (docs/internals/wire.md, "Control messages"), then Weft's fields. */
+ * forms (docs/internals/agreement.md, "Control messages"), then Weft's fields. */
 #include "base/macros.h"
 #include "base/prng.h"
 #include "base/text/json_walk.h"

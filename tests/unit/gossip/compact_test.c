@@ -1,4 +1,4 @@
-/* Compact digests: docs/internals/wire.md, "Gossip: compact digests". */
+/* Compact digests: docs/internals/gossip.md, "Gossip: compact digests". */
 #include "gossip/wire/compact.h"
 
 #include "base/macros.h"

@@ -570,7 +570,7 @@ enum {
     STEPS = 20000,
 };
 
-/* The rules of docs/internals/wire.md for one address, written plainly. */
+/* The rules of docs/internals/gossip.md for one address, written plainly. */
 struct plain {
     bool is_seed;
     bool is_known[GENERATIONS];

@@ -537,7 +537,7 @@ FIXTURE_TEST(last_gc_at_our_max_version_does_not_reset)
     assert_pair(s, 0, 25);
 }
 
-/* The worked decisions of docs/internals/wire.md, row by row. */
+/* The worked decisions of docs/internals/gossip.md, row by row. */
 FIXTURE_TEST(every_worked_decision_matches)
 {
     static const struct {

@@ -1,5 +1,5 @@
 /* One node's streams, and a peer whose frames the test writes: forbidden
- * frames, and the node's answers (docs/internals/wire.md, "Streams"). */
+ * frames, and the node's answers (docs/internals/streams.md, "Streams"). */
 
 #include "base/macros.h"
 #include "shuffle/data_path/route.h"

@@ -1,4 +1,4 @@
-/* docs/internals/wire.md, "Frames". */
+/* docs/internals/transport.md, "Frames". */
 #include "base/frames/frame.h"
 #include "tests/cmocka.h"
 

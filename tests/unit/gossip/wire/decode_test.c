@@ -1,4 +1,4 @@
-/* Malformed and hostile datagrams: each row of docs/internals/wire.md, "Gossip: what is
+/* Malformed and hostile datagrams: each row of docs/internals/gossip.md, "Gossip: what is
  * malformed", with the reason that is counted. */
 #include "gossip/wire/decode.h"
 

@@ -1,4 +1,5 @@
-/* The protocol of checkpoints, after LaminarDB's tests: docs/internals/wire.md, "The protocol". */
+/* The protocol of checkpoints, after LaminarDB's tests: docs/internals/agreement.md, "The
+ * protocol". */
 #include "tests/unit/node/checkpoint/fixture.h"
 
 #include "base/macros.h"

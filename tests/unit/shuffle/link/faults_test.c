@@ -1,5 +1,5 @@
 /* Faults of a connection, by the peer or the system, at any moment
- * (docs/internals/wire.md, "Greeting between Weft nodes"). */
+ * (docs/internals/transport.md, "Greeting between Weft nodes"). */
 #include "tests/unit/shuffle/link/pool_harness.h"
 
 #include "base/macros.h"

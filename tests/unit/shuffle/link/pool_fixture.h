@@ -115,7 +115,7 @@ static inline void expect_closed_after(struct net *net, const struct wire *wire,
     assert_true(peer_is_closed(wire));
 }
 
-/* Hello 7 and a GREET from 7 to 9 as in docs/internals/wire.md. */
+/* Hello 7 and a GREET from 7 to 9 as in docs/internals/transport.md. */
 static const char hello_7[] = "00000009 04 0700000000000000";
 static const char greet_7_9[] = "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
                                 "0900000000000000 0000000000000000 0100 00010000 0477656674";

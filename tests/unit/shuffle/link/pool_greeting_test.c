@@ -1,4 +1,4 @@
-/* Links between Weft nodes: docs/internals/wire.md, "Greeting between Weft nodes", and
+/* Links between Weft nodes: docs/internals/transport.md, "Greeting between Weft nodes", and
  * keepalive. */
 #include "tests/unit/shuffle/link/pool_fixture.h"
 

@@ -1,4 +1,4 @@
-/* Frames and connections between nodes: docs/internals/wire.md, from "Frames" on. */
+/* Frames and connections between nodes: docs/internals/transport.md, from "Frames" on. */
 #include "tests/unit/shuffle/link/pool_fixture.h"
 
 #include "base/macros.h"

@@ -1,5 +1,5 @@
-/* The stage `laminar`: frames from and to peers without streams (docs/internals/wire.md,
- * "The local socket"). */
+/* The stage `laminar`: frames from and to peers without streams (docs/internals/local.md,
+ * "The stage `laminar`"). */
 
 #include "base/error.h"
 #include "base/frames/frame.h"

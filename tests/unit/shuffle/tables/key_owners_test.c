@@ -1,4 +1,4 @@
-/* Placement: docs/internals/wire.md, "Placement". */
+/* Placement: docs/internals/streams.md, "Placement". */
 #include "shuffle/tables/key_owners.h"
 
 #include "base/hash.h"

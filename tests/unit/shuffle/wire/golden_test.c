@@ -1,4 +1,4 @@
-/* Golden bytes of all frames in docs/internals/wire.md, "Frames" and "Streams", and in
+/* Golden bytes of all frames in docs/internals/transport.md and streams.md, and in
  * docs/internals/local.md, in both directions, with all truncations. */
 #include "shuffle/wire/reason.h"
 #include "shuffle/wire/record.h"
