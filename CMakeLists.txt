@@ -272,27 +272,6 @@ add_custom_target(sample VERBATIM
 install(TARGETS weft RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(FILES docs/weft.bash RENAME weft
     DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
-install(FILES conf/weft.ini conf/a.ini conf/b.ini conf/c.ini
-    conf/sim-racks.ini conf/sim-rolling.ini conf/sim-weather.ini
-    conf/alerts.yml conf/grafana.json conf/kubernetes.yaml
-    docs/examples/pagerank.c docs/examples/totals.c docs/examples/totals.py
-    docs/examples/sessions.py
-    DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
-install(PROGRAMS docs/examples/peers/update DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples/peers)
-install(PROGRAMS docs/examples/auctions/generate
-    DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples/auctions)
-install(DIRECTORY docs/examples/auctions docs/examples/groupby docs/examples/peers
-    DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples
-    FILES_MATCHING REGEX "(\\.[ch]|\\.yaml|/weft\\.ini|/Dockerfile|/README\\.md)$"
-    PATTERN weft-dev EXCLUDE)
-install(FILES README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
-    DESTINATION ${CMAKE_INSTALL_DOCDIR} OPTIONAL)
-# Where the README's links lead.
-install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs OPTIONAL
-    FILES_MATCHING PATTERN "*.md" PATTERN "*.png" PATTERN "*.svg"
-    PATTERN examples EXCLUDE)
-install(FILES clients/c/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/clients/c OPTIONAL)
-install(FILES clients/python/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/clients/python OPTIONAL)
 
 # What names other installed files is written when the prefix is certain.
 install(CODE "

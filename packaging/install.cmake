@@ -16,6 +16,8 @@ absolute(docdir "${DOCDIR}")
 absolute(mandir "${MANDIR}")
 absolute(unitdir lib/systemd/system)
 
+include("${SOURCE}/packaging/manual.cmake")
+
 # Weft reads /etc/weft/weft.ini by default, so an installation for the whole machine has
 # its configuration there. With another prefix, the configuration is inside the prefix.
 if(prefix MATCHES "^/(usr/|usr/local/)?$")

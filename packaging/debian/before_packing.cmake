@@ -19,6 +19,12 @@ replace(usr/lib/systemd/system/weft.service
 file(REMOVE ${root}/etc/weft/weft.ini)
 
 file(RENAME ${documents}/LICENSE ${documents}/copyright)
+file(GLOB_RECURSE pages ${documents}/*.md)
+foreach(page ${pages})
+    file(READ ${page} text)
+    string(REGEX REPLACE "(\\]\\([./]*)LICENSE\\)" "\\1copyright)" text "${text}")
+    file(WRITE ${page} "${text}")
+endforeach()
 execute_process(COMMAND gzip -9n ${root}/usr/share/man/man1/weft.1 COMMAND_ERROR_IS_FATAL ANY)
 foreach(package ${CPACK_COMPONENTS_ALL})
     set(folder ${CPACK_TEMPORARY_INSTALL_DIRECTORY}/${package}/usr/share/doc/${package})

@@ -4,8 +4,11 @@ lists every page, and every function, table, type and file that the architecture
 exists."""
 
 import collections.abc
+import os
 import pathlib
 import re
+import subprocess
+import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -60,6 +63,20 @@ class Pages(unittest.TestCase):
         pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("clients/*/*.md")]
         self.assertGreater(len(pages), 9)
         self.assertEqual([wrong for path in pages for wrong in wrong_links(path)], [])
+
+    def test_links_of_the_installed_manual_lead_somewhere(self) -> None:
+        with tempfile.TemporaryDirectory() as staging:
+            subprocess.run(["cmake", f"-DSOURCE={ROOT}", "-Ddocdir=/the manual",
+                            "-P", ROOT / "packaging/manual.cmake"],
+                           env={**os.environ, "DESTDIR": staging}, stdout=subprocess.DEVNULL,
+                           check=True)
+            manual = pathlib.Path(staging, "the manual")
+            pages = list(manual.rglob("*.md"))
+            self.assertEqual([wrong for path in pages for wrong in wrong_links(path)], [])
+            text = "".join(path.read_text(encoding="utf-8") for path in pages)
+        self.assertIn("](../../examples/sim-racks.ini)", text)
+        self.assertIn("`commit/commit.h` in the source tree.", text)
+        self.assertEqual(re.findall(r"`docs/\S+\.(?:md|png|svg)` in the source tree", text), [])
 
     def test_pages_that_code_and_packages_mention_exist(self) -> None:
         folders = (*SOURCES, ".ci", "docker", "docs")
