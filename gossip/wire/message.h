@@ -9,8 +9,7 @@
  * delta contains the KV entries that the peer lacks, in version order. This is scuttlebutt
  * reconciliation (van Renesse et al., 2008) in the UDP format of chitchat 0.10 to 0.13. The two
  * protocol versions differ only in how they encode the digest. See docs/internals/gossip.md,
- * "Gossip:
- * messages".
+ * "Gossip: messages".
  *
  * gossip/wire/decode.h and gossip/wire/encode.h convert between these values
  * and bytes.
