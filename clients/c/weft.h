@@ -244,247 +244,6 @@ void weft_peers_set_timeout(struct weft_peers *peers, int timeout_ms);
  * without limit. */
 struct weft_poll weft_peers_poll(struct weft_peers *peers);
 
-/* --- sources --- */
-
-struct weft_source;
-
-/* Opens a source, which attaches to its stage when it is first used. Its records wait until
- * `sinks` nodes have a sink of the stage. The call itself does not wait. */
-struct weft_source *weft_source_open(const char *path, const char *stage, uint32_t sinks);
-
-/* Opens a source that can resume after a crash: the cluster counts the committed records of each
- * `name`. A name has the same syntax as a stage name, and the stage needs committing sinks
- * (docs/reference/sources.md). Only one source holds a name at a time, and other sources wait for
- * it. */
-struct weft_source *weft_source_open_named(
-        const char *path, const char *stage, uint32_t sinks, const char *name);
-
-/* Opens a source that also accepts keys which are not a part of their records: see
- * weft_source_send_with_key. `name` is as for weft_source_open_named, or NULL for a source without
- * a name. The node must be of release 0.2 or later. */
-struct weft_source *weft_source_open_hashed(
-        const char *path, const char *stage, uint32_t sinks, const char *name);
-
-/* Sends all records of the source to the at-most-once sink on the node with this id, whatever their
- * keys are. Call it once, before the source is first used; an error fails the source. Does not wait.
- *
- * The records wait until that node has a sink. The source fails if it has a name, if `sinks` was
- * above 1, if the stage is exactly-once, or if no member has the id after shuffle.connect_timeout.
- * Both nodes must be of release 0.8 or later. */
-int weft_source_set_node(struct weft_source *source, uint64_t id);
-
-/* Waits until the source holds its name, and returns the number of records that are committed
- * under that name. The program skips that many records of its input and sends the rest. */
-int weft_source_committed(struct weft_source *source, uint64_t *records);
-
-#define WEFT_POSITION_MAX 64 /* bytes */
-
-/* Waits like weft_source_committed, and returns the last committed position of the name. The
- * program reads its input from `position`, skips `skip` records, and sends the rest. If no
- * position is stored, its size is 0 and the program reads from the beginning. The position
- * remains valid until the source is closed. */
-int weft_source_position(struct weft_source *source, struct weft_record *position, uint64_t *skip);
-
-/* Declares that all records before this place in the input have been sent. A position is 1 to
- * WEFT_POSITION_MAX bytes of the program's choice, such as a file offset or a Kafka offset, and is
- * committed together with those records. Reading from it must always yield the same records in
- * the same order. Only a named source can set a position.
- *
- * This function never waits, and is cheap enough to call after every record. It ignores positions
- * while the program may still be skipping: until the source holds its name and, if `skip` is not
- * 0, until the first record is sent. Nodes of release 0.3 and earlier do not store positions. */
-int weft_source_set_position(struct weft_source *source, const void *position, size_t size);
-
-/* After weft_source_committed, returns true if an earlier source with this name reached the end of
- * its input. Its sinks may have exited too, so weft_source_finish needs no sink unless the program
- * sends further records. Call weft_source_finish even then: the name counts as unfinished until this
- * run has succeeded too, and jobs wait for it. */
-int weft_source_has_ended(const struct weft_source *source);
-
-/* Frees the source and closes its connection. Unless weft_source_finish has returned
- * WEFT_OK, the sinks are notified that the source has failed. */
-void weft_source_close(struct weft_source *source);
-
-/* Returns the reason for the last WEFT_ERROR or WEFT_AGAIN. It is valid until the next call. */
-const char *weft_source_error(const struct weft_source *source);
-
-/* Sets the timeout of each call, in milliseconds. -1 means no timeout. */
-void weft_source_set_timeout(struct weft_source *source, int timeout_ms);
-
-/* Sends a copy of a record of up to 16 MiB. The key is the whole record, except for a byte-order
- * mark at its beginning and a carriage return at its end. A line feed is part of the key, so
- * remove it from lines that are read from a file.
- *
- * Records are collected for 2 ms, unless weft_source_flush sends them earlier. This function
- * waits while 576 KiB of records, or one larger record, are queued in the program. */
-int weft_source_send(struct weft_source *source, const void *record, size_t size);
-
-/* Sends many records, faster than weft_source_send would. `sent` is set to the number of records
- * that were sent, which equals `count` after WEFT_OK. */
-int weft_source_send_many(
-        struct weft_source *source, const struct weft_record *records, size_t count, size_t *sent);
-
-/* Sends a record whose key is the `key_size` bytes at offset `key_at` of the record. Records with
- * the same key go to the same sink. */
-int weft_source_send_keyed(struct weft_source *source, const void *record, size_t size,
-        size_t key_at, size_t key_size);
-
-/* Sends a record with any key, such as a JSON string without its escapes. The source must have
- * been opened with weft_source_open_hashed. The key only selects the sink and is not delivered.
- * A key has the same owner whichever function, library or command sends it. */
-int weft_source_send_with_key(struct weft_source *source, const void *record, size_t size,
-        const void *key, size_t key_size);
-
-/* Waits until all records are sent to the node. Call this before weft_node_take_checkpoint. */
-int weft_source_flush(struct weft_source *source);
-
-/* Waits until all records that were sent before this call are committed. The source stays open.
- *
- * After WEFT_AGAIN the records may still be committed, and the source remains usable. If the source
- * fails, its first weft_source_acknowledged records are committed, and the others may have been
- * committed too. A source that had failed before the call always returns WEFT_ERROR.
- *
- * On an at-most-once stage, the call returns WEFT_ERROR without failing the source. A source
- * without a name also gets that result from a node that is too old to report the stage's mode. */
-int weft_source_wait_for_commit(struct weft_source *source);
-
-/* Lets several threads call the send functions, weft_source_flush, weft_source_wait_for_commit,
- * weft_source_advance, weft_source_finish, weft_source_acknowledged and weft_source_copy_error at
- * the same time. A thread that waits does not block the others, and one commit confirms the records
- * of all threads. The records of weft_source_send_many may be interleaved with other records.
- *
- * Call this function, and set the timeout and the event function, before other threads use the
- * source. Close the source after they have stopped. The event function runs in any of the threads,
- * and must not call a function that waits. */
-int weft_source_share(struct weft_source *source);
-
-/* Copies the text of weft_source_error into a buffer of `size` bytes, truncating it if necessary.
- * For a shared source, it is the reason for the latest error or timeout in any thread. */
-void weft_source_copy_error(struct weft_source *source, char *text, size_t size);
-
-/* Ends the input, and waits until the sinks have acknowledged all records. */
-int weft_source_finish(struct weft_source *source);
-
-/* Returns the number of acknowledged records. On an exactly-once stage, it is the number of this
- * source's records that are known to be committed; weft_source_advance brings it up to date without
- * waiting. On an at-most-once stage, it is 0 until the source has ended or failed. */
-uint64_t weft_source_acknowledged(const struct weft_source *source);
-
-/* For event loops. weft_source_poll returns the events to wait for. When one occurs, call
- * weft_source_advance, which sends and receives as much as it can without blocking. It returns
- * WEFT_OK, WEFT_END after the last acknowledgement, or WEFT_ERROR. */
-struct weft_poll weft_source_poll(const struct weft_source *source);
-int weft_source_advance(struct weft_source *source);
-
-/* --- sinks --- */
-
-struct weft_sink;
-
-/* Attaches a sink to a stage. Its input ends after `sources` sources have ended, or never if that
- * is 0. Several sinks of one node share its keys. Does not wait. From now on, the sink
- * receives records and checkpoints wait for it, so keep reading it. */
-struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t sources);
-
-/* Opens one of a fixed number of sinks. The node accepts records only while all of them are
- * attached, so no key moves between them while a source runs. */
-struct weft_sink *weft_sink_open_workers(
-        const char *path, const char *stage, uint32_t sources, uint32_t workers);
-
-/* Frees the sink and closes its connection. Records that are not acknowledged are lost, and their
- * sources report the loss. */
-void weft_sink_close(struct weft_sink *sink);
-
-/* These two work like weft_source_error and weft_source_set_timeout. */
-const char *weft_sink_error(const struct weft_sink *sink);
-void weft_sink_set_timeout(struct weft_sink *sink, int timeout_ms);
-
-/* Returns the next record. It is valid until the next call, which also acknowledges it. After the
- * last record, the result is WEFT_END, or WEFT_ERROR if a source was lost. */
-int weft_sink_next(struct weft_sink *sink, struct weft_record *record);
-
-/* Returns the id of the node that sent the latest record. The result is 0 before the first record,
- * for a committing sink, and if the local node runs a release before 0.9. */
-uint64_t weft_sink_sender(const struct weft_sink *sink);
-
-/* Returns the number of sources that have failed, and whose records may be incomplete. */
-uint64_t weft_sink_lost(const struct weft_sink *sink);
-
-/* For event loops. These two work like weft_source_poll and weft_source_advance. weft_sink_next
- * also receives, so only a program that does not call it needs weft_sink_advance. */
-struct weft_poll weft_sink_poll(const struct weft_sink *sink);
-int weft_sink_advance(struct weft_sink *sink);
-
-/* --- batches: exactly-once delivery --- */
-
-/* Reads the records of a stage in batches. A batch contains the records of one committed epoch, and
- * has that epoch's number. A program stores its results and the number in one transaction:
- *
- *     batches = weft_batches_open(NULL, "orders", 1, "orders.batches", last);
- *     while (weft_batches_next(batches, &number) == WEFT_OK) {
- *         begin a transaction;
- *         while ((rc = weft_batches_record(batches, &record)) == WEFT_OK) {
- *             add the record to the results;
- *         }
- *         store the number, and commit if rc is WEFT_END;
- *     }
- *
- * If the program or its node is killed, the program resumes with the number that it has stored. A
- * thread attaches the sink, writes the batches into the directory, and attaches again if the node
- * restarts or leaves out the sink. */
-struct weft_batches;
-
-/* The input ends after `sources` sources have ended, or never if that is 0. `directory` is created
- * if it is missing, and belongs to this stage and to one program at a time. Batches up to `after`
- * have already been processed, and are removed. If a later batch has already been removed,
- * weft_batches_next fails, unless `after` is 0. Several programs of one node share its keys. Does
- * not wait for the node. weft_extra.h has variants for fixed partitions, for another commit
- * interval, and for a job that lists its sources. */
-struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
-        const char *directory, uint64_t after);
-
-/* Stops the thread. The latest batch stays in the directory. */
-void weft_batches_close(struct weft_batches *batches);
-
-/* These two work like weft_source_error and weft_source_set_timeout. */
-const char *weft_batches_error(const struct weft_batches *batches);
-void weft_batches_set_timeout(struct weft_batches *batches, int timeout_ms);
-
-/* Limits the size of the directory. At the limit, or on a full disk, the sink detaches until there
- * is room: other sinks get its keys, or the sources wait, as they always do for a partition. One
- * batch may exceed the limit. */
-void weft_batches_set_max_bytes(struct weft_batches *batches, uint64_t max_bytes);
-
-#define WEFT_BATCHES_MAX_BYTES ((uint64_t)4 << 30) /* the default */
-
-/* Removes the previous batch, and waits for the next one. Batch numbers increase, but may have
- * gaps. After the last batch, the result is WEFT_END, or WEFT_ERROR if a source was lost. */
-int weft_batches_next(struct weft_batches *batches, uint64_t *number);
-
-/* Like weft_batches_next, but combines all waiting batches that have the same CSV header. `number`
- * is the number of the last of them. */
-int weft_batches_next_all(struct weft_batches *batches, uint64_t *number);
-
-/* Returns the next record of the batch as it was sent, or WEFT_END after the last one. The record
- * is valid until the next call. */
-int weft_batches_record(struct weft_batches *batches, struct weft_record *record);
-
-/* Returns the CSV header, or "" if there is none. The header is not one of the batch's records. It
- * is valid until the next batch. */
-const char *weft_batches_header(const struct weft_batches *batches);
-
-/* Rewinds to the first record of the current batch. */
-int weft_batches_repeat(struct weft_batches *batches);
-
-/* Removes the batches up to this number before the next one is needed. They must have been
- * delivered. When it returns WEFT_OK, the disk has no copy of them. */
-int weft_batches_remove(struct weft_batches *batches, uint64_t number);
-
-/* Returns the number of sources that have failed, and whose records may be incomplete. */
-uint64_t weft_batches_lost(const struct weft_batches *batches);
-
-/* For event loops. The descriptor becomes readable when weft_batches_next has a result. */
-struct weft_poll weft_batches_poll(const struct weft_batches *batches);
-
 /* --- checkpoints and other events of a source or sink --- */
 
 enum weft_event_type {
@@ -532,9 +291,6 @@ struct weft_event {
  * function returns 0. Any other value fails the source or sink, and a sink then does not confirm
  * the mark. */
 typedef int weft_event_function(void *context, const struct weft_event *event);
-
-void weft_source_on_event(struct weft_source *source, weft_event_function *function, void *context);
-void weft_sink_on_event(struct weft_sink *sink, weft_event_function *function, void *context);
 
 /* --- groups: send to a peer, and meet at a barrier --- */
 
@@ -667,6 +423,251 @@ void weft_group_on_event(struct weft_group *group, weft_event_function *function
  * WEFT_END after the group has finished, or WEFT_ERROR. */
 struct weft_poll weft_group_poll(const struct weft_group *group);
 int weft_group_advance(struct weft_group *group);
+
+/* --- sources --- */
+
+struct weft_source;
+
+/* Opens a source, which attaches to its stage when it is first used. Its records wait until
+ * `sinks` nodes have a sink of the stage. The call itself does not wait. */
+struct weft_source *weft_source_open(const char *path, const char *stage, uint32_t sinks);
+
+/* Opens a source that can resume after a crash: the cluster counts the committed records of each
+ * `name`. A name has the same syntax as a stage name, and the stage needs committing sinks
+ * (docs/reference/sources.md). Only one source holds a name at a time, and other sources wait for
+ * it. */
+struct weft_source *weft_source_open_named(
+        const char *path, const char *stage, uint32_t sinks, const char *name);
+
+/* Opens a source that also accepts keys which are not a part of their records: see
+ * weft_source_send_with_key. `name` is as for weft_source_open_named, or NULL for a source without
+ * a name. The node must be of release 0.2 or later. */
+struct weft_source *weft_source_open_hashed(
+        const char *path, const char *stage, uint32_t sinks, const char *name);
+
+/* Sends all records of the source to the at-most-once sink on the node with this id, whatever their
+ * keys are. Call it once, before the source is first used; an error fails the source. Does not wait.
+ *
+ * The records wait until that node has a sink. The source fails if it has a name, if `sinks` was
+ * above 1, if the stage is exactly-once, or if no member has the id after shuffle.connect_timeout.
+ * Both nodes must be of release 0.8 or later. */
+int weft_source_set_node(struct weft_source *source, uint64_t id);
+
+/* Waits until the source holds its name, and returns the number of records that are committed
+ * under that name. The program skips that many records of its input and sends the rest. */
+int weft_source_committed(struct weft_source *source, uint64_t *records);
+
+#define WEFT_POSITION_MAX 64 /* bytes */
+
+/* Waits like weft_source_committed, and returns the last committed position of the name. The
+ * program reads its input from `position`, skips `skip` records, and sends the rest. If no
+ * position is stored, its size is 0 and the program reads from the beginning. The position
+ * remains valid until the source is closed. */
+int weft_source_position(struct weft_source *source, struct weft_record *position, uint64_t *skip);
+
+/* Declares that all records before this place in the input have been sent. A position is 1 to
+ * WEFT_POSITION_MAX bytes of the program's choice, such as a file offset or a Kafka offset, and is
+ * committed together with those records. Reading from it must always yield the same records in
+ * the same order. Only a named source can set a position.
+ *
+ * This function never waits, and is cheap enough to call after every record. It ignores positions
+ * while the program may still be skipping: until the source holds its name and, if `skip` is not
+ * 0, until the first record is sent. Nodes of release 0.3 and earlier do not store positions. */
+int weft_source_set_position(struct weft_source *source, const void *position, size_t size);
+
+/* After weft_source_committed, returns true if an earlier source with this name reached the end of
+ * its input. Its sinks may have exited too, so weft_source_finish needs no sink unless the program
+ * sends further records. Call weft_source_finish even then: the name counts as unfinished until this
+ * run has succeeded too, and jobs wait for it. */
+int weft_source_has_ended(const struct weft_source *source);
+
+/* Frees the source and closes its connection. Unless weft_source_finish has returned
+ * WEFT_OK, the sinks are notified that the source has failed. */
+void weft_source_close(struct weft_source *source);
+
+/* Returns the reason for the last WEFT_ERROR or WEFT_AGAIN. It is valid until the next call. */
+const char *weft_source_error(const struct weft_source *source);
+
+/* Sets the timeout of each call, in milliseconds. -1 means no timeout. */
+void weft_source_set_timeout(struct weft_source *source, int timeout_ms);
+
+/* Sends a copy of a record of up to 16 MiB. The key is the whole record, except for a byte-order
+ * mark at its beginning and a carriage return at its end. A line feed is part of the key, so
+ * remove it from lines that are read from a file.
+ *
+ * Records are collected for 2 ms, unless weft_source_flush sends them earlier. This function
+ * waits while 576 KiB of records, or one larger record, are queued in the program. */
+int weft_source_send(struct weft_source *source, const void *record, size_t size);
+
+/* Sends many records, faster than weft_source_send would. `sent` is set to the number of records
+ * that were sent, which equals `count` after WEFT_OK. */
+int weft_source_send_many(
+        struct weft_source *source, const struct weft_record *records, size_t count, size_t *sent);
+
+/* Sends a record whose key is the `key_size` bytes at offset `key_at` of the record. Records with
+ * the same key go to the same sink. */
+int weft_source_send_keyed(struct weft_source *source, const void *record, size_t size,
+        size_t key_at, size_t key_size);
+
+/* Sends a record with any key, such as a JSON string without its escapes. The source must have
+ * been opened with weft_source_open_hashed. The key only selects the sink and is not delivered.
+ * A key has the same owner whichever function, library or command sends it. */
+int weft_source_send_with_key(struct weft_source *source, const void *record, size_t size,
+        const void *key, size_t key_size);
+
+/* Waits until all records are sent to the node. Call this before weft_node_take_checkpoint. */
+int weft_source_flush(struct weft_source *source);
+
+/* Waits until all records that were sent before this call are committed. The source stays open.
+ *
+ * After WEFT_AGAIN the records may still be committed, and the source remains usable. If the source
+ * fails, its first weft_source_acknowledged records are committed, and the others may have been
+ * committed too. A source that had failed before the call always returns WEFT_ERROR.
+ *
+ * On an at-most-once stage, the call returns WEFT_ERROR without failing the source. A source
+ * without a name also gets that result from a node that is too old to report the stage's mode. */
+int weft_source_wait_for_commit(struct weft_source *source);
+
+/* Lets several threads call the send functions, weft_source_flush, weft_source_wait_for_commit,
+ * weft_source_advance, weft_source_finish, weft_source_acknowledged and weft_source_copy_error at
+ * the same time. A thread that waits does not block the others, and one commit confirms the records
+ * of all threads. The records of weft_source_send_many may be interleaved with other records.
+ *
+ * Call this function, and set the timeout and the event function, before other threads use the
+ * source. Close the source after they have stopped. The event function runs in any of the threads,
+ * and must not call a function that waits. */
+int weft_source_share(struct weft_source *source);
+
+/* Copies the text of weft_source_error into a buffer of `size` bytes, truncating it if necessary.
+ * For a shared source, it is the reason for the latest error or timeout in any thread. */
+void weft_source_copy_error(struct weft_source *source, char *text, size_t size);
+
+/* Ends the input, and waits until the sinks have acknowledged all records. */
+int weft_source_finish(struct weft_source *source);
+
+/* Returns the number of acknowledged records. On an exactly-once stage, it is the number of this
+ * source's records that are known to be committed; weft_source_advance brings it up to date without
+ * waiting. On an at-most-once stage, it is 0 until the source has ended or failed. */
+uint64_t weft_source_acknowledged(const struct weft_source *source);
+
+/* For event loops. weft_source_poll returns the events to wait for. When one occurs, call
+ * weft_source_advance, which sends and receives as much as it can without blocking. It returns
+ * WEFT_OK, WEFT_END after the last acknowledgement, or WEFT_ERROR. */
+struct weft_poll weft_source_poll(const struct weft_source *source);
+int weft_source_advance(struct weft_source *source);
+
+void weft_source_on_event(struct weft_source *source, weft_event_function *function, void *context);
+
+/* --- sinks --- */
+
+struct weft_sink;
+
+/* Attaches a sink to a stage. Its input ends after `sources` sources have ended, or never if that
+ * is 0. Several sinks of one node share its keys. Does not wait. From now on, the sink
+ * receives records and checkpoints wait for it, so keep reading it. */
+struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t sources);
+
+/* Opens one of a fixed number of sinks. The node accepts records only while all of them are
+ * attached, so no key moves between them while a source runs. */
+struct weft_sink *weft_sink_open_workers(
+        const char *path, const char *stage, uint32_t sources, uint32_t workers);
+
+/* Frees the sink and closes its connection. Records that are not acknowledged are lost, and their
+ * sources report the loss. */
+void weft_sink_close(struct weft_sink *sink);
+
+/* These two work like weft_source_error and weft_source_set_timeout. */
+const char *weft_sink_error(const struct weft_sink *sink);
+void weft_sink_set_timeout(struct weft_sink *sink, int timeout_ms);
+
+/* Returns the next record. It is valid until the next call, which also acknowledges it. After the
+ * last record, the result is WEFT_END, or WEFT_ERROR if a source was lost. */
+int weft_sink_next(struct weft_sink *sink, struct weft_record *record);
+
+/* Returns the id of the node that sent the latest record. The result is 0 before the first record,
+ * for a committing sink, and if the local node runs a release before 0.9. */
+uint64_t weft_sink_sender(const struct weft_sink *sink);
+
+/* Returns the number of sources that have failed, and whose records may be incomplete. */
+uint64_t weft_sink_lost(const struct weft_sink *sink);
+
+/* For event loops. These two work like weft_source_poll and weft_source_advance. weft_sink_next
+ * also receives, so only a program that does not call it needs weft_sink_advance. */
+struct weft_poll weft_sink_poll(const struct weft_sink *sink);
+int weft_sink_advance(struct weft_sink *sink);
+
+void weft_sink_on_event(struct weft_sink *sink, weft_event_function *function, void *context);
+
+/* --- batches: exactly-once delivery --- */
+
+/* Reads the records of a stage in batches. A batch contains the records of one committed epoch, and
+ * has that epoch's number. A program stores its results and the number in one transaction:
+ *
+ *     batches = weft_batches_open(NULL, "orders", 1, "orders.batches", last);
+ *     while (weft_batches_next(batches, &number) == WEFT_OK) {
+ *         begin a transaction;
+ *         while ((rc = weft_batches_record(batches, &record)) == WEFT_OK) {
+ *             add the record to the results;
+ *         }
+ *         store the number, and commit if rc is WEFT_END;
+ *     }
+ *
+ * If the program or its node is killed, the program resumes with the number that it has stored. A
+ * thread attaches the sink, writes the batches into the directory, and attaches again if the node
+ * restarts or leaves out the sink. */
+struct weft_batches;
+
+/* The input ends after `sources` sources have ended, or never if that is 0. `directory` is created
+ * if it is missing, and belongs to this stage and to one program at a time. Batches up to `after`
+ * have already been processed, and are removed. If a later batch has already been removed,
+ * weft_batches_next fails, unless `after` is 0. Several programs of one node share its keys. Does
+ * not wait for the node. weft_extra.h has variants for fixed partitions, for another commit
+ * interval, and for a job that lists its sources. */
+struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
+        const char *directory, uint64_t after);
+
+/* Stops the thread. The latest batch stays in the directory. */
+void weft_batches_close(struct weft_batches *batches);
+
+/* These two work like weft_source_error and weft_source_set_timeout. */
+const char *weft_batches_error(const struct weft_batches *batches);
+void weft_batches_set_timeout(struct weft_batches *batches, int timeout_ms);
+
+/* Limits the size of the directory. At the limit, or on a full disk, the sink detaches until there
+ * is room: other sinks get its keys, or the sources wait, as they always do for a partition. One
+ * batch may exceed the limit. */
+void weft_batches_set_max_bytes(struct weft_batches *batches, uint64_t max_bytes);
+
+#define WEFT_BATCHES_MAX_BYTES ((uint64_t)4 << 30) /* the default */
+
+/* Removes the previous batch, and waits for the next one. Batch numbers increase, but may have
+ * gaps. After the last batch, the result is WEFT_END, or WEFT_ERROR if a source was lost. */
+int weft_batches_next(struct weft_batches *batches, uint64_t *number);
+
+/* Like weft_batches_next, but combines all waiting batches that have the same CSV header. `number`
+ * is the number of the last of them. */
+int weft_batches_next_all(struct weft_batches *batches, uint64_t *number);
+
+/* Returns the next record of the batch as it was sent, or WEFT_END after the last one. The record
+ * is valid until the next call. */
+int weft_batches_record(struct weft_batches *batches, struct weft_record *record);
+
+/* Returns the CSV header, or "" if there is none. The header is not one of the batch's records. It
+ * is valid until the next batch. */
+const char *weft_batches_header(const struct weft_batches *batches);
+
+/* Rewinds to the first record of the current batch. */
+int weft_batches_repeat(struct weft_batches *batches);
+
+/* Removes the batches up to this number before the next one is needed. They must have been
+ * delivered. When it returns WEFT_OK, the disk has no copy of them. */
+int weft_batches_remove(struct weft_batches *batches, uint64_t number);
+
+/* Returns the number of sources that have failed, and whose records may be incomplete. */
+uint64_t weft_batches_lost(const struct weft_batches *batches);
+
+/* For event loops. The descriptor becomes readable when weft_batches_next has a result. */
+struct weft_poll weft_batches_poll(const struct weft_batches *batches);
 
 /* --- members, KV entries and other requests --- */
 
