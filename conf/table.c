@@ -36,7 +36,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"cluster", "name", CONF_TEXT, AT(cluster.name), 1, CONF_NAME_BYTES - 1, "default", "",
      "The name of the cluster. Nodes with different cluster names do not communicate."},
     {"cluster", "seed", CONF_SEEDS, AT(cluster.seed), 0, CONF_SEEDS_MAX, "", "other-host:7741",
-     "The gossip address (host:port) of a node to contact in order to join the cluster. The list may include this node's own address, so all nodes can use the same list. Host names are resolved again while the node runs."},
+     "The gossip address of a node through which to join the cluster. The list may include this node's own address, so all nodes can use the same list. Host names are resolved again while the node runs."},
     {"cluster", "new", CONF_YESNO, AT(cluster.is_new), 0, 0, "no", "",
      "Whether you are sure that no node of this cluster has ever committed. With no, a node that knows of no commits listens for other nodes for six gossip intervals before it makes a cluster's first commit. With yes, it skips this wait if it has no seed but itself, or has met checkpoint.expect nodes. Use yes only for clusters that you throw away, such as in tests: a node that is later replaced with an empty data_dir could commit finished jobs again."},
 
@@ -80,7 +80,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"shuffle", "advertise", CONF_ADVERTISE, AT(shuffle.advertise), 0, 0, "auto", "",
      "The TCP address at which other nodes should connect to this node. If it has no port, the port of bind is used. The value auto selects the bind address, or the advertised gossip host if bind is 0.0.0.0 or [::]."},
     {"shuffle", "peer", CONF_PEERS, AT(shuffle.peer), 0, CONF_PEERS_MAX, "", "42@10.0.0.2:7742",
-     "A fixed TCP address for another node, written as id@address:port. This node tries it before the address that it learns by gossip, and never forgets it."},
+     "A fixed TCP address for another node. This node tries it before the address that it learns by gossip, and never forgets it."},
     {"shuffle", "vnodes", CONF_COUNT, AT(shuffle.vnodes), 1, 65535, "256", "",
      "The number of buckets (vnodes) into which the keys of records are hashed. It must be the same on every node."},
     {"shuffle", "max_frame", CONF_SIZE, AT(shuffle.max_frame_bytes), MIB, GIB, "64MiB", "",
@@ -100,7 +100,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"shuffle", "reconnect_max", CONF_DURATION, AT(shuffle.reconnect_max_ms), 10, HOUR, "10s", "",
      "The maximum delay between two connection attempts. While records wait for the connection, the delay stops growing at one second."},
     {"shuffle", "destination_timeout", CONF_INTERVAL, AT(shuffle.destination_timeout_ms), 10 * SECOND, 24 * HOUR, "0", "",
-     "The time without a running PostgreSQL worker after which a stage gives its records to any other sink. With 0, the stage keeps its tables until it is forgotten or completely unused. The value 60s restores the behaviour of release 0.6."},
+     "How long a stage waits for its stopped PostgreSQL workers before other kinds of sink may receive its records. With 0, it waits until the stage is forgotten or completely unused."},
 
     {"checkpoint", "interval", CONF_INTERVAL, AT(checkpoint.interval_ms), 50, 24 * HOUR, "0", "",
      "The time from the start of one periodic checkpoint to the start of the next. Only the leader's value is used. With 0, a checkpoint is taken only when weft barrier requests one, or when a new sink needs its share of the keys. Exactly-once commits happen regardless of this setting."},
@@ -113,9 +113,9 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"checkpoint", "voters_max", CONF_COUNT, AT(checkpoint.voters_max), 1, 5, "5", "",
      "The greatest number of nodes that vote on exactly-once commits: 1, 3 or 5. An even number is rounded down. A commit is stored by a majority of the voters, so three survive the loss of one machine, and five the loss of two at once. With 1, the leader decides alone and keeps committing without the others, but commits stop while it is down."},
     {"checkpoint", "partial_jobs", CONF_YESNO, AT(checkpoint.partial_jobs), 0, 0, "no", "",
-     "Whether an exactly-once sink on this node may exit with 0 although a source that began in its job has not finished, as in releases up to 0.6. The sink then fails only if it sees the loss of an unnamed source itself."},
+     "Whether an exactly-once sink on this node may exit with 0 while a source of its job is unfinished. The sink then fails only if it sees the loss of an unnamed source itself."},
     {"checkpoint", "mixed_jobs", CONF_YESNO, AT(checkpoint.mixed_jobs), 0, 0, "no", "",
-     "Whether a sink on this node that lists its sources also accepts other names, and runs beside sinks with other lists, as in release 0.8. A job can then exit with 0 although another job has received its records."},
+     "Whether jobs may share a stage. With yes, a sink on this node accepts sources that are not on its list, and runs beside sinks with other lists. A job can then exit with 0 although another job has received its records."},
 
     {"admin", "bind", CONF_LISTEN, AT(admin.bind), 0, 0, "127.0.0.1:7743", "",
      "The TCP address of the HTTP server that provides the web console, health checks, metrics and the JSON API. An empty value disables the server. If you do not set this and the default port is in use, for example by another node, the node runs without the server."},

@@ -17,6 +17,12 @@ CODE_MACROS = {"Ar", "Cm", "Ev", "Fl", "Ic", "In", "Nm", "Oo", "Op", "Pa", "Ql",
 TEXT_MACROS = {"Dq": '"', "Em": "*", "Sy": "**"}
 MACROS = {*CODE_MACROS, *TEXT_MACROS, "Ns", "Oc", "Sx"}
 PUNCTUATION = {".", ",", ";", ":", ")"}
+# How the tables of settings abbreviate the sample configuration's phrases for valid values.
+SHORT_RANGES = {
+    r"a (?:whole number|number|duration|size) between (\S+) and (\S+)": r"\1 to \2",
+    r"(?:text|a path) of at most": "up to",
+    r"an IP address and a port, (?:as in|such as) [^,]+": "`IP:PORT`",
+}
 
 
 def expand(words: list[str]) -> str:
@@ -122,18 +128,33 @@ def commands() -> str:
     return text
 
 
+def setting_row(comment: str, assignment: str) -> str:
+    """Returns the table row for one setting of the sample configuration."""
+    name, value = assignment.removeprefix(";").split(" = ")
+    meaning, rules = comment.split(" The value must be ")
+    values = rules.removesuffix(".").split(". ")[0]
+    default = f"`{value}`"
+    if "The default is empty." in rules:
+        default = "empty"
+        values = values.removesuffix(", or empty")
+    for phrase, short in SHORT_RANGES.items():
+        values = re.sub(phrase, short, values)
+    if "The setting can be repeated." in rules:
+        values = f"a list of {values}"
+    return f"| `{name}` | {default} | {values} | {meaning} |\n"
+
+
 def settings() -> str:
     text = "# Settings\n\n" + section("SETTINGS").replace("@SETTINGS@", "")
-    text += ("The following lists are generated from [weft.ini](../../conf/weft.ini). Each setting "
-             "is shown with its default, or with an example if it is empty by default.\n\n")
+    text += "The tables are generated from [weft.ini](../../conf/weft.ini), which has examples.\n"
     sample = (ROOT / "conf/weft.ini").read_text(encoding="utf-8")
     for paragraph in sample.split("\n\n")[1:]:
         *comments, last = paragraph.splitlines()
         if last.startswith("["):
-            text += f"## {last.strip('[]')}\n\n"
+            text += f"\n## {last.strip('[]')}\n\n"
+            text += "| Setting | Default | Range | Meaning |\n|---|---|---|---|\n"
         else:
-            description = " ".join(comment.removeprefix("# ") for comment in comments)
-            text += f"- **`{last.removeprefix(';').strip()}`**\n\n  {description}\n\n"
+            text += setting_row(" ".join(line.removeprefix("# ") for line in comments), last)
     return text
 
 

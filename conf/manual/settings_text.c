@@ -59,6 +59,9 @@ void settings_print_sample(FILE *out)
                 conf_value_phrase(setting, phrase),
                 conf_is_list(setting) ? " The setting can be repeated." : "");
         print_comment(accepts, out);
+        if (setting->initial[0] == '\0') {
+            print_comment("The default is empty.", out);
+        }
         (void)fprintf(out, ";%s = %s\n", setting->key,
                 setting->initial[0] == '\0' ? setting->example : setting->initial);
     }
