@@ -10,17 +10,20 @@ from __future__ import annotations
 
 import pathlib
 import sys
+import textwrap
 from typing import Iterator
 
 import griffe
 
 WIDTH = 100
-# The most used names of a module come first. Any others follow in the order of the source.
-ORDER = ["Producer", "Batch", "connect", "Node", "Source", "Batches", "Sink", "Peers", "Message",
-         "Barrier", "Group", "Keys", "Changes", "partition_of", "WeftError", "NoNodeError",
-         "StreamError", "LeftOutError", "PeerError", "GroupError"]
+# Peers come first, then groups, and then sources and sinks. Any other names of a module follow in
+# the order of the source.
+ORDER = ["connect", "Node", "Peers", "Message", "Barrier", "Group", "Producer", "Source", "Batches",
+         "Batch", "Sink", "Mark", "Outcome", "Keys", "Changes", "partition_of", "WeftError",
+         "NoNodeError", "PeerError", "AbsentPeerError", "LostMessagesError", "NodeStoppingError",
+         "PausedSendersError", "EndOfMessagesError", "GroupError", "StreamError", "LeftOutError"]
 # The same for the members of a class.
-MEMBER_ORDER = ["source", "batches", "sink", "peers", "group", "send", "send_to", "send_many",
+MEMBER_ORDER = ["peers", "group", "source", "batches", "sink", "send", "send_to", "send_many",
                 "fan_out_barrier", "recv", "drain", "barrier", "finish", "wait_for_commit", "text",
                 "table", "csv", "lines", "get", "set", "delete", "list", "close"]
 INTRODUCTION = """\
@@ -28,10 +31,10 @@ INTRODUCTION = """\
 
 # Python reference
 
-If you are new to the library, read [the guide](../../clients/python/README.md) first. Most programs
-need only [`weft.Producer`](#weftproducer), [`weft.postgres.process()`](#weftpostgresprocess) and
-[`weft.Batch`](#weftbatch). The rules for [timeouts](#timeouts), [threads](#threads-and-processes),
-[signals](#ctrl-c-and-other-signals) and [asyncio](#weftaio) follow these functions and classes:"""
+If you are new to the library, read [the guide](../../clients/python/README.md) first. Python's
+`help()` also shows the type of each argument. The rules for [timeouts](#timeouts),
+[threads](#threads-and-processes), [signals](#ctrl-c-and-other-signals) and [asyncio](#weftaio) have
+their own sections."""
 
 
 def public_members(parent: griffe.Object) -> list[griffe.Object]:
@@ -55,21 +58,22 @@ def parameters(function: griffe.Object) -> Iterator[str]:
             has_star = True
             yield "*"
         if parameter.kind is griffe.ParameterKind.var_keyword:
-            yield f"**{parameter.name}: {parameter.annotation}"
+            yield f"**{parameter.name}"
         elif parameter.name != "self":
             default = parameter.default
             if isinstance(default, griffe.ExprName):  # Show the value of a private constant.
                 default = function.modules_collection[default.canonical_path].value
-            yield f"{parameter.name}: {parameter.annotation}" + (f" = {default}" if default else "")
+            yield parameter.name + (f"={default}" if default else "")
 
 
 def signature(member: griffe.Object) -> str:
+    """Returns an indented code block that shows how to call a function, or a property's type."""
     if member.is_attribute:
-        return f"{member.name}: {member.annotation}"
-    start = f"{'async ' if 'async' in member.labels else ''}def {member.name}("
-    listed, end = list(parameters(member)), f") -> {member.returns}"
-    line = start + ", ".join(listed) + end
-    return line if len(line) <= WIDTH else "\n".join([start, *(f"    {p}," for p in listed), end])
+        return f"    {member.name}: {member.annotation}"
+    line = f"{member.name}({', '.join(parameters(member))})"
+    if str(member.returns) != "None":
+        line += f" -> {member.returns}".replace("builtins.", "")
+    return textwrap.fill(line, WIDTH, initial_indent=" " * 4, subsequent_indent=" " * 8)
 
 
 def link(path: str) -> str:
@@ -87,7 +91,7 @@ def describe(member: griffe.Object, path: str, level: int) -> Iterator[str]:
     text, heading, sections = docstring(member).partition("\n\n## ")
     yield f"{'#' * level} `{path}`"
     if member.is_function or member.is_attribute:
-        yield f"```python\n{signature(member)}\n```"
+        yield signature(member)
     yield text
     children = public_members(member) if member.is_module or member.is_class else []
     for child in children:
@@ -99,7 +103,7 @@ def describe(member: griffe.Object, path: str, level: int) -> Iterator[str]:
 def main() -> None:
     weft = griffe.load("weft", search_paths=[pathlib.Path(__file__).parent / "src"],
                        allow_inspection=False)
-    modules = [weft["postgres"], weft["sqlalchemy"], weft["django"], weft]
+    modules = [weft, weft["postgres"], weft["sqlalchemy"], weft["django"]]
     contents = "\n".join(
         f"- {link(module.path)}: "
         + ", ".join(link(f"{module.path}.{member.name}") for member in public_members(module))

@@ -1,12 +1,13 @@
 """Use a Weft node from Python.
 
-A server needs only a [`Producer`](#weftproducer). Other programs begin with `connect()`.
+Call `connect()`, and then open [peers](#weftnodepeers), a [group](#weftnodegroup), a source or a
+sink. A server that only sends records needs just a [`Producer`](#weftproducer).
 
 ## Timeouts
 
 Every call that waits accepts a `timeout` in seconds, and raises `TimeoutError` when it expires. A
-call that times out or is cancelled loses nothing, and you can repeat it. The exception is
-[`Producer.send()`](#weftproducersend), where a second call sends a second record.
+call that times out or is cancelled loses nothing, and you can repeat it. Only
+[`Producer.send()`](#weftproducersend) differs, because a second call sends a second record.
 
 By default, requests and producers wait for 30 seconds, and other calls without a limit. The
 `timeout` with which you open a source or a group limits only the wait for its sinks or members. To
@@ -34,8 +35,8 @@ A source remains usable after `KeyboardInterrupt`, or any other exception from a
 you catch the exception inside the `with` block, the end of the block delivers exactly the first
 `source.sent` records. If the exception leaves the block, the source fails.
 
-Repeating a `send_many()` that a signal has interrupted raises an error if the first call may have
-taken a record from your iterator without sending it.
+A signal can interrupt `send_many()` after it has taken a record from your iterator, but before it
+has sent that record. If that may have happened, repeating the call raises an error.
 
 A sink or a watch remains usable if the exception arrives while it waits. If the exception
 interrupts the handling of received data, or a callback such as `on_mark`, the next call raises an

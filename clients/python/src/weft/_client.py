@@ -94,7 +94,7 @@ class Node:
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
         """Returns the members of the cluster, as soon as at least `wait` of them are active. Each
-        member is a dict with fields such as `id`, `state` and `live`."""
+        member is a dict with fields such as `id` (a string), `state` and `live`."""
         return list(self.call("members", timeout, wait=wait))
 
     def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
@@ -118,9 +118,9 @@ class Node:
 
     def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
         """Returns [`Changes`](#weftchanges), which yields the KV entries of all nodes whose names
-        begin with `prefix`, and then their changes. Each change has the fields `node`, `key` and
-        `value`, which is None when the entry was deleted or has expired, or its node has
-        stopped."""
+        begin with `prefix`, and then their changes. Each change has the fields `node` ([a
+        string](#weftkeys)), `key` and `value`. The value is None when the entry was deleted or has
+        expired, or its node has stopped."""
         return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
 
     @either_order(TIMEOUT_FIRST, TIMEOUT_LAST)
@@ -130,9 +130,6 @@ class Node:
                on_outcome: Optional[Callable[[Outcome], None]] = None,
                name: Optional[str] = None, to: Union[int, str, None] = None) -> Source:
         """Opens a [`Source`](#weftsource), which sends records to a stage.
-
-            with node.source("orders") as source:
-                source.send("loom")
 
         - `name` makes this a [named source](sources.md#named-sources), which can resume after a
           crash. Your program must
@@ -179,12 +176,8 @@ class Node:
                 max_bytes: int = MAX_BYTES, partition: Optional[tuple[int, int]] = None,
                 commit_interval: float = INTERVAL_S) -> Batches:
         """Returns [`Batches`](#weftbatches), which receives the records of a stage exactly once, in
-        numbered batches, if the program follows [three rules](sinks.md#batches).
-
-            for batch in node.batches("orders", "orders.batches", after=last_batch):
-                with db:  # one transaction
-                    db.executemany("INSERT INTO orders VALUES (?)", ((r,) for r in batch.text()))
-                    db.execute("INSERT INTO done VALUES (?)", (batch.number,))
+        numbered batches, if the program follows [three rules](sinks.md#batches). [The SQLite
+        recipe](../recipes/sqlite.md) has an example.
 
         - `directory` holds the batches that you have not processed yet. It belongs to this stage,
           and only one program can use it at a time.
@@ -206,16 +199,13 @@ class Node:
     def peers(self, stage: str, timeout: Optional[float] = None, *, align: bool = False,
               watch: bool = False, pace: bool = False) -> Peers:
         """Opens [`Peers`](#weftpeers), which exchanges messages with the programs that have opened
-        this stage on other nodes. It must be the only reader of the stage on its own node.
-
-            with node.peers("mesh") as peers:
-                peers.send_to(peers.id, "hello")
-                print(peers.recv())
+        this stage on other nodes. [Peers](peers.md) has an example and the rules.
 
         `timeout` is the default time limit of the handle's calls. With `align`, each barrier
         [pauses its sender](peers.md#aligning-barriers) until `resume()`. With `watch`, the messages
-        "joined" and "left" [report each change](peers.md#watching-the-list) of the list. With
-        `pace`, senders [stay close](peers.md#pacing) to this program, so barriers are quick."""
+        "joined" and "left" [report each change](peers.md#watching-the-list) of the list of peers.
+        With `pace`, senders [cannot get far ahead](peers.md#pacing) of this program, so barriers
+        arrive quickly."""
         return Peers(self.path, PeerCore(stage, align, watch, pace), timeout, self.timeout)
 
     def register_peer(self, node: NodeId, address: str,
@@ -230,19 +220,16 @@ class Node:
               timeout: Optional[float] = None,
               on_wait: Optional[Callable[[str], object]] = None) -> Group:
         """Opens this program's member of a [`Group`](#weftgroup) of `size` programs.
-
-            with node.group("greetings", 3, lambda sender, record: print(sender, record)) as group:
-                group.send_to(group.ALL, "hello")
-                group.barrier(1)
-                group.finish()
+        [Groups](groups.md) has an example and the rules.
 
         - A `size` of 0 stands for `$WEFT_GROUP_SIZE`, which `weft dev` sets.
         - `on_record` is called with the sender's rank and the record. It [must not send or
           wait](groups.md#rules), and cannot be `async`. Without it, a record that arrives fails the
           group. `exchange()` and `allreduce()` do not need it.
         - `timeout` limits only the wait for the other members to join.
-        - `on_wait` is called with a sentence that names the awaited member once a wait has lasted
-          for a second, and with an empty text when a wait after the join is over."""
+        - `on_wait` is called when a wait has lasted for a second, with a sentence that names the
+          awaited member. Once the group has formed, it is also called with an empty string when
+          such a wait ends."""
         return Group(self.path, name, size, on_record, on_wait, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
@@ -267,7 +254,9 @@ class Node:
 
 class Keys:
     """The [KV store](kv.md), which is available as `node.kv`. The name (`key`) and the value of an
-    entry must be str, and any other type raises `TypeError`."""
+    entry must be str, and any other type raises `TypeError`. **The field `node` of an entry is a
+    string**, whereas peers and groups return node ids as integers, so write
+    `int(entry["node"]) in peers.list()`."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -368,9 +357,7 @@ class Source(_Stream):
     **Always close a source**, with a `with` block or with `close()`. The end of the block waits
     until all records are acknowledged. If the block raises an exception instead, the sinks are told
     that the source failed. A source that is never closed drops its unacknowledged records, and
-    causes a `RuntimeWarning`.
-
-    The attribute `timeout` [limits its waits](#timeouts)."""
+    causes a `RuntimeWarning`."""
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
         self.timeout: Optional[float] = None
@@ -537,8 +524,7 @@ class Source(_Stream):
         | `StreamError` | The source has failed. Its first `error.records` records are committed. |
         | `WeftError` | The stage is at-most-once and has no commits. The source remains usable. |
 
-        After a `StreamError`, the later records may have been committed too. A source without a
-        name also gets the `WeftError` from a node that is too old to report the stage's mode.
+        After a `StreamError`, the later records may have been committed too.
 
         The first call starts a thread that reads from the node. From then on, that thread may call
         `on_mark` and `on_outcome`."""
@@ -655,8 +641,8 @@ class Sink(_Stream):
     @property
     def sender(self) -> Optional[int]:
         """The id of the node that sent the latest record or list of records. It is None before the
-        first record, on an exactly-once stage, and if the local node is too old to report it. It is
-        meaningful only if a single thread or task reads the sink."""
+        first record, and on an exactly-once stage. It is meaningful only if a single thread or task
+        reads the sink."""
         return self._steps.stream.sender
 
     def _next_batch(self) -> list[bytes]:

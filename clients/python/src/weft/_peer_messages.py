@@ -21,9 +21,8 @@ _new_tuple: Any = tuple.__new__  # This is twice as fast as the constructor of a
 
 
 class PeerError(WeftError):
-    """A message could not be sent to some peers, or may not have reached them. The handle remains
-    usable. Each kind of failure has a subclass, except that the class itself is raised when the
-    local node has no room for another stream.
+    """A message could not be sent to some peers, or may not have reached them.
+    [Peers](peers.md#errors) lists the causes and their subclasses.
 
     - `failed` is a dict with the id of each such node, and the reason.
     - `timed_out` lists the other nodes for which a fan-out was still waiting at its timeout."""

@@ -19,9 +19,8 @@ class Batch:
 
     A batch can be read any number of times until the program requests the next batch.
 
-    `csv()` and `lines()` copy the whole batch into memory [for a
-    library](../recipes/sqlite.md#reading-a-batch), which is usually much faster than a
-    loop."""
+    `csv()` and `lines()` copy the whole batch into memory, where [a library can parse
+    it](../recipes/sqlite.md#reading-a-batch). That is usually much faster than a loop."""
 
     def __init__(self, number: int, paths: list[str]) -> None:
         self.number = number
@@ -50,8 +49,8 @@ class Batch:
 
     def csv(self, header: bool = True, delimiter: Optional[str] = None, *,
             requote: bool = False, escape: Optional[str] = None) -> io.BytesIO:
-        r"""Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. Every row ends like
-        the batch's first line, with LF or CRLF, and loses a leading byte-order mark.
+        r"""Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. All rows get the
+        line ending of the batch's first line, and leading byte-order marks are removed.
 
         - `header=False` omits the CSV header. It is required if the sources have sent none.
         - `requote=True` converts rows that libraries disagree about, such as `5" disk, "a, b"`, to

@@ -117,8 +117,8 @@ class Group:
     joins the group at its start, and closes the member at its end.
 
     **Call `finish()` inside the block.** If the program leaves the block without it, all other
-    members fail, and the block raises `GroupError`, even for `sys.exit(0)`. An exception that
-    already reports a failure is passed on unchanged.
+    members fail, and the block raises `GroupError`, even for `sys.exit(0)`. If an error ends the
+    block, that error is raised instead.
 
     - `size` is the number of members.
     - `ALL` is the rank that stands for all members, including the sender.
@@ -131,9 +131,9 @@ class Group:
     | `GroupError` | The group has failed. |
     | any other `WeftError` | The call is not allowed at this point. Nothing was sent. |
 
-    An exception from a callback is passed on and fails the group, so that the other members stop at
-    once. So does one from a signal handler, such as `KeyboardInterrupt`, while a call is waiting.
-    The other members' errors name such an exception, and any exception that leaves the block.
+    An exception from a callback is passed on, and [fails the group](groups.md#failures). The same
+    holds for an exception from a signal handler, such as `KeyboardInterrupt`, while a call is
+    waiting.
 
     One thread at a time may use a group, but any thread or signal handler may close it. A forked
     child cannot use its parent's group, and does not affect it."""
@@ -182,7 +182,7 @@ class Group:
 
     def join(self, timeout: Optional[float] = None) -> None:
         """Waits until exactly `size` members have opened the group. No record arrives during this
-        call. The default `timeout` is that of `node.group()`."""
+        call. By default, it uses the `timeout` of `node.group()`."""
         self._perform(self._join(), self._join_timeout if timeout is None else timeout)
 
     @property
@@ -212,9 +212,9 @@ class Group:
     # --- sending ---
 
     def send(self, record: object, key: Union[bytes, str], timeout: Optional[float] = None) -> None:
-        """Sends a record to the member that owns the key. That member receives only the record, and
-        not the key. Both are bytes, or a str that is encoded as UTF-8. The record may also be any
-        other buffer, such as a NumPy array.
+        """Sends a record to the member that owns the key. The record and the key are bytes, or a
+        str that is encoded as UTF-8. The record may also be any other buffer, such as a NumPy
+        array.
 
         Records are buffered, and the call waits while a receiver is too far behind."""
         self.send_to(self.owner(key), record, timeout)
@@ -379,16 +379,12 @@ class Group:
         """Sends one buffer to each rank, including this member's, and returns the buffer that each
         rank has sent to this member.
 
-            parts = group.exchange(numpy.array_split(values, group.size))
-            mine = numpy.concatenate([numpy.frombuffer(part, values.dtype) for part in parts])
-
         A buffer is a str, bytes, an array or any other buffer of up to 1 GiB. Only its bytes are
-        sent, in row-major order. It may be `b""`, so the call also serves as a broadcast, a scatter
-        or a gather. The results are yours to keep and change.
+        sent, in row-major order. [Groups](groups.md#exchange) shows how to broadcast, scatter and
+        gather. The results are yours to keep and change.
 
-        This call and `allreduce()` are also barriers, which Weft's messages number from 1. If
-        members make different calls, all of them fail. Do not change the data until the call has
-        succeeded, neither in `on_record` nor after a timeout."""
+        This call and `allreduce()` are also barriers, and error messages number them from 1. Do not
+        change the data until the call has succeeded, neither in `on_record` nor after a timeout."""
         if isinstance(buffers, (str, bytes, bytearray, Mapping, Set)):
             raise TypeError("exchange() needs a list with one buffer for each rank, not "
                             f"{type(buffers).__name__}")
@@ -403,12 +399,10 @@ class Group:
     def allreduce(self, values: Any, op: str = "sum", timeout: Optional[float] = None) -> Any:
         """Returns the `"sum"`, `"min"` or `"max"` of the values of all members, element by element.
 
-            mean = group.allreduce(points.sum(axis=0)) / group.allreduce(len(points))
-
         `values` is a number, an `array.array` or a NumPy array of up to 1 GiB, and is not changed.
-        The result has the same kind and shape. The type must be int64, float32 or float64, and all
-        members must pass the same type, number of values and `op`. Note that `0` is an int64, and
-        `0.0` a float64. Long arrays are slow unless the program has imported NumPy.
+        The result has the same kind and shape. The type must be int64, float32 or float64, and [the
+        same in all members](groups.md#allreduce). Long arrays are slow unless the program has
+        imported NumPy.
 
         Values are combined in the order of the ranks, so every member and every run gets the same
         bits. A sum of integers wraps around at 64 bits, and a sum of floats overflows to infinity.
@@ -635,9 +629,9 @@ class Group:
     # --- the end ---
 
     def abort(self, reason: str) -> None:
-        """Fails the group. The errors of all members and the logs of their nodes show the reason,
-        which is shortened if it is long. The call waits for the node for about a second at most,
-        may be made from `on_record`, and does nothing if the group has finished or failed."""
+        """[Fails the group](groups.md#failures) with this reason, which is shortened if it is long.
+        The call waits for the node for about a second at most, may be made from `on_record`, and
+        does nothing if the group has finished or failed."""
         self._abort(check_text(reason) or "no reason was given")
 
     def _abort(self, reason: str, cause: Optional[BaseException] = None) -> GroupError:

@@ -57,12 +57,14 @@ class _Sleeper(PollWakeup):
 class Peers:
     """The handle of a [peer](peers.md). `node.peers()` returns it. Iterating over it yields each
     [`Message`](#weftmessage) until the handle has left or is closed. The end of a `with` block
-    calls `flush()` unless the block has raised an exception, and then closes the handle. A program
-    that ends with unflushed messages, without `close()` or through `sys.exit(0)`, gets a warning.
+    calls `flush()` unless the block has raised an exception, and then closes the handle. Unflushed
+    messages cause a warning if the program exits without `close()`, or through `sys.exit(0)`. A
+    process that skips `atexit` functions, such as a child of `multiprocessing`, must close its
+    handle, or its exit is reported as a crash.
 
     The attribute `timeout` limits each call that has no timeout of its own. Even without one, a
-    send or flush raises `TimeoutError` if the inbox is full and nothing has moved for a long time,
-    and in the other cases in which [it might wait forever](peers.md#sending-before-receiving).
+    send or flush raises `TimeoutError` if [it might wait
+    forever](peers.md#sending-before-receiving).
 
     The handle remains usable after a [`PeerError`](#weftpeererror), a `TimeoutError` or a
     `KeyboardInterrupt`. Any other `WeftError` means that the handle has left or is closed, or that
@@ -117,7 +119,7 @@ class Peers:
 
     @staticmethod
     def owner(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
-        """Returns the one of `nodes` that [owns the key](peers.md#owners-of-keys)."""
+        """Returns the node in `nodes` that [owns the key](peers.md#owners-of-keys)."""
         return owner_of(nodes, key)
 
     def send_to(self, node: NodeId, record: object, timeout: Optional[float] = None) -> None:
@@ -199,7 +201,7 @@ class Peers:
     def flush(self, timeout: Optional[float] = None) -> None:
         """Waits until everything that was sent has reached the receivers' handles. Raises
         `LostMessagesError` if a stream has broken with unacknowledged messages since the last
-        flush. Each thread or task that has sent is told of that loss."""
+        flush. The loss is reported to every thread or task that has sent messages."""
         call = self._call("flush", timeout)
         self._run(call, self._steps.flush(call))
 

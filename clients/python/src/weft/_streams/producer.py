@@ -308,7 +308,7 @@ class Producer:
 
     Threads and gevent's greenlets can share a producer, and a forked child gets a connection of its
     own. When the node shuts down, the producer ends its input, and holds new records until the node
-    is back. Calls that are under way can still fail if it is the cluster's only node.
+    is back. In a cluster of one node, calls that are under way can still fail.
 
     Each connection counts as one source, so the sinks must run as a
     [service](delivery.md#when-a-sink-exits)."""
@@ -349,7 +349,7 @@ class Producer:
         """Ends the input, and waits for the records that were sent. Calls whose records were not
         sent yet raise `WeftError`, as do all later calls of `send()`.
 
-        A program that exits does this by itself, and waits for up to 5 seconds. Call it in a
-        process that skips `atexit` functions, such as a child of `multiprocessing`."""
+        A program closes its producers when it exits, and waits for up to 5 seconds. Call this
+        method in a process that skips `atexit` functions, such as a child of `multiprocessing`."""
         self._sender.close()
         self._sender.get().join(self.timeout if timeout is None else timeout)

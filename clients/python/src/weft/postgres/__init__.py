@@ -60,9 +60,10 @@ def process(stage: str, database: Address, function: Function, *,
     - `on_error="retry"` logs and reports the function's exception instead of raising it, and tries
       again. The worker keeps storing new records meanwhile, so use this in a service.
     - `temporary` lists further exceptions, such as `(ConnectionError, TimeoutError)`, after which
-      the call is retried without counting any record as failed. It also matches an exception that
-      was raised while a listed one was being handled, or a group that contains one. The example
-      does not match [HTTP statuses](../recipes/remote-calls.md#write-the-worker) such as 503.
+      the call is retried without counting any record as failed. An exception also matches if it was
+      raised while a listed exception was being handled, or if it is a group that contains a listed
+      exception. `ConnectionError` and `TimeoutError` do not cover [HTTP
+      statuses](../recipes/remote-calls.md#write-the-worker) such as 503.
     - `max_records` limits the number of records in one call. With `key`, the default is 1.
     - `batch_timeout` is the number of seconds after which a call is interrupted, rolled back and
       tried again with fewer records. The other workers end the transaction of a frozen worker, so
@@ -118,9 +119,9 @@ def retry_failed(stage: str, database: Address, function: Function) -> int:
     with their new error, and the others are removed in the function's transaction. Each distinct
     traceback is logged once.
 
-    The call needs no node, and you need not stop your workers. While it processes a record that a
-    worker with `key` has set aside, only that key waits. For any other record, every worker that
-    uses this database waits. A database error raises WeftError, and you can then repeat the
+    The call needs no node, and you need not stop your workers. If a record was set aside by a
+    worker with `key`, retrying it delays only its own key. Retrying any other record delays every
+    worker that uses this database. A database error raises WeftError, and you can then repeat the
     call."""
     _check(stage, function)
     return _failed.retry(stage, Database(database), function)
