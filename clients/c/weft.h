@@ -1,7 +1,23 @@
 /* Use a Weft node from C and C++.
  *
- * A program runs beside a node and reaches it through the node's local socket. A source
- * writes records to a stage. Each record goes to the sink whose node owns its key:
+ * A program runs beside a node and reaches it through the node's local socket. Programs that open
+ * the same stage as peers send to each other by the ids of their nodes. This peer answers each
+ * record that it receives:
+ *
+ *     struct weft_peers *peers = weft_peers_open(NULL, "greetings");
+ *     struct weft_message message;
+ *
+ *     while (weft_peers_recv(peers, &message) == WEFT_OK) {
+ *         if (message.kind == WEFT_MESSAGE_RECORD &&
+ *                 weft_peers_send_to(peers, message.from, "hello", 5) != WEFT_OK) {
+ *             fprintf(stderr, "%s\n", weft_peers_error(peers));
+ *         }
+ *     }
+ *     weft_peers_close(peers);
+ *
+ * A group is a fixed number of programs that compute in rounds. Its section has an example.
+ *
+ * A source writes records to a stage. Each record goes to the sink whose node owns its key:
  *
  *     struct weft_source *source = weft_source_open(NULL, "words", 1);
  *
@@ -227,7 +243,10 @@ WEFT_MUST_CHECK int weft_peers_flush(struct weft_peers *peers);
 
 /* Frees the handle, which no other thread may be using. Each peer that was sent a message since the
  * last flush receives WEFT_MESSAGE_LOST. The streams to this peer break too, unless the close
- * directly follows a successful flush, and nothing is unread or on its way. */
+ * directly follows a successful flush, and nothing is unread or on its way.
+ *
+ * A program that exits without running C destructors, such as one written in Go, must call this
+ * function first. Otherwise its node reports the exit as a crash. */
 void weft_peers_close(struct weft_peers *peers);
 
 /* Returns the reason for the last WEFT_ERROR or WEFT_AGAIN, which is valid until the next call. A
@@ -244,7 +263,7 @@ void weft_peers_set_timeout(struct weft_peers *peers, int timeout_ms);
  * without limit. */
 struct weft_poll weft_peers_poll(struct weft_peers *peers);
 
-/* --- checkpoints and other events of a source or sink --- */
+/* --- checkpoints and other events of a group, source or sink --- */
 
 enum weft_event_type {
     /* `text` says what the source or sink is waiting for. Once it has started, a wait is reported
