@@ -134,12 +134,14 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .flags = {COMMON_FLAGS},
         .timeout_ms = 10000,
         .section = CLI_SECTION_INSPECT,
-        .summary = "show the progress and faults of all stages and groups",
+        .summary = "show the progress and faults of peers, groups and stages",
         .detail =
             "Queries all nodes twice, about a second apart, and prints a row for each stage of "
             "the cluster. If a stage is behind, failing or stalled, the cause follows the table. "
             "With STAGE, it also prints a row for each sink and each named source of that "
             "stage.\n\n"
+            "Each peer has a row with its state, its rates and its lost messages. The command "
+            "names the peers that hold up their stage or have crashed.\n\n"
             "Groups have a table of their own, and STAGE may be the name of a group. If a group "
             "is waiting, the cause and a row for each of its members follow.\n\n"
             "The backlog is the number of committed batches that programs have not finished. A "
