@@ -43,7 +43,7 @@ def follow(page: pathlib.Path) -> list[Step]:
     """Returns the steps of a page, and then a step that stops its programs."""
     (stop,) = setup_steps("Run a page")
     # The command fails if the page has left no programs running.
-    script = f"{STOP_TERMINALS}{{\n{stop.script}}} || true\nwait\n"
+    script = f"{{\n{stop.script}}} || true\n{STOP_TERMINALS}"
     return [*read_steps(page, is_release_check=True),
             dataclasses.replace(stop, place=f"the end of {page}", script=script)]
 

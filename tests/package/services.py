@@ -114,10 +114,10 @@ class Services(unittest.TestCase):
 
     def test_nightly_job_is_scheduled_and_commits_its_file(self):
         page, export = "learn/shell-job.md", "day,customer,cents\n2026-03-01,ada,1200\n"
-        self.start_like_clicks("billing.service",
-                               "StateDirectory=billing\n" + block(page, "ExecStart=weft"))
+        sink = block(page, "ExecStart=weft").replace("0/3", "0/1")
+        self.start_like_clicks("billing.service", "StateDirectory=billing\n" + sink)
         run("install", "-d", "-o", "weft", "/srv/billing", "/srv/billing/exports")
-        write("/srv/billing/nightly.sh", block(page, "flock").replace("--sinks 3", "--sinks 1"))
+        write("/srv/billing/nightly.sh", block(page, "flock"))
         write("/srv/billing/exports/2026-03-01.csv", export)
         write(UNITS / "billing-job.service", block(page, "Type=oneshot"))
         self.start("billing-job.timer", block(page, "[Timer]"))
