@@ -1,11 +1,14 @@
 """Paced handles, relays, and threads with several handles, also beside earlier releases."""
 
+import asyncio
 import os
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import weft
+import weft.aio
 from support import ROOT
 from support.c_programs import compile_sources
 from support.cluster import LIMIT_S, ClusterTest, agree
@@ -124,6 +127,51 @@ class Libraries(Shared):
         results = (message for message in peers if message.sender == 3)
         self.assertEqual(sum(next(results).record == BATCH for _ in range(count)), count)
         self.assertEqual([relay.wait(LIMIT_S) for relay in relays], [0, 0])
+
+
+class EnclosingTimeouts(Shared, Handles):
+    """An asyncio call cannot see the limit of `wait_for`, so it must skip the optional waits. Each
+    test makes one of those waits longer than LIMIT_S."""
+
+    async def send_to_stalled_reader(self, reads):
+        reader = self.open(self.nodes[1], pace=True)
+        node = await weft.aio.connect(self.nodes[0].socket)
+        async with node.peers(self.stage(), 10 * LIMIT_S) as peers:
+            await peers.list(2)
+            for _ in range(reads):
+                await peers.send_to(2, b"x")
+                reader.recv()
+            for _ in range(40):
+                await asyncio.wait_for(peers.send_to(2, bytes(4000 if reads else 100)), LIMIT_S)
+            self.assertEqual(len(records(reader, 40)), 40)
+
+    @mock.patch("weft._peers.protocol.PATIENT_PACE_S", 2 * LIMIT_S)
+    def test_send_does_not_wait_long_for_a_stalled_reader(self):
+        asyncio.run(self.send_to_stalled_reader(reads=3))
+
+    @mock.patch("weft._peers.protocol.PACE_S", 2 * LIMIT_S)
+    def test_send_exceeds_the_small_start(self):
+        asyncio.run(self.send_to_stalled_reader(reads=0))
+
+    async def receive_after_flush_of_other_stage(self):
+        self.start_peer(self.nodes[0], f"""
+            replies = weft.connect().peers("replies")
+            peers.list(2)
+            replies.list(2)
+            for _ in range({BATCHES_PER_MIB + 8}):
+                peers.send_to(2, bytes({len(BATCH)}))
+            peers.flush()
+            replies.send_to(2, b"flushed")
+            replies.flush()""")
+        node = await weft.aio.connect(self.nodes[1].socket)
+        async with node.peers(self.stage()), node.peers("replies") as replies:
+            self.assertEqual((await replies.recv()).record, b"flushed")
+
+    @mock.patch("weft._peers.waits.count_postponed_loans")
+    def test_receive_postpones_no_loan(self, count):
+        count.side_effect = lambda _, spare_s: 2 * LIMIT_S if spare_s > 0 else 0
+        asyncio.run(asyncio.wait_for(self.receive_after_flush_of_other_stage(), LIMIT_S))
+        count.assert_called()
 
 
 class PreviousRelease(ClusterTest, Handles):

@@ -700,7 +700,12 @@ class Peers:
             task, _peer_waits.Caller(owner_for_task(task)))
 
     def _call(self, kind: _peer_waits.Kind, timeout: Optional[float]) -> _peer_waits.Call:
-        return _peer_waits.Call(kind, self._caller(), self.timeout if timeout is None else timeout)
+        call = _peer_waits.Call(kind, self._caller(), self.timeout if timeout is None else timeout)
+        if timeout is None:
+            # An enclosing asyncio.wait_for() may end the call at any moment, so the call must
+            # behave as if it were about to time out.
+            call.hurry_at = call.halfway_at = 0
+        return call
 
     async def _run(self, call: _peer_waits.Call, waits: _peer_waits.Waits) -> None:
         loop, steps, changed = asyncio.get_running_loop(), self._steps, asyncio.Event()
