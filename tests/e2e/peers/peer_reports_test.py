@@ -2,11 +2,13 @@
 
 import signal
 import subprocess
+import sys
 
 import weft
 from support.c_programs import build
-from support.cluster import LIMIT_S, ClusterTest, wait_until
+from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.peers import Handles
+from support.released import V0_11, released_weft
 
 # The name of the stage selects what the program does after it has sent itself a message.
 PEER = """
@@ -135,3 +137,36 @@ class Chains(ClusterTest):
         self.await_others(first[1])
         wait_until("the cycle of nodes 2 and 3 stalls both stages",
                    lambda: {state for state, _ in verdicts().values()} == {"stalled"})
+
+
+class MixedReleases(ClusterTest, Handles):
+    release = V0_11
+    usual_seconds = 10
+    BLOCKER = """
+import sys, weft
+peers = weft.connect().peers(sys.argv[1])
+peers.list(2)
+peers.send_to(int(sys.argv[2]), b"no barrier follows")
+peers.recv()
+"""
+
+    def test_each_release_shows_the_crashes_and_stalls_of_the_other(self):
+        nodes = [self.start_node(1), self.start_node(2, weft=released_weft(self.release))]
+        agree(nodes, [1, 2])
+        for stage, (here, there) in ("old-blocks", nodes), ("new-blocks", nodes[::-1]):
+            waiter = weft.connect(here.socket).peers(stage, LIMIT_S, align=True)
+            self.addCleanup(waiter.close)
+            self.start_process([sys.executable, "-c", self.BLOCKER, stage, str(here.number)],
+                               {"WEFT_NODE_SOCKET": there.socket})
+            waiter.recv()
+            waiter.fan_out_barrier([waiter.id], 1)
+            waiter.recv()
+        for node in nodes:
+            self.start_peer(node, "raise KeyError").communicate(timeout=LIMIT_S)
+
+        expected = {"old-blocks": ["waiting", "blocking"], "new-blocks": ["blocking", "waiting"],
+                    self.stage(): ["crashed", "crashed"]}
+        wait_until("both nodes show all faults",
+                   lambda: all(shown(node, "state") == expected for node in nodes))
+        for node in nodes:
+            self.assertEqual(shown(node, "crashes")[self.stage()], [1, 1])
