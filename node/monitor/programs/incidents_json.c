@@ -55,6 +55,30 @@ static bool follows(const struct node_incident *later, const struct node_inciden
            are_repeated(later, earlier);
 }
 
+/* Nodes before release 0.12 do not report repairs. If such a node may be running the program, for
+ * example after a rollback, a minute without another crash counts as a repair. */
+static bool seems_repaired_on_older_node(const struct node *n, const struct node_incident *crash)
+{
+    bool is_gone = !node_is_running(n, crash->node);
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+        uint64_t good_ms = MAX(m->id.generation, crash->unix_ms) + NODE_GOOD_RUN_MS;
+        uint64_t level;
+        uint64_t id;
+
+        if (!m->is_live || !gossip_member_node_id(m, &id) || node_incidents_now_ms(n) < good_ms ||
+                !bytes_to_u64(node_member_value(m, NODE_LEVEL_KEY), &level) ||
+                level >= SHUFFLE_LEVEL_0_12) {
+            continue;
+        }
+        if (id == crash->node || (is_gone && m->id.generation >= crash->unix_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool node_is_crash_loop(const struct node *n, const struct node_incident *crash)
 {
     const struct node_incident *earliest = crash;
@@ -71,7 +95,8 @@ bool node_is_crash_loop(const struct node *n, const struct node_incident *crash)
             earliest = row;
         }
     }
-    return crashes >= LOOP_CRASHES && !crash->is_repaired;
+    return crashes >= LOOP_CRASHES && !crash->is_repaired &&
+           !seems_repaired_on_older_node(n, crash);
 }
 
 struct node_crash_total node_sum_crashes(const struct node *n, const struct node_incident *latest)

@@ -11,6 +11,7 @@
 #include "node/core/state/state.h"
 
 enum {
+    NODE_GOOD_RUN_MS = 60000, /* A run of this length ends a crash loop. */
     NODE_INCIDENTS_MAX = 128,
     NODE_INCIDENTS_ENTRY_BYTES = 4096,
     NODE_INCIDENT_MS = 15 * 60 * 1000,

@@ -16,7 +16,6 @@
 
 enum {
     CHECK_MS = 1000,
-    GOOD_RUN_MS = 60000,
     SETTLE_MS = 2000, /* The time in which the last news of a process can still arrive. */
     /* An older process has started out of this node's sight, perhaps after a clean leave. */
     NEW_PROCESS_MS = 15000,
@@ -69,7 +68,7 @@ static void update_peer_run(struct node *n, struct shuffle_stage *stage)
         run->state = SHUFFLE_RUN_NONE;
     } else if (is_running(run)) {
         node_note_later_run(
-                n, stage->name, run->opened_ms, n->now_ms >= run->opened_ms + GOOD_RUN_MS);
+                n, stage->name, run->opened_ms, n->now_ms >= run->opened_ms + NODE_GOOD_RUN_MS);
     }
 }
 
@@ -109,7 +108,7 @@ void node_update_runs(struct node *n)
     }
     if (n->runs.is_launched) {
         node_note_later_run(
-                n, "", n->runs.launched_ms, n->now_ms >= n->runs.launched_ms + GOOD_RUN_MS);
+                n, "", n->runs.launched_ms, n->now_ms >= n->runs.launched_ms + NODE_GOOD_RUN_MS);
     }
     if (n->runs.launched_ms != 0 || n->runs.has_opened_stage) {
         publish_runs(n);
