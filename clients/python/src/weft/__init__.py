@@ -9,14 +9,14 @@ Every call that waits accepts a `timeout` in seconds, and raises `TimeoutError` 
 call that times out or is cancelled loses nothing, and you can repeat it. Only
 [`Producer.send()`](#weftproducersend) differs, because a second call sends a second record.
 
-By default, requests and producers wait for 30 seconds, and other calls without a limit. The
+By default, requests and producers wait for 30 seconds, and other calls wait indefinitely. The
 `timeout` with which you open a source or a group limits only the wait for its sinks or members. To
 limit its later calls, including the end of the `with` block, set `source.timeout` or
 `group.timeout`.
 
-The end of a source's `with` block cannot be repeated. If it times out, the source fails, and its
-last records may or may not have been delivered. To be able to keep waiting, call `close()` inside
-the block, and repeat that call after each `TimeoutError`.
+If the end of a source's `with` block times out, the source fails, and its last records may or may
+not have been delivered. To keep waiting instead, call `close()` inside the block, and repeat that
+call after each `TimeoutError`.
 
 ## Threads and processes
 
@@ -25,9 +25,9 @@ Threads can share nodes, producers, sources and sinks, but only one thread may i
 sources, sinks and batches. [Peers](#weftpeers) and [groups](#weftgroup) have rules of their own for
 threads and signals.
 
-A `__del__` method may close these objects while the program exits. If Python has stopped one of
+A `__del__` method may close Weft's objects while the program exits. If Python has stopped one of
 your daemon threads in the middle of a call, further calls of that source, sink or peer raise
-`RuntimeError`, although a sink or peer can still be closed.
+`RuntimeError`. You can still close the sink or peer.
 
 ## Ctrl-C and other signals
 
@@ -36,15 +36,15 @@ you catch the exception inside the `with` block, the end of the block delivers e
 `source.sent` records. If the exception leaves the block, the source fails.
 
 A signal can interrupt `send_many()` after it has taken a record from your iterator, but before it
-has sent that record. If that may have happened, repeating the call raises an error.
+has sent that record. If a record may have been dropped, repeating the call raises an error.
 
-A sink or a watch remains usable if the exception arrives while it waits. If the exception
-interrupts the handling of received data, or a callback such as `on_mark`, the next call raises an
-error that reports the interruption. You must then open a new sink, watch or source.
+A sink or watch (`Changes`) remains usable if a signal handler raises an exception during a wait. If
+the exception interrupts the handling of received data, or a callback such as `on_mark`, the next
+call raises an error that reports the interruption. You must then open a new sink, watch or source.
 
 A signal handler may send records, and may call `close()` on a source, a sink, a watch or batches.
-Closing a source delivers its records as usual, and a `send()` that the handler has interrupted
-either succeeds or raises `WeftError`. Any later use of the closed object raises `WeftError`."""
+Closing a source delivers its records as usual. An interrupted `send()` either succeeds or raises
+`WeftError`. Any later use of the closed object raises `WeftError`."""
 
 import sys as _sys
 

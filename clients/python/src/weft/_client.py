@@ -93,7 +93,7 @@ class Node:
         return dict(self.call("health", timeout))
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
-        """Returns the members of the cluster, as soon as at least `wait` of them are active. Each
+        """Waits until at least `wait` cluster members are active, and returns all members. Each
         member is a dict with fields such as `id` (a string), `state` and `live`."""
         return list(self.call("members", timeout, wait=wait))
 
@@ -104,7 +104,7 @@ class Node:
 
     def owner(self, stage: str, key: Union[bytes, str],
               timeout: Optional[float] = None) -> dict[str, Any]:
-        """Returns a dict that tells where the records with this key go.
+        """Returns a dict that describes the key's destination.
 
         - `partition` is the key's partition, and `partitions` is the number of partitions. Both are
           None if the stage has no fixed partitions.
@@ -117,8 +117,8 @@ class Node:
         return Changes(_steps.Changes(self.path, "events", {}), timeout)
 
     def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
-        """Returns [`Changes`](#weftchanges), which yields the KV entries of all nodes whose names
-        begin with `prefix`, and then their changes. Each change has the fields `node` ([a
+        """Returns [`Changes`](#weftchanges), which yields every node's KV entries whose names begin
+        with `prefix`, and then their changes. Each change has the fields `node` ([a
         string](#weftkeys)), `key` and `value`. The value is None when the entry was deleted or has
         expired, or its node has stopped."""
         return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
@@ -134,12 +134,12 @@ class Node:
         - `name` makes this a [named source](sources.md#named-sources), which can resume after a
           crash. Your program must
           [skip its committed records](sources.md#writing-a-source-that-resumes).
-        - `key` is a function that receives a record as bytes, and returns its key: any bytes, or a
-          str that is encoded as UTF-8. By default, the key is the whole record, without a leading
-          byte-order mark or a trailing carriage return. You can compute [the same keys as
+        - `key` is a function that receives a record as bytes, and returns its key as bytes or a str
+          (encoded as UTF-8). By default, the key is the whole record, without a leading byte-order
+          mark or a trailing carriage return. You can compute [the same keys as
           `weft send`](files.md#the-same-keys-in-python).
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
-        - `timeout` limits [only that wait](#timeouts).
+        - `timeout` limits [only the wait for sinks](#timeouts).
         - `to` is the id of a node whose at-most-once sink [receives all
           records](delivery.md#sending-to-one-node), whatever their keys are.
         - `on_mark` is called with a [`Mark`](#weftmark) when a
@@ -162,10 +162,10 @@ class Node:
           finished and no other source is still sending. With 0, it never ends.
         - `timeout` limits the wait for each record.
         - `workers` is the number of processes on this node that open a sink of the stage. A value
-          above 1 stops keys from moving between them, as
+          above 1 stops keys from moving between the processes, as
           [`--workers`](delivery.md#at-most-once-delivery) does.
         - `on_mark` is called with a [`Mark`](#weftmark) between the records before and after a
-          [checkpoint](delivery.md#checkpoints). The checkpoint waits for it to return.
+          [checkpoint](delivery.md#checkpoints). The checkpoint waits until `on_mark` returns.
         - `on_outcome` is called with the checkpoint's [`Outcome`](#weftoutcome)."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
                     timeout)
@@ -175,9 +175,8 @@ class Node:
                 sources: Union[int, Iterable[str]] = 1, timeout: Optional[float] = None,
                 max_bytes: int = MAX_BYTES, partition: Optional[tuple[int, int]] = None,
                 commit_interval: float = INTERVAL_S) -> Batches:
-        """Returns [`Batches`](#weftbatches), which receives the records of a stage exactly once, in
-        numbered batches, if the program follows [three rules](sinks.md#batches). [The SQLite
-        recipe](../recipes/sqlite.md) has an example.
+        """Returns a stage's records in numbered [`Batches`](#weftbatches). To process them exactly
+        once, follow [three rules](sinks.md#batches). See [the SQLite recipe](../recipes/sqlite.md).
 
         - `directory` holds the batches that you have not processed yet. It belongs to this stage,
           and only one program can use it at a time.
@@ -186,7 +185,7 @@ class Node:
           thread once the directory is locked.
         - `sources` lists the names of the [job's sources](jobs.md), and the loop ends
           after their last batch. With 0, the loop runs forever, even while its node restarts. Any
-          other number [counts sources](jobs.md#counted-jobs).
+          other number is [how many sources must finish](jobs.md#counted-jobs).
         - `timeout` limits the wait for each batch.
         - `max_bytes` limits the [size of the directory](sinks.md#when-a-directory-is-full).
         - `partition=(2, 3)` selects a [fixed partition](sinks.md#fixed-partitions).
@@ -198,8 +197,8 @@ class Node:
 
     def peers(self, stage: str, timeout: Optional[float] = None, *, align: bool = False,
               watch: bool = False, pace: bool = False) -> Peers:
-        """Opens [`Peers`](#weftpeers), which exchanges messages with the programs that have opened
-        this stage on other nodes. [Peers](peers.md) has an example and the rules.
+        """Opens a [`Peers`](#weftpeers) handle, which exchanges messages with the programs that
+        have opened this stage on other nodes. See [Peers](peers.md) for an example.
 
         `timeout` is the default time limit of the handle's calls. With `align`, each barrier
         [pauses its sender](peers.md#aligning-barriers) until `resume()`. With `watch`, the messages
@@ -210,8 +209,8 @@ class Node:
 
     def register_peer(self, node: NodeId, address: str,
                       timeout: Optional[float] = None) -> None:
-        """Makes the local node reach the member with this id at an [address](peers.md#addresses)
-        such as "192.0.2.7:7742", until the local node stops or you register another address."""
+        """Tells the local node to reach the member `node` at an [address](peers.md#addresses) such
+        as "192.0.2.7:7742". The address applies until you replace it or the local node stops."""
         self.call("register_peer", timeout, node=str(node_id(node)),
                   address=check_text(address))
 
@@ -220,16 +219,16 @@ class Node:
               timeout: Optional[float] = None,
               on_wait: Optional[Callable[[str], object]] = None) -> Group:
         """Opens this program's member of a [`Group`](#weftgroup) of `size` programs.
-        [Groups](groups.md) has an example and the rules.
+        See [Groups](groups.md) for an example.
 
         - A `size` of 0 stands for `$WEFT_GROUP_SIZE`, which `weft dev` sets.
         - `on_record` is called with the sender's rank and the record. It [must not send or
-          wait](groups.md#rules), and cannot be `async`. Without it, a record that arrives fails the
-          group. `exchange()` and `allreduce()` do not need it.
+          wait](groups.md#rules), and cannot be `async`. Without this callback, any arriving record
+          fails the group. `exchange()` and `allreduce()` do not need it.
         - `timeout` limits only the wait for the other members to join.
-        - `on_wait` is called when a wait has lasted for a second, with a sentence that names the
-          awaited member. Once the group has formed, it is also called with an empty string when
-          such a wait ends."""
+        - `on_wait` is called after one second of waiting for a member, with a sentence that names
+          the member. Except while joining, it is called again with an empty string when the wait
+          ends."""
         return Group(self.path, name, size, on_record, on_wait, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
@@ -241,12 +240,12 @@ class Node:
         follow [the rules of the local protocol](../internals/local.md#exactly-once-sinks).
 
         - `on_mark` must store all earlier records durably before it returns.
-        - `on_outcome` receives their [`Outcome`](#weftoutcome). Use them only if its `state` is
-          "committed".
+        - `on_outcome` receives an [`Outcome`](#weftoutcome). Use the stored records only if its
+          `state` is "committed".
         - `on_header` is called with the header of CSV records.
         - `sources` and `timeout` have the same meaning as for `sink`.
-        - `since` is for a program that restarts before its sources have finished. Pass the value of
-          `decided` that the request `outcome` returned before the program's first start. Named
+        - `since` is for a program that restarts before its sources have finished. Before the first
+          start, save the epoch `decided` from the JSON request `outcome`, and always pass it. Named
           sources that have finished since that epoch count towards `sources`."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
                                           is_committing=True, since=since), timeout)
@@ -314,7 +313,7 @@ class Changes:
         run(self._steps.fill(), deadline_of(timeout), lambda: "no KV entry changed")
 
     def close(self) -> None:
-        """Closes the connection to the node. So does the end of a `with` block."""
+        """Disconnects from the node. Leaving a `with` block also disconnects."""
         self._steps.close()
 
     def __enter__(self) -> Changes:
@@ -407,8 +406,8 @@ class Source(_Stream):
     @property
     def acknowledged(self) -> int:
         """The number of acknowledged records, which is final once the source has ended. On an
-        exactly-once stage, it is the number of this source's records that are committed so far. On
-        an at-most-once stage, it is 0 until the end. Reading it never waits."""
+        exactly-once stage, it counts this source's committed records. On an at-most-once stage, it
+        is 0 until the end. Reading it never waits."""
         if self._steps.link is not None and not self._lock.is_owned():
             with contextlib.suppress(Abandoned):
                 self._receive_now()
@@ -466,7 +465,7 @@ class Source(_Stream):
             raise
 
     def set_position(self, position: bytes) -> None:
-        """Declares that all records before this place in the input have been sent. The
+        """Declares that all records before `position` in the input have been sent. The
         [position](sources.md#resume-from-a-position) is committed together with those records.
 
         This method does not wait for the node, and may be called after every record. While the
@@ -516,7 +515,7 @@ class Source(_Stream):
     def wait_for_commit(self, timeout: Optional[float] = None) -> None:
         """Waits until all records that were sent before this call are committed. The source stays
         open. Threads that share a source can send and wait at the same time, and one
-        [commit](delivery.md#the-commit-interval) confirms the records of all of them.
+        [commit](delivery.md#the-commit-interval) confirms all their records.
 
         | Exception | Meaning |
         |---|---|
@@ -524,7 +523,7 @@ class Source(_Stream):
         | `StreamError` | The source has failed. Its first `error.records` records are committed. |
         | `WeftError` | The stage is at-most-once and has no commits. The source remains usable. |
 
-        After a `StreamError`, the later records may have been committed too.
+        After a `StreamError`, records beyond `error.records` may be committed too.
 
         The first call starts a thread that reads from the node. From then on, that thread may call
         `on_mark` and `on_outcome`."""
@@ -622,7 +621,7 @@ class Sink(_Stream):
     for each record.
 
     If a source was lost, the loop delivers the records that did arrive, and raises `StreamError` at
-    the end of the input. A sink with `sources=0` never reaches the end, so check `lost`.
+    the end of the input. A sink with `sources=0` never reaches the end, so check `sink.lost`.
 
     If threads share a sink, each record goes to one of them. The end of a `with` block closes the
     sink."""

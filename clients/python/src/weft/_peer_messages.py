@@ -22,10 +22,11 @@ _new_tuple: Any = tuple.__new__  # This is twice as fast as the constructor of a
 
 class PeerError(WeftError):
     """A message could not be sent to some peers, or may not have reached them.
-    [Peers](peers.md#errors) lists the causes and their subclasses.
+    See [the causes and their subclasses](peers.md#errors).
 
-    - `failed` is a dict with the id of each such node, and the reason.
-    - `timed_out` lists the other nodes for which a fan-out was still waiting at its timeout."""
+    - `failed` maps each affected node's id to the reason.
+    - `timed_out` lists the other nodes for which `fan_out_barrier()` was still waiting at its
+      timeout."""
 
     def __init__(self, text: str, failed: dict[int, str]) -> None:
         super().__init__(text)
@@ -54,7 +55,7 @@ class EndOfMessagesError(WeftError, EOFError):
 
 
 class Barrier(NamedTuple):
-    """A named tuple of the numbers `checkpoint`, `epoch` and `flags` that a peer has fanned out."""
+    """A named tuple of the numbers `checkpoint`, `epoch` and `flags` from `fan_out_barrier()`."""
 
     checkpoint: int
     epoch: int

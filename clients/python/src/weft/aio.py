@@ -19,7 +19,7 @@ return a source, a sink, batches or changes are not coroutines. These are the ot
 - `Changes` has `aclose()` instead of `close()`.
 - Use `async with node.peers(stage) as peers`, and await all of its methods except `owner()`.
   Sends to one peer keep the order in which their tasks began them. A cancelled `fan_out_barrier()`
-  may have reached some of its nodes, so prefer its `timeout`.
+  may have reached some of its nodes, so use its `timeout`, which reports the unreached nodes.
 - There are no groups.
 
 Cancelling a call or a source's `async with` block has the same effect as a [timeout](#timeouts).

@@ -1,8 +1,8 @@
 """PostgreSQL workers whose function uses Django's models.
 
 This module needs Django 4.2 or later with psycopg 3. It opens its own connections with the settings
-in `DATABASES[using]`, and takes none from Django's pool. [Use
-Django](../recipes/orms-and-testing.md#use-django) has an example."""
+in `DATABASES[using]`, and takes none from Django's pool. See [an
+example](../recipes/orms-and-testing.md#use-django)."""
 
 from __future__ import annotations
 

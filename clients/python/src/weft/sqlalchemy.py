@@ -1,8 +1,8 @@
 """PostgreSQL workers whose function uses a SQLAlchemy session.
 
 This module needs SQLAlchemy 2.0 or later, and an engine for `postgresql+psycopg://`. It opens its
-own connections with the engine's settings, and takes none from the engine's pool. [Use
-SQLAlchemy](../recipes/orms-and-testing.md#use-sqlalchemy) has an example."""
+own connections with the engine's settings, and takes none from the engine's pool. See [an
+example](../recipes/orms-and-testing.md#use-sqlalchemy)."""
 
 from __future__ import annotations
 

@@ -14,13 +14,13 @@ from .rows import Rows, byte_of, without_boms
 
 
 class Batch:
-    """Committed records. `for record in batch` yields each record as bytes, exactly as it was sent.
-    `number` is the epoch of the first record.
+    """A batch contains committed records. `for record in batch` yields each record as bytes,
+    exactly as it was sent. `number` is the epoch of the first record.
 
     A batch can be read any number of times until the program requests the next batch.
 
     `csv()` and `lines()` copy the whole batch into memory, where [a library can parse
-    it](../recipes/sqlite.md#reading-a-batch). That is usually much faster than a loop."""
+    it](../recipes/sqlite.md#reading-a-batch). Libraries usually parse faster than a Python loop."""
 
     def __init__(self, number: int, paths: list[str]) -> None:
         self.number = number
@@ -28,8 +28,8 @@ class Batch:
 
     @staticmethod
     def of(records: Iterable[Union[bytes, str]], header: Union[bytes, str] = b"") -> Batch:
-        """Returns a batch for a unit test, which needs no node and has the number 1. Text is
-        encoded as UTF-8. `header` is the CSV header, without a line end."""
+        """Builds a batch numbered 1, for unit tests without a node. Text is encoded as UTF-8.
+        `header` is the CSV header, without a line end."""
         if isinstance(records, (bytes, str)):
             raise TypeError("records must be a list of records, and not a single record")
         return MemoryBatch(1, _bytes_of(header), b"".join(
@@ -44,7 +44,7 @@ class Batch:
         """Returns a file in memory that has each record on a line, without the CSV header and
         without byte-order marks at the start of lines.
 
-        Raises WeftError if a record contains a line feed, because it would be read as two."""
+        Raises WeftError if a record contains a line feed, which would split the record."""
         return _join(map(self._as_lines, self._blocks()), b"\n")
 
     def csv(self, header: bool = True, delimiter: Optional[str] = None, *,
@@ -52,13 +52,13 @@ class Batch:
         r"""Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. All rows get the
         line ending of the batch's first line, and leading byte-order marks are removed.
 
-        - `header=False` omits the CSV header. It is required if the sources have sent none.
-        - `requote=True` converts rows that libraries disagree about, such as `5" disk, "a, b"`, to
-          the quoting of RFC 4180: `"5"" disk","a, b"`.
+        - `header=False` omits the CSV header. Pass it if the sources sent no header.
+        - `requote=True` converts rows that libraries parse differently, such as `5" disk, "a, b"`,
+          to the quoting of RFC 4180: `"5"" disk","a, b"`.
         - `delimiter` is the character between two fields. By default it is inferred from the
-          batch's first line. If that line is ambiguous, a row may be left unconverted.
-        - `escape` is the character that was passed to `weft send --escape`. It converts the escapes
-          too, and implies `requote`. MySQL's `\N` is left unchanged.
+          batch's first line. If that line is ambiguous, `requote` may miss a row.
+        - `escape` is the character that was passed to `weft send --escape`. It implies `requote`,
+          which then converts escapes too. MySQL's `\N` is left unchanged.
 
         Raises `WeftError` if the header is wanted but none was sent, if the sources have sent
         different columns, or if a record is not exactly one row, for example because of an unclosed

@@ -223,18 +223,18 @@ class Batches:
 
     **Requesting the next batch deletes the previous batch**, so your transaction must be
     [durable](sinks.md#batches) by then. If a transaction fails, close this iterator, and call
-    `node.batches()` again with the number that is stored in your database. If you leave a loop
-    early, your next loop resumes with the following batch.
+    `node.batches()` again with the batch number from your database. If you leave a loop early, your
+    next loop resumes with the following batch.
 
     A background thread writes arriving batches to the directory, so your transaction can take as
-    long as it needs. The thread reconnects if the node restarts. If it fails, for example with an
-    I/O error, your loop receives the batches that were already written, and then raises
+    long as it needs. The thread reconnects if the node restarts. If the thread fails, for example
+    with an I/O error, your loop receives the batches that were already written, and then raises
     `StreamError`. The end of the input also raises `StreamError` if a source was lost.
 
     [`weft stages`](../operate/monitoring.md#look-at-one-stage) shows the worker's backlog, and any
-    uncaught exception of its main thread, even one after the loop. If you catch exceptions outside
-    the loop, or run the loop in another thread, write `with node.batches(...) as batches:` around
-    it, so that they are reported too."""
+    uncaught exception of its main thread, even after the loop. If you catch exceptions outside the
+    loop, or run the loop in another thread, write `with node.batches(...) as batches:` around the
+    loop to report those exceptions too."""
 
     def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
         self.timeout = timeout

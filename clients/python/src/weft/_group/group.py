@@ -116,9 +116,8 @@ class Group:
     """This program's member of a [group](groups.md). `node.group()` returns it. The `with` block
     joins the group at its start, and closes the member at its end.
 
-    **Call `finish()` inside the block.** If the program leaves the block without it, all other
-    members fail, and the block raises `GroupError`, even for `sys.exit(0)`. If an error ends the
-    block, that error is raised instead.
+    **Call `finish()` inside the block.** Otherwise all other members fail, and the block raises
+    `GroupError`, even for `sys.exit(0)`. If an error ends the block, that error is raised instead.
 
     - `size` is the number of members.
     - `ALL` is the rank that stands for all members, including the sender.
@@ -131,8 +130,8 @@ class Group:
     | `GroupError` | The group has failed. |
     | any other `WeftError` | The call is not allowed at this point. Nothing was sent. |
 
-    An exception from a callback is passed on, and [fails the group](groups.md#failures). The same
-    holds for an exception from a signal handler, such as `KeyboardInterrupt`, while a call is
+    An exception from a callback reaches your code, and [fails the group](groups.md#failures). The
+    same holds for an exception from a signal handler, such as `KeyboardInterrupt`, while a call is
     waiting.
 
     One thread at a time may use a group, but any thread or signal handler may close it. A forked
@@ -192,12 +191,12 @@ class Group:
         return self._rank
 
     def node(self, rank: SupportsIndex) -> int:
-        """Returns the id of the node that has the member with this rank."""
+        """Returns the node id of the member with this rank."""
         self._check_joined()
         return self._nodes[check_range("rank", rank, 0, self.size - 1)]
 
     def owner(self, key: Union[bytes, str]) -> int:
-        """Returns the rank that owns the key. Install `xxhash` or libxxhash to make that fast."""
+        """Returns the rank that owns the key. Install `xxhash` or libxxhash for faster hashing."""
         return self._hash(key if type(key) is bytes else to_bytes(key, "a key")) % self.size
 
     def _check_joined(self) -> None:
@@ -242,8 +241,8 @@ class Group:
         """Sends many records faster than `send()` would. Pass either `key`, a function that
         receives a record as bytes and returns its key, or `to`, a rank or `group.ALL`.
 
-        The call waits before it reads `records`, and then sends either all of them or none. It
-        holds them in memory, so divide a very large input among several calls."""
+        Any waiting happens before `records` is read. The call sends all records or none. They must
+        fit in memory, so divide larger inputs among several calls."""
         if (key is None) == (to is None):
             raise TypeError("send_many() needs either key= or to=")
         if isinstance(records, (str, bytes)):
@@ -303,8 +302,8 @@ class Group:
     def barrier(self, id: SupportsIndex, timeout: Optional[float] = None) -> None:
         """[Ends a round](groups.md#rules), and waits until every member has done so.
 
-        `id` is a number from 0 to 2⁶⁴ − 1, which all members must pass. After a timeout, repeat the
-        call before you send another record."""
+        All members must pass the same `id`, from 0 to 2⁶⁴ − 1. After a timeout, repeat the call
+        before you send another record."""
         meet = check_range("id", id, 0, 2**64 - 1), BARRIER
         self._check()
         self._check_pending(meet)
@@ -380,11 +379,12 @@ class Group:
         rank has sent to this member.
 
         A buffer is a str, bytes, an array or any other buffer of up to 1 GiB. Only its bytes are
-        sent, in row-major order. [Groups](groups.md#exchange) shows how to broadcast, scatter and
-        gather. The results are yours to keep and change.
+        sent, in row-major order. You may keep and change the results. The call can also [broadcast,
+        scatter and gather](groups.md#exchange).
 
-        This call and `allreduce()` are also barriers, and error messages number them from 1. Do not
-        change the data until the call has succeeded, neither in `on_record` nor after a timeout."""
+        This call and `allreduce()` also act as barriers. Error messages number these calls from 1.
+        Leave the input unchanged until the call succeeds, even in `on_record` or after a
+        timeout."""
         if isinstance(buffers, (str, bytes, bytearray, Mapping, Set)):
             raise TypeError("exchange() needs a list with one buffer for each rank, not "
                             f"{type(buffers).__name__}")
@@ -404,9 +404,9 @@ class Group:
         same in all members](groups.md#allreduce). Long arrays are slow unless the program has
         imported NumPy.
 
-        Values are combined in the order of the ranks, so every member and every run gets the same
-        bits. A sum of integers wraps around at 64 bits, and a sum of floats overflows to infinity.
-        If any member's value is NaN, so is the result."""
+        Values are combined in the order of the ranks, so every member and every run gets identical
+        results. A sum of integers wraps around at 64 bits, and a sum of floats overflows to
+        infinity. If any member's value is NaN, so is the result."""
         reduction = Allreduce(values, op)
         return self._collect(reduction.call, [], timeout,
                              lambda: reduction.run(self._run_round, self._rank, self.size))
@@ -630,8 +630,8 @@ class Group:
 
     def abort(self, reason: str) -> None:
         """[Fails the group](groups.md#failures) with this reason, which is shortened if it is long.
-        The call waits for the node for about a second at most, may be made from `on_record`, and
-        does nothing if the group has finished or failed."""
+        The call waits up to about a second, and is allowed in `on_record`. It does nothing if the
+        group has finished or failed."""
         self._abort(check_text(reason) or "no reason was given")
 
     def _abort(self, reason: str, cause: Optional[BaseException] = None) -> GroupError:

@@ -56,22 +56,22 @@ class _Sleeper(PollWakeup):
 
 class Peers:
     """The handle of a [peer](peers.md). `node.peers()` returns it. Iterating over it yields each
-    [`Message`](#weftmessage) until the handle has left or is closed. The end of a `with` block
-    calls `flush()` unless the block has raised an exception, and then closes the handle. Unflushed
-    messages cause a warning if the program exits without `close()`, or through `sys.exit(0)`. A
-    process that skips `atexit` functions, such as a child of `multiprocessing`, must close its
-    handle, or its exit is reported as a crash.
+    [`Message`](#weftmessage) until `leave()` completes or the handle is closed. The end of a `with`
+    block flushes and closes the handle. An exception skips the flush. Unflushed messages cause a
+    warning if the program exits without `close()`, or through `sys.exit(0)`. A process that skips
+    `atexit` functions, such as a child of `multiprocessing`, must close its handle, or its exit is
+    reported as a crash.
 
-    The attribute `timeout` limits each call that has no timeout of its own. Even without one, a
-    send or flush raises `TimeoutError` if [it might wait
+    The attribute `timeout` limits each call that has no timeout of its own. Even without any
+    timeout, a send or flush raises `TimeoutError` if [it might wait
     forever](peers.md#sending-before-receiving).
 
     The handle remains usable after a [`PeerError`](#weftpeererror), a `TimeoutError` or a
-    `KeyboardInterrupt`. Any other `WeftError` means that the handle has left or is closed, or that
-    its own node has stopped. The id of a node is an integer, or a string of digits.
+    `KeyboardInterrupt`. Any other `WeftError` means that this peer has left, the handle is closed,
+    or the local node has stopped. Pass node ids as integers or strings of digits.
 
-    Any threads may send while one receives. A signal handler may call only `leave()` and `close()`.
-    A send that a signal has interrupted has either sent its whole record or nothing. A forked child
+    Several threads may send, but only one may receive. A signal handler may call only `leave()` and
+    `close()`. An interrupted send has sent either its whole record or nothing. A forked child
     cannot use its parent's handle, and does not disturb it."""
 
     def __init__(self, path: str, core: PeerCore, timeout: Optional[float],
@@ -112,7 +112,7 @@ class Peers:
 
     def list(self, wait: SupportsIndex = 0, timeout: Optional[float] = None) -> builtins.list[int]:
         """Returns the ids of the live nodes that read the stage, including the local node, in
-        ascending order. Waits until there are at least `wait` of them."""
+        ascending order. The call waits for at least `wait` nodes."""
         found: builtins.list[int] = []
         self._run(self._call("list", timeout), self._steps.await_peers(wait, found))
         return found
@@ -148,10 +148,11 @@ class Peers:
     def fan_out_barrier(self, nodes: Iterable[NodeId], checkpoint: SupportsIndex,
                         epoch: SupportsIndex = 0, flags: SupportsIndex = 0,
                         timeout: Optional[float] = None) -> None:
-        """Sends a barrier with these three numbers to each node, after its earlier records.
+        """Sends each node a [`Barrier`](#weftbarrier), which arrives after the records already
+        sent.
 
-        The call tries every node. It then raises `PeerError` if any has failed, or else
-        `SendTimeoutError` if any has timed out. Both errors have the attributes `failed` and
+        The call tries every node. It then raises `PeerError` if a send failed, or else
+        `SendTimeoutError` if a send timed out. Both errors list the affected nodes in `failed` and
         `timed_out`. Repeat the call only for those nodes, or the others get the barrier twice."""
         call, body = self._call("send", timeout), encode_barrier(checkpoint, epoch, flags)
         self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))
@@ -183,14 +184,15 @@ class Peers:
         return [*itertools.islice(self._steps.inbox.rest, count)]
 
     def resume(self, node: Optional[NodeId] = None) -> None:
-        """Ends the [pause](peers.md#aligning-barriers) of one sender, or by default of all."""
+        """Ends the [pause](peers.md#aligning-barriers) of one sender, or of all senders by
+        default."""
         self._threads.add(threading.get_ident())
         self._steps.resume(0 if node is None else node_id(node, 0))
 
     def leave(self) -> None:
         """Begins a [planned stop](peers.md#leaving), and does not wait for it. Keep receiving until
         the iteration ends, or until `recv()` or `drain()` raises `EndOfMessagesError`. The call
-        does nothing if the handle is closed or has failed, so a signal may arrive at any time.
+        does nothing if the handle is closed or has failed, so a signal handler can always call it.
 
             with node.peers("mesh") as peers:
                 signal.signal(signal.SIGTERM, lambda *_: peers.leave())
@@ -206,7 +208,8 @@ class Peers:
         self._run(call, self._steps.flush(call))
 
     def close(self) -> None:
-        """Closes the handle without waiting. Call `flush()` first, or the receivers get "lost"."""
+        """Closes the handle without waiting. Call `flush()` first, or receivers get a "lost"
+        message."""
         self._steps.close()
 
     def __iter__(self) -> Peers:

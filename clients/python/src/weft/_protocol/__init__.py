@@ -27,8 +27,8 @@ def _restore_error(kind: type[WeftError], args: tuple[object, ...]) -> WeftError
 
 
 class SendTimeoutError(TimeoutError):
-    """The `TimeoutError` of a producer's or a peer's send. It is not a `WeftError`. Catch it by
-    this name if a type checker must know its attributes.
+    """The `TimeoutError` of a producer's or a peer's send. It is not a `WeftError`. Catch this
+    class so that type checkers recognize its attributes.
 
     - [`Producer.send()`](#weftproducersend) sets `may_be_committed`.
     - `Peers.send_to()` and `Peers.fan_out_barrier()` set `failed` and `timed_out`, as in a

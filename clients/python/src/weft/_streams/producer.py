@@ -294,8 +294,8 @@ def _close_all() -> None:
 
 
 class Producer:
-    """Sends the records of a server to an exactly-once stage, and confirms each one. Create it
-    once, and call `send()` in each request:
+    """Sends a server's records to an exactly-once stage, and confirms each record. Create one
+    producer, and call `send()` in each request:
 
         clicks = weft.Producer("clicks")
 
@@ -308,7 +308,7 @@ class Producer:
 
     Threads and gevent's greenlets can share a producer, and a forked child gets a connection of its
     own. When the node shuts down, the producer ends its input, and holds new records until the node
-    is back. In a cluster of one node, calls that are under way can still fail.
+    is back. In a one-node cluster, a shutdown can still fail calls in progress.
 
     Each connection counts as one source, so the sinks must run as a
     [service](delivery.md#when-a-sink-exits)."""
@@ -334,7 +334,7 @@ class Producer:
         The producer remains usable after any exception. After `KeyboardInterrupt`, the record may
         still be committed. The producer never sends a record twice, but **repeating a call can
         create a duplicate**, which [an idempotency key](../recipes/http-endpoint.md) removes. To
-        send from a transaction of your own, use [an
+        send from a database transaction, use [an
         outbox](../recipes/two-steps.md#pass-records-on-through-an-outbox)."""
         deadline, wakeup = deadline_of(self.timeout if timeout is None else timeout), Wakeup()
         sender, call = self._sender.get(), Call(record, key, wakeup.notify)
@@ -346,10 +346,10 @@ class Producer:
             sender.withdraw(call)
 
     def close(self, timeout: Optional[float] = None) -> None:
-        """Ends the input, and waits for the records that were sent. Calls whose records were not
-        sent yet raise `WeftError`, as do all later calls of `send()`.
+        """Ends the input, and waits for the records that were sent. Any pending or later `send()`
+        whose record was not sent raises `WeftError`.
 
-        A program closes its producers when it exits, and waits for up to 5 seconds. Call this
-        method in a process that skips `atexit` functions, such as a child of `multiprocessing`."""
+        Producers close automatically at exit, which takes up to 5 seconds. Call this method in a
+        process that skips `atexit` functions, such as a child of `multiprocessing`."""
         self._sender.close()
         self._sender.get().join(self.timeout if timeout is None else timeout)

@@ -1,8 +1,8 @@
 """Exactly-once workers that keep their pending batches and their results in PostgreSQL.
 
 This module needs psycopg 3.2 or later, and PostgreSQL 14 or later.
-[The guide](../../clients/python/README.md#process-records-with-postgresql) has an
-example, and [PostgreSQL workers](postgres.md) has the rules."""
+See [an example](../../clients/python/README.md#process-records-with-postgresql) and [the rules for
+workers](postgres.md)."""
 
 from __future__ import annotations
 
@@ -43,10 +43,10 @@ def process(stage: str, database: Address, function: Function, *,
     """Calls `function(batch, db)` for the batches of a stage, until the worker is stopped.
 
     `batch` is a [`Batch`](#weftbatch). `db` is a `psycopg.Connection` inside a transaction, which
-    the function must not end. Only the changes that it makes through `db` are committed exactly
-    once. A key's records are processed in the order in which their source sent them, but by any
-    worker, so keep all state in the database. [Temporary errors](postgres.md#failures) are retried,
-    and any other exception rolls the call back and is raised here.
+    the function must not end. Only changes made through `db` are committed exactly once. A key's
+    records are processed in the order in which their source sent them. Any worker may receive them,
+    so keep all state in the database. [Temporary errors](postgres.md#failures) are retried, and any
+    other exception rolls the call back and is raised here.
 
     - `database` is a libpq connection string, or a function that returns a new connection and may
       be called from any thread.
@@ -61,20 +61,20 @@ def process(stage: str, database: Address, function: Function, *,
       again. The worker keeps storing new records meanwhile, so use this in a service.
     - `temporary` lists further exceptions, such as `(ConnectionError, TimeoutError)`, after which
       the call is retried without counting any record as failed. An exception also matches if it was
-      raised while a listed exception was being handled, or if it is a group that contains a listed
-      exception. `ConnectionError` and `TimeoutError` do not cover [HTTP
+      raised while a listed exception was being handled, or if it is an `ExceptionGroup` that
+      contains a listed exception. `ConnectionError` and `TimeoutError` do not cover [HTTP
       statuses](../recipes/remote-calls.md#write-the-worker) such as 503.
     - `max_records` limits the number of records in one call. With `key`, the default is 1.
     - `batch_timeout` is the number of seconds after which a call is interrupted, rolled back and
       tried again with fewer records. The other workers end the transaction of a frozen worker, so
       give all workers the same value and the same database user.
-    - `max_bytes` limits the size of the stage's unprocessed records, by default to 4 GiB. Above it,
-      the sources wait until half of that size is left, and `weft info` shows why.
+    - `max_bytes` limits the size of the stage's unprocessed records, by default to 4 GiB. Above the
+      limit, sources wait until the backlog falls to half the limit, and `weft info` shows why.
     - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
       seconds.
-    - `stop` is an event. When it is set, the worker completes the running calls and returns. In the
-      main thread, SIGTERM and Ctrl-C do the same, unless the program handles them itself. A second
-      signal rolls the calls back.
+    - `stop` is a `threading.Event`. When it is set, the worker completes the running calls and
+      returns. In the main thread, SIGTERM and Ctrl-C do the same, unless the program handles them
+      itself. A second signal rolls the calls back.
     - `node` is a result of `weft.connect()`, and by default the local node."""
     _check(stage, function)
     if batch_timeout is not None and not 0.001 <= batch_timeout <= 86400:
@@ -108,14 +108,14 @@ def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None
     processed, even if more keep arriving. It needs no node, and only reads from the database.
 
     Raises `TimeoutError` after `timeout` seconds. Raises `WeftError` if the stage has failed
-    records or is stopped, if no worker has ever stored a batch of it in this database, and if the
-    database is a replica or cannot be reached."""
+    records or is stopped, if no worker has ever stored the stage's batches in this database, or if
+    the database is a replica or cannot be reached."""
     _inspection.wait(stage, database, timeout)
 
 
 def retry_failed(stage: str, database: Address, function: Function) -> int:
-    """Calls `function(batch, db)` once for each record of the stage in weft_failed, oldest first,
-    and returns the number of records on which it has failed again. Those records stay in the table
+    """Calls `function(batch, db)` once for each record of the stage in the table `weft_failed`,
+    oldest first. Returns the number of records that failed again. Those records stay in the table
     with their new error, and the others are removed in the function's transaction. Each distinct
     traceback is logged once.
 
