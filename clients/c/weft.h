@@ -63,9 +63,9 @@
  * Unloading. dlclose() leaves libweft.so loaded, because its threads may still be running. Link a
  * plugin that contains libweft.a with `-Wl,-z,nodelete`, which has the same effect.
  *
- * Forks. A source or sink belongs to the process that has opened it. A child can only close its
- * copy, which changes nothing for the parent. A child that outlives its parent must close its
- * copies of batches, because they hold the lock on their directory. */
+ * Forks. A peer, group, source or sink belongs to the process that has opened it. A child can only
+ * close its copy, which changes nothing for the parent. A child that outlives its parent must close
+ * its copies of batches, because they hold the lock on their directory. */
 #ifndef WEFT_H
 #define WEFT_H
 
