@@ -25,7 +25,7 @@ Threads can share nodes, producers, sources and sinks, but only one thread may i
 sources, sinks and batches. [Peers](#weftpeers) and [groups](#weftgroup) have rules of their own for
 threads and signals.
 
-A `__del__` method may close Weft's objects while the program exits. If Python has stopped one of
+A `__del__` method may close Weft's objects while the program exits. If the exit has stopped one of
 your daemon threads in the middle of a call, further calls of that source, sink or peer raise
 `RuntimeError`. You can still close the sink or peer.
 

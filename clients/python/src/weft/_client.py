@@ -51,8 +51,8 @@ def connect(path: Union[str, os.PathLike[str], None] = None, timeout: float = 30
             wait: float = 10.0) -> Node:
     """Connects to the node on this machine.
 
-    - `path` is the node's socket. By default it is `$WEFT_NODE_SOCKET`, the socket in the file
-      `$WEFT_CONFIG`, or else the default path.
+    - `path` is the node's socket. If you omit it, Weft uses `$WEFT_NODE_SOCKET`, or else the socket
+      configured in the file `$WEFT_CONFIG`, or else the default path.
     - `timeout` is the default time limit of each request.
     - `wait` is the number of seconds to wait for a node that is still starting."""
     node = Node(socket_path(path), timeout)
@@ -184,11 +184,11 @@ class Node:
           or 0 if there is none. You receive only later batches. The function is called in your own
           thread once the directory is locked.
         - `sources` lists the names of the [job's sources](jobs.md), and the loop ends
-          after their last batch. With 0, the loop runs forever, even while its node restarts. Any
-          other number is [how many sources must finish](jobs.md#counted-jobs).
+          after their last batch. With `sources=0`, the loop runs forever, even while its node
+          restarts. Any other number is [how many sources must finish](jobs.md#counted-jobs).
         - `timeout` limits the wait for each batch.
         - `max_bytes` limits the [size of the directory](sinks.md#when-a-directory-is-full).
-        - `partition=(2, 3)` selects a [fixed partition](sinks.md#fixed-partitions).
+        - `partition=(2, 3)` selects [fixed partition](sinks.md#fixed-partitions) 2 of 3.
         - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
           seconds. 0 selects the shortest interval."""
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
@@ -227,8 +227,8 @@ class Node:
           fails the group. `exchange()` and `allreduce()` do not need it.
         - `timeout` limits only the wait for the other members to join.
         - `on_wait` is called after one second of waiting for a member, with a sentence that names
-          the member. Except while joining, it is called again with an empty string when the wait
-          ends."""
+          the member. When the wait ends, `on_wait` is called again with an empty string, unless the
+          wait was for members to join."""
         return Group(self.path, name, size, on_record, on_wait, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
@@ -244,9 +244,10 @@ class Node:
           `state` is "committed".
         - `on_header` is called with the header of CSV records.
         - `sources` and `timeout` have the same meaning as for `sink`.
-        - `since` is for a program that restarts before its sources have finished. Before the first
-          start, save the epoch `decided` from the JSON request `outcome`, and always pass it. Named
-          sources that have finished since that epoch count towards `sources`."""
+        - `since` is for a program that restarts before its sources have finished. Before you first
+          open the sink, send the JSON request `outcome`. Its answer contains an epoch in the field
+          `decided`. Save that epoch, and pass it as `since` on every start. Named sources that have
+          finished since that epoch count towards `sources`."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
                                           is_committing=True, since=since), timeout)
 
@@ -270,8 +271,8 @@ class Keys:
 
     def set(self, key: str, value: str, timeout: Optional[float] = None,
             keep: bool = False) -> None:
-        """Sets an entry of this node. The entry outlives this program, and with `keep` also a
-        restart of the node."""
+        """Sets an entry of this node. The entry outlives this program. With `keep=True`, it also
+        survives a restart of the node."""
         self._node.call("kv_set", timeout, key=check_text(key), value=check_text(value),
                         **{"keep": True} if keep else {})
 
@@ -427,10 +428,11 @@ class Source(_Stream):
         self._lock.call(self._add, record)
 
     def send_many(self, records: Iterable[Record], timeout: Optional[float] = None) -> None:
-        """Sends records as the iterable yields them. Passing a list is several times faster.
+        """Sends records as the iterable yields them. Passing a list is several times faster than
+        passing an iterator.
 
-        After a timeout, a call with the same iterator or an equal list resumes after the accepted
-        records."""
+        After a timeout, repeat the call with the same iterator, or with a list of the same records.
+        The source sends only the records that it has not accepted yet."""
         if isinstance(records, (list, tuple)):
             self._send_list(records, self._deadline(timeout))
         else:
@@ -616,9 +618,9 @@ def _flush_often(source_of: Callable[[], Optional[Source]],
 
 class Sink(_Stream):
     """Iterates over records, each of which is bytes. `node.sink()` and `node.committing_sink()`
-    return it. Records are acknowledged when the program requests more. If the program leaves a loop
-    early, its next loop resumes with the following record. The attribute `timeout` limits the wait
-    for each record.
+    return it. The sink acknowledges the records that it has yielded when the program requests more.
+    If the program leaves a loop early, its next loop resumes with the following record. The
+    attribute `timeout` limits the wait for each record.
 
     If a source was lost, the loop delivers the records that did arrive, and raises `StreamError` at
     the end of the input. A sink with `sources=0` never reaches the end, so check `sink.lost`.

@@ -25,8 +25,8 @@ class PeerError(WeftError):
     See [the causes and their subclasses](peers.md#errors).
 
     - `failed` maps each affected node's id to the reason.
-    - `timed_out` lists the other nodes for which `fan_out_barrier()` was still waiting at its
-      timeout."""
+    - `timed_out` lists the nodes that are not in `failed`, but for which `fan_out_barrier()` was
+      still waiting at its timeout."""
 
     def __init__(self, text: str, failed: dict[int, str]) -> None:
         super().__init__(text)

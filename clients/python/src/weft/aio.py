@@ -15,11 +15,13 @@ return a source, a sink, batches or changes are not coroutines. These are the ot
   of a cancelled `send()` may still be committed.
 - Tasks may share a source or a sink, but only one task may iterate over a given `Batches`.
 - Read a source's `committed`, `position` and `skip` inside `async with`.
-- `send_many()` also accepts an asynchronous iterable, and `after` may be a coroutine function.
+- `send_many()` also accepts an asynchronous iterable, and the argument `after` of `batches()` may
+  be a coroutine function.
 - `Changes` has `aclose()` instead of `close()`.
 - Use `async with node.peers(stage) as peers`, and await all of its methods except `owner()`.
   Sends to one peer keep the order in which their tasks began them. A cancelled `fan_out_barrier()`
-  may have reached some of its nodes, so use its `timeout`, which reports the unreached nodes.
+  may have reached some of its nodes. Pass a `timeout` instead of cancelling, because the resulting
+  error lists the unreached nodes.
 - There are no groups.
 
 Cancelling a call or a source's `async with` block has the same effect as a [timeout](#timeouts).

@@ -36,8 +36,8 @@ def process(stage: str, function: Callable[[Batch], object], using: str = "defau
     `function(batch)` inside `transaction.atomic(using)`.
 
     The call's `on_commit` hooks run after its commit, on Django's usual connection and without the
-    `batch_timeout`. A hook's exception is only logged. The key's next call does not wait for these
-    hooks, so the hooks of two calls can run out of order."""
+    `batch_timeout`. A hook's exception is only logged. The next call of `function` for the same key
+    does not wait for these hooks, so the hooks of two calls can run out of order."""
     adaptor = _adaptor_of(using)
     postgres.process(stage, adaptor.connect, adaptor.adapt(function, _call), **options)
 

@@ -57,8 +57,8 @@ def process(stage: str, engine: Union[Engine, sessionmaker[Any]],
 
     Each call gets a new session, which Weft commits when the function returns. `session.commit()`
     and `session.rollback()` affect only a savepoint. The `after_commit` listeners run after the
-    call's real commit, without the `batch_timeout`, and their exceptions are only logged. The key's
-    next call does not wait for these listeners."""
+    call's real commit, without the `batch_timeout`, and their exceptions are only logged. The next
+    call of `function` for the same key does not wait for these listeners."""
     postgres.process(stage, *_adapt(engine, function), **options)
 
 

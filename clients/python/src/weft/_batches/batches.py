@@ -231,10 +231,10 @@ class Batches:
     with an I/O error, your loop receives the batches that were already written, and then raises
     `StreamError`. The end of the input also raises `StreamError` if a source was lost.
 
-    [`weft stages`](../operate/monitoring.md#look-at-one-stage) shows the worker's backlog, and any
-    uncaught exception of its main thread, even after the loop. If you catch exceptions outside the
-    loop, or run the loop in another thread, write `with node.batches(...) as batches:` around the
-    loop to report those exceptions too."""
+    [`weft stages`](../operate/monitoring.md#look-at-one-stage) shows the worker's backlog. It also
+    shows any uncaught exception of the main thread, even one raised after the loop. If you catch
+    exceptions outside the loop, or run the loop in another thread, write
+    `with node.batches(...) as batches:` around the loop to report those exceptions too."""
 
     def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
         self.timeout = timeout

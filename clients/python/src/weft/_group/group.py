@@ -238,11 +238,11 @@ class Group:
 
     def send_many(self, records: Iterable[object], key: Optional[KeyOf] = None,
                   to: Optional[SupportsIndex] = None, timeout: Optional[float] = None) -> None:
-        """Sends many records faster than `send()` would. Pass either `key`, a function that
-        receives a record as bytes and returns its key, or `to`, a rank or `group.ALL`.
+        """Sends many records faster than `send()` would. Pass either `key` or `to`. The function
+        `key` receives a record as bytes and returns its key. `to` is a rank or `group.ALL`.
 
-        Any waiting happens before `records` is read. The call sends all records or none. They must
-        fit in memory, so divide larger inputs among several calls."""
+        If the call must wait, it does so before it reads `records`. The call sends all records or
+        none. They must fit in memory, so divide larger inputs among several calls."""
         if (key is None) == (to is None):
             raise TypeError("send_many() needs either key= or to=")
         if isinstance(records, (str, bytes)):
@@ -382,9 +382,9 @@ class Group:
         sent, in row-major order. You may keep and change the results. The call can also [broadcast,
         scatter and gather](groups.md#exchange).
 
-        This call and `allreduce()` also act as barriers. Error messages number these calls from 1.
-        Leave the input unchanged until the call succeeds, even in `on_record` or after a
-        timeout."""
+        This call and `allreduce()` also act as barriers. Error messages identify each such call by
+        a sequence number, which starts at 1. Until the call succeeds, do not change its input, not
+        even in `on_record` or after a timeout."""
         if isinstance(buffers, (str, bytes, bytearray, Mapping, Set)):
             raise TypeError("exchange() needs a list with one buffer for each rank, not "
                             f"{type(buffers).__name__}")
@@ -400,9 +400,9 @@ class Group:
         """Returns the `"sum"`, `"min"` or `"max"` of the values of all members, element by element.
 
         `values` is a number, an `array.array` or a NumPy array of up to 1 GiB, and is not changed.
-        The result has the same kind and shape. The type must be int64, float32 or float64, and [the
-        same in all members](groups.md#allreduce). Long arrays are slow unless the program has
-        imported NumPy.
+        The result has the same kind and shape as `values`. The type of the elements must be int64,
+        float32 or float64, and [the same in all members](groups.md#allreduce). Long arrays are slow
+        unless the program has imported NumPy.
 
         Values are combined in the order of the ranks, so every member and every run gets identical
         results. A sum of integers wraps around at 64 bits, and a sum of floats overflows to
@@ -474,7 +474,7 @@ class Group:
 
     def poll(self) -> tuple[int, int]:
         """Returns the file descriptor and the events of `select.poll` that an event loop must wait
-        for. After an event, repeat the call that has timed out, or else call `advance()`. The
+        for. After an event, repeat your last call if it timed out. Otherwise, call `advance()`. The
         descriptor is -1 once the group has finished or failed."""
         if self._link.is_closed:
             return -1, 0

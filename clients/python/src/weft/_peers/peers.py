@@ -58,9 +58,9 @@ class Peers:
     """The handle of a [peer](peers.md). `node.peers()` returns it. Iterating over it yields each
     [`Message`](#weftmessage) until `leave()` completes or the handle is closed. The end of a `with`
     block flushes and closes the handle. An exception skips the flush. Unflushed messages cause a
-    warning if the program exits without `close()`, or through `sys.exit(0)`. A process that skips
-    `atexit` functions, such as a child of `multiprocessing`, must close its handle, or its exit is
-    reported as a crash.
+    warning if the program exits without `close()`, or if `sys.exit(0)` ends the block. A process
+    that skips `atexit` functions, such as a child of `multiprocessing`, must close its handle, or
+    its exit is reported as a crash.
 
     The attribute `timeout` limits each call that has no timeout of its own. Even without any
     timeout, a send or flush raises `TimeoutError` if [it might wait
@@ -153,7 +153,8 @@ class Peers:
 
         The call tries every node. It then raises `PeerError` if a send failed, or else
         `SendTimeoutError` if a send timed out. Both errors list the affected nodes in `failed` and
-        `timed_out`. Repeat the call only for those nodes, or the others get the barrier twice."""
+        `timed_out`. Repeat the call only for those nodes, because any other node would get the
+        barrier twice."""
         call, body = self._call("send", timeout), encode_barrier(checkpoint, epoch, flags)
         self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))
 

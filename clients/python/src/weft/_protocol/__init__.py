@@ -74,7 +74,8 @@ class Outcome:
 
     - `checkpoint` and `epoch` identify the checkpoint, as in its `Mark`.
     - `state` is "committed", "aborted" or "unknown". A source also gets "aborted" if a checkpoint
-      was committed [without one of its sinks](delivery.md#suspended-nodes).
+      was committed while a sink that the source had sent records to was on a
+      [suspended node](delivery.md#suspended-nodes).
     - `reason` is the node's explanation, and may be empty."""
 
     checkpoint: int

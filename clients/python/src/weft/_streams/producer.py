@@ -311,7 +311,7 @@ class Producer:
     is back. In a one-node cluster, a shutdown can still fail calls in progress.
 
     Each connection counts as one source, so the sinks must run as a
-    [service](delivery.md#when-a-sink-exits)."""
+    [service](delivery.md#when-a-sink-exits), which keeps running when sources finish."""
 
     def __init__(self, stage: str, *, path: Union[str, os.PathLike[str], None] = None,
                  timeout: float = 30.0) -> None:
@@ -349,7 +349,8 @@ class Producer:
         """Ends the input, and waits for the records that were sent. Any pending or later `send()`
         whose record was not sent raises `WeftError`.
 
-        Producers close automatically at exit, which takes up to 5 seconds. Call this method in a
-        process that skips `atexit` functions, such as a child of `multiprocessing`."""
+        Producers close automatically at exit, which can delay the exit by up to 5 seconds. Call
+        `close()` yourself in a process that skips `atexit` functions, such as a child of
+        `multiprocessing`."""
         self._sender.close()
         self._sender.get().join(self.timeout if timeout is None else timeout)

@@ -52,8 +52,8 @@ def process(stage: str, database: Address, function: Function, *,
       be called from any thread.
     - `key` gives each key [its own queue](postgres.md#a-queue-for-each-key), so that a slow or
       failing record delays only its own key. It is the name of a JSON field or CSV column, or a
-      function that receives a record as bytes and returns bytes or a str. **It must be the sources'
-      key**, or a key's records can be processed out of order.
+      function that receives a record as bytes and returns bytes or a str. **It must select the same
+      key as the sources do**, or a key's records can be processed out of order.
     - `threads` is the number of calls that this worker runs at once. It needs `key`.
     - `max_failed` is the number of [failed records](postgres.md#failed-records) that the stage may
       set aside.
@@ -66,15 +66,15 @@ def process(stage: str, database: Address, function: Function, *,
       statuses](../recipes/remote-calls.md#write-the-worker) such as 503.
     - `max_records` limits the number of records in one call. With `key`, the default is 1.
     - `batch_timeout` is the number of seconds after which a call is interrupted, rolled back and
-      tried again with fewer records. The other workers end the transaction of a frozen worker, so
-      give all workers the same value and the same database user.
+      tried again with fewer records. If a worker freezes, the other workers end its transaction.
+      For that to work, give all workers the same `batch_timeout` and the same database user.
     - `max_bytes` limits the size of the stage's unprocessed records, by default to 4 GiB. Above the
       limit, sources wait until the backlog falls to half the limit, and `weft info` shows why.
     - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
       seconds.
     - `stop` is a `threading.Event`. When it is set, the worker completes the running calls and
-      returns. In the main thread, SIGTERM and Ctrl-C do the same, unless the program handles them
-      itself. A second signal rolls the calls back.
+      returns. If `process()` runs in the main thread, SIGTERM and Ctrl-C do the same, unless the
+      program handles them itself. A second signal rolls the calls back.
     - `node` is a result of `weft.connect()`, and by default the local node."""
     _check(stage, function)
     if batch_timeout is not None and not 0.001 <= batch_timeout <= 86400:
