@@ -244,10 +244,10 @@ class Node:
           `state` is "committed".
         - `on_header` is called with the header of CSV records.
         - `sources` and `timeout` have the same meaning as for `sink`.
-        - `since` is for a program that restarts before its sources have finished. Before you first
-          open the sink, send the JSON request `outcome`. Its answer contains an epoch in the field
-          `decided`. Save that epoch, and pass it as `since` on every start. Named sources that have
-          finished since that epoch count towards `sources`."""
+        - `since` is for a program that restarts before its sources have finished. Before you
+          first open the sink, send the JSON request `outcome` with `node.call()`. Its answer
+          contains an epoch in the field `decided`. Save that epoch, and pass it as `since` on
+          every start. Named sources that have finished since that epoch count towards `sources`."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
                                           is_committing=True, since=since), timeout)
 
@@ -470,8 +470,9 @@ class Source(_Stream):
         """Declares that all records before `position` in the input have been sent. The
         [position](sources.md#resume-from-a-position) is committed together with those records.
 
-        This method does not wait for the node, and may be called after every record. While the
-        program skips committed records, positions are ignored until the first record is sent."""
+        This method does not wait for the node, and may be called after every record. A resumed
+        source ignores this call until you send a record, so you may call it while you skip
+        committed records."""
         self._steps.check()
         self._lock.call(self._set_position, position)
 

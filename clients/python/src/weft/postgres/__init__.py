@@ -104,8 +104,8 @@ def process(stage: str, database: Address, function: Function, *,
 
 
 def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None:
-    """Returns when all records of the stage that were committed before the call have been
-    processed, even if more keep arriving. It needs no node, and only reads from the database.
+    """Waits until the workers have processed the records that are already committed. It does not
+    wait for later records. It needs no node, and only reads from the database.
 
     Raises `TimeoutError` after `timeout` seconds. Raises `WeftError` if the stage has failed
     records or is stopped, if no worker has ever stored the stage's batches in this database, or if
