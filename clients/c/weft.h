@@ -332,9 +332,9 @@ typedef int weft_event_function(void *context, const struct weft_event *event);
  *     weft_group_close(group);
  *
  * Records from one member to another arrive once and in order. Every call that waits also receives,
- * so sending cannot deadlock, even in a program with one thread. A group that has failed stays failed.
- * A call with an invalid argument returns WEFT_ERROR, sends nothing, and leaves the group usable.
- * No later call reports that error, so check the result of every call. */
+ * so sending cannot deadlock, even in a program with one thread. A group that has failed stays
+ * failed. A call with an invalid argument returns WEFT_ERROR, sends nothing, and leaves the group
+ * usable. No later call reports that error, so check the result of every call. */
 struct weft_group;
 
 #define WEFT_GROUP_SIZE_MAX 64
@@ -343,23 +343,23 @@ struct weft_group;
 #define WEFT_ALL ((uint32_t)-1) /* The rank that stands for all members, including the sender. */
 
 /* Receives a record from the member with the rank `from`. The function runs on the caller's thread,
- * inside any of the group's calls that send or wait, and must neither make such a call itself nor close
- * the group. The record is valid until the function returns, and is not aligned, so copy a struct out of
- * it with memcpy. The function returns 0. Any other value fails the group. */
+ * inside any of the group's calls that send or wait, and must neither make such a call itself nor
+ * close the group. The record is valid until the function returns, and is not aligned, so copy a
+ * struct out of it with memcpy. The function returns 0. Any other value fails the group. */
 typedef int weft_record_function(void *context, uint32_t from, const struct weft_record *record);
 
-/* Opens this program's member of the group. `name` has the syntax of a stage name, and `size` is the
- * number of members. A size of 0 stands for $WEFT_GROUP_SIZE, which `weft dev` sets. `on_record`
- * may be NULL, and a record that arrives then fails the group. Does not wait. */
+/* Opens this program's member of the group. `name` has the syntax of a stage name, and `size` is
+ * the number of members. A size of 0 stands for $WEFT_GROUP_SIZE, which `weft dev` sets.
+ * `on_record` may be NULL, and a record that arrives then fails the group. Does not wait. */
 struct weft_group *weft_group_open(const char *path, const char *name, uint32_t size,
         weft_record_function *on_record, void *context);
 
 /* Waits until exactly `size` members have opened the group. No record arrives during this call. */
 int weft_group_join(struct weft_group *group);
 
-/* Members have ranks from 0 to size - 1, in the order of their nodes' ids. Until the group is joined,
- * weft_group_rank returns its size, which is no valid rank. weft_group_node returns the id of a
- * member's node, or 0 if there is no such member. */
+/* Members have ranks from 0 to size - 1, in the order of their nodes' ids. Until the group is
+ * joined, weft_group_rank returns its size, which is no valid rank. weft_group_node returns the id
+ * of a member's node, or 0 if there is no such member. */
 uint32_t weft_group_size(const struct weft_group *group);
 uint32_t weft_group_rank(const struct weft_group *group);
 uint64_t weft_group_node(const struct weft_group *group, uint32_t rank);
@@ -367,17 +367,18 @@ uint64_t weft_group_node(const struct weft_group *group, uint32_t rank);
 /* Returns the rank that owns the key: the XXH3-64 of its bytes, modulo the size of the group. */
 uint32_t weft_group_owner(const struct weft_group *group, const void *key, size_t key_size);
 
-/* These two send a copy of a record to the owner of the key, or to a rank or WEFT_ALL. The key is not
- * delivered. Records are buffered until the next barrier, or until 64 KiB are waiting for one member.
- * A call waits while a receiver is too far behind. */
+/* These two send a copy of a record to the owner of the key, or to a rank or WEFT_ALL. The key is
+ * not delivered. Records are buffered until the next barrier, or until 64 KiB are waiting for one
+ * member. A call waits while a receiver is too far behind. */
 WEFT_MUST_CHECK int weft_group_send(struct weft_group *group, const void *record, size_t size,
         const void *key, size_t key_size);
 WEFT_MUST_CHECK int weft_group_send_to(
         struct weft_group *group, uint32_t rank, const void *record, size_t size);
 
 /* Waits until every member has called this function. The program has then received all records that
- * any member sent to it before its own call, and no later one. If members pass different ids, all of
- * them fail. After WEFT_AGAIN, repeat the call with the same id before you send another record. */
+ * any member sent to it before its own call, and no later one. If members pass different ids, all
+ * of them fail. After WEFT_AGAIN, repeat the call with the same id before you send another
+ * record. */
 WEFT_MUST_CHECK int weft_group_barrier(struct weft_group *group, uint64_t id);
 
 /* Sends the buffer `to[rank]` to each rank, and sets `from[rank]` to the buffer that this rank has
@@ -416,9 +417,9 @@ enum weft_operation {
 WEFT_MUST_CHECK int weft_group_allreduce(struct weft_group *group, void *values, size_t count,
         enum weft_type type, enum weft_operation operation);
 
-/* Receives the remaining records, and waits until all members have finished. WEFT_OK means that every
- * member has received everything. After an error, other members may still have succeeded, so store
- * your results before this call. */
+/* Receives the remaining records, and waits until all members have finished. WEFT_OK means that
+ * every member has received everything. After an error, other members may still have succeeded, so
+ * store your results before this call. */
 int weft_group_finish(struct weft_group *group);
 
 /* Fails the group. The errors of all members and the logs of their nodes show the reason, which is
@@ -430,16 +431,16 @@ void weft_group_abort(struct weft_group *group, const char *reason);
 void weft_group_close(struct weft_group *group);
 
 /* These work like the functions of a source. After WEFT_AGAIN, the error names the member that the
- * group is waiting for, once the wait has lasted for a second. The only event is WEFT_WAITING, which
- * reports the same. */
+ * group is waiting for, once the wait has lasted for a second. The only event is WEFT_WAITING,
+ * which reports the same. */
 const char *weft_group_error(const struct weft_group *group);
 void weft_group_set_timeout(struct weft_group *group, int timeout_ms);
 void weft_group_on_event(struct weft_group *group, weft_event_function *function, void *context);
 
-/* For event loops. weft_group_advance sends the buffered records and receives those that have arrived,
- * without waiting. It never delivers a record from beyond a barrier that weft_group_barrier has not
- * returned from, so repeat a call that has returned WEFT_AGAIN after each event. It returns WEFT_OK,
- * WEFT_END after the group has finished, or WEFT_ERROR. */
+/* For event loops. weft_group_advance sends the buffered records and receives those that have
+ * arrived, without waiting. It never delivers a record from beyond a barrier that
+ * weft_group_barrier has not returned from, so repeat a call that has returned WEFT_AGAIN after
+ * each event. It returns WEFT_OK, WEFT_END after the group has finished, or WEFT_ERROR. */
 struct weft_poll weft_group_poll(const struct weft_group *group);
 int weft_group_advance(struct weft_group *group);
 
