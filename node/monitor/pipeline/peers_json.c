@@ -286,7 +286,9 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
 
     if (peer->is_crash_loop) {
         describe_crashes(peer, note);
-    } else if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
+        return;
+    }
+    if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
         (void)error_set(note, 0, SHUFFLE_OTHER_HANDLE_TEXT);
     } else if (peer->state == PEER_UNRESPONSIVE) {
         (void)error_set(
