@@ -160,6 +160,15 @@ static void try_vnode_data(struct bytes payload, struct writer *w)
     }
 }
 
+/* The decoder aborts on any other tag, so its callers check the tag first. */
+static bool has_layout(uint8_t tag)
+{
+    return tag == SHUFFLE_TAG_BARRIER || tag == SHUFFLE_TAG_HELLO || tag == SHUFFLE_TAG_GREET ||
+           tag == SHUFFLE_TAG_CONTROL || tag == SHUFFLE_TAG_PING ||
+           (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_GROUP_FAIL) ||
+           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_PROGRESS);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     uint8_t out[OUT_BYTES];
@@ -178,7 +187,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         try_vnode_data(payload, &w);
         break;
     default:
-        if (data[0] <= SHUFFLE_TAG_PROGRESS) {
+        if (has_layout(data[0])) {
             try_frame(data[0], payload, &w);
         }
         break;
