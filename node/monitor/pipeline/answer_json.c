@@ -6,7 +6,6 @@
 
 #include "base/macros.h"
 #include "base/text/build_json.h"
-#include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/pipeline/complete.h"
@@ -291,21 +290,13 @@ static void add_unanswered(struct json_object *ids, const struct pipeline_view *
 static void add_crash_note(struct json_object *row, const struct node *n,
         const struct node_incident *latest, uint64_t crashes)
 {
-    char age[FORMAT_TEXT_BYTES];
+    const struct pipeline_peer program = {.crashes = crashes,
+            .crashed_ms = node_incident_age_ms(n, latest),
+            .exit_code = latest->exit_code,
+            .signal = latest->signal};
     struct error note = {.text = ""};
 
-    if (latest->signal != 0) {
-        (void)error_set(&note, 0, " with signal %" PRIu64, latest->signal);
-    } else if (latest->exit_code != 0) {
-        (void)error_set(&note, 0, " with exit code %" PRIu64, latest->exit_code);
-    }
-    (void)format_ms(node_incident_age_ms(n, latest), age);
-    if (crashes == 1) {
-        (void)error_prefix(&note, 0, "crashed %s ago", age);
-    } else {
-        (void)error_prefix(
-                &note, 0, "has crashed %" PRIu64 " times, most recently %s ago", crashes, age);
-    }
+    pipeline_describe_crashes(&program, &note);
     if (latest->name[0] != '\0') {
         (void)error_prefix(&note, 0, "(%s) ", latest->name);
     }

@@ -258,7 +258,7 @@ static bool is_superseded(const struct node *n, const struct pipeline_peer *peer
     return false;
 }
 
-static void describe_crashes(const struct pipeline_peer *peer, struct error *note)
+void pipeline_describe_crashes(const struct pipeline_peer *peer, struct error *note)
 {
     struct error ending = {.text = ""};
     char count[FORMAT_TEXT_BYTES];
@@ -285,7 +285,7 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     char time[FORMAT_TEXT_BYTES];
 
     if (peer->is_crash_loop) {
-        describe_crashes(peer, note);
+        pipeline_describe_crashes(peer, note);
         return;
     }
     if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
@@ -307,7 +307,7 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
         (void)error_set(note, 0, "is slow, and a peer waits for it %" PRIu64 "%% of the time",
                 peer->awaited_percent);
     } else if (peer->crashes > 0) {
-        describe_crashes(peer, note);
+        pipeline_describe_crashes(peer, note);
     } else if (peer->crashed_sender != 0) {
         (void)error_set(note, 0, "has missed messages from the crashed peer on node %" PRIu64,
                 peer->crashed_sender);

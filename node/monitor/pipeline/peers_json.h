@@ -15,6 +15,9 @@ void pipeline_peers_write(
 void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stage,
         const struct pipeline_node *node, struct json_object *row);
 
+/* Writes, for example, "crashed 5.0 s ago with exit code 1". */
+void pipeline_describe_crashes(const struct pipeline_peer *peer, struct error *note);
+
 /* Writes a sentence about the peer, which is empty if there is nothing to report. */
 void pipeline_peer_note(const struct node *n, const struct pipeline_peer *peer, struct error *note);
 
