@@ -8,10 +8,10 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
-#include "node/monitor/sampling/sample_json.h"
 #include "node/monitor/metrics/counters.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
+#include "node/monitor/sampling/sample_json.h"
 #include "shuffle/link/info.h"
 #include "shuffle/peers/progress.h"
 
@@ -344,7 +344,7 @@ static bool add_health(struct json_object *object, const struct node *n, struct 
 static void add_stage_verdict(struct json_object *object, const struct node *n, struct bytes name)
 {
     const struct sample *sample = n->sampling.latest;
-    size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
+    size_t count = sample_count_current(sample, n->now_ms);
     const char *state = "";
     const char *cause = NULL;
 

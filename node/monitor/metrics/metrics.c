@@ -443,7 +443,7 @@ static void put_backlogs(struct writer *w, const struct node *n)
 static void put_stage_states(struct writer *w, const struct node *n)
 {
     const struct sample *sample = n->sampling.latest;
-    size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
+    size_t count = sample_count_current(sample, n->now_ms);
     char cluster[LABEL_BYTES];
 
     put_family(w, "stage_state",
@@ -462,7 +462,7 @@ static void put_stage_states(struct writer *w, const struct node *n)
 static void put_stuck_peers(struct writer *w, const struct node *n)
 {
     const struct sample *sample = n->sampling.latest;
-    size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
+    size_t count = sample_count_current(sample, n->now_ms);
     char labels[2][LABEL_BYTES];
 
     put_family(
@@ -485,7 +485,7 @@ static void put_stuck_peers(struct writer *w, const struct node *n)
 static void put_stuck_times(struct writer *w, const struct node *n)
 {
     const struct sample *sample = n->sampling.latest;
-    size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
+    size_t count = sample_count_current(sample, n->now_ms);
     char cluster[LABEL_BYTES];
 
     put_family(w, "stage_stuck_seconds",

@@ -37,9 +37,12 @@ const struct sample_stage *sample_find(const struct sample *sample, const char *
                                     sizeof(sample->stages[0]), compare_name);
 }
 
-bool sample_is_current(const struct sample *sample, uint64_t now_ms)
+size_t sample_count_current(const struct sample *sample, uint64_t now_ms)
 {
-    return sample != NULL && now_ms - sample->taken_ms <= SAMPLE_EXPIRY_MS;
+    if (sample == NULL || now_ms - sample->taken_ms > SAMPLE_EXPIRY_MS) {
+        return 0;
+    }
+    return sample->stages_count;
 }
 
 static struct bytes cut_cause(struct bytes cause)

@@ -31,7 +31,7 @@ struct sample_stage {
     uint64_t backlog_bytes;
     uint64_t waiting_records;
     uint64_t processed_per_minute;
-    uint64_t stuck_ms; /* How long the peers' present stall, or that of `stuck_peer`, has lasted. */
+    uint64_t stuck_ms; /* How long the stage has been stalled, or `stuck_peer` unresponsive. */
     uint64_t wait_percent; /* The largest share of its time that a peer waits for another. */
     uint64_t alignment_ms; /* The longest of the peers' latest alignments. */
 };
@@ -49,8 +49,8 @@ void sample_free(struct sample *sample);
 /* Returns the stage, or NULL if the sample does not contain it or is NULL. */
 const struct sample_stage *sample_find(const struct sample *sample, const char *name);
 
-/* Returns false if the sample is NULL or has expired. */
-bool sample_is_current(const struct sample *sample, uint64_t now_ms);
+/* Returns the number of stages, or 0 if the sample is NULL or has expired. */
+size_t sample_count_current(const struct sample *sample, uint64_t now_ms);
 
 /* Diagnoses the stages of a completed view, and returns the text of their sample, which the caller
  * frees. If it would be longer than `bytes_max`, stages are left out, beginning with those that
