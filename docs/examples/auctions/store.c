@@ -167,7 +167,7 @@ void store_create_job(const struct store *store, uint64_t input_checksum)
     store_finish_file(store, head);
     store_sync_directory(store, draft.text);
 
-    /* A directory cannot replace one that has files, so only one first head is ever installed. */
+    /* Renaming onto a directory with files fails, so only one copy can create the job. */
     if (renameat(store->fd, draft.text, store->fd, "job") == 0) {
         warnx("the store was empty, so this is a new job");
     } else if (move(store, draft, unused)) {
