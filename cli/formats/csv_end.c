@@ -241,9 +241,6 @@ bool csv_end_has_irregular_quotes(const struct csv_end *e)
 
 void csv_end_drop(struct csv_end *e)
 {
-    if (e->at == 0 && !e->is_start_dropped) {
-        e->state = CSV_PLAIN; /* The dropped text was the beginning of a byte-order mark. */
-    }
     e->is_start_dropped = true;
     e->at = 0;
 }

@@ -45,7 +45,7 @@ bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size);
  * file escapes quotes in another way. */
 bool csv_end_has_irregular_quotes(const struct csv_end *e);
 
-/* Reports that the caller has discarded the text so far, which did not contain the record's end. */
+/* Reports that the caller has discarded the parsed text, which did not contain the record's end. */
 void csv_end_drop(struct csv_end *e);
 
 /* Begins the next record. */

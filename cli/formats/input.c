@@ -131,7 +131,8 @@ static bool find_end(struct input *in, size_t *size)
 }
 
 /* Handles the uncommon cases: a record that is incomplete, too long, or being skipped. A skipped
- * record is discarded as it arrives. */
+ * record is discarded as it is parsed. The scanner does not parse an incomplete byte-order mark,
+ * which therefore stays in the buffer. */
 static enum input_status check_unfinished(struct input *in, bool has_end, size_t *size)
 {
     if (*size > in->line_max && !in->is_skipping) {
@@ -140,7 +141,7 @@ static enum input_status check_unfinished(struct input *in, bool has_end, size_t
     if (has_end) {
         return INPUT_RECORD;
     }
-    if (in->is_skipping) {
+    if (in->is_skipping && in->csv.at > 0) {
         in->start = in->end;
         csv_end_drop(&in->csv);
         *size = 0;
