@@ -22,6 +22,9 @@ SHORT_RANGES = {
     r"a (?:whole number|number|duration|size) between (\S+) and (\S+)": r"\1 to \2",
     r"(?:text|a path) of at most": "up to",
     r"an IP address and a port, (?:as in|such as) [^,]+": "`IP:PORT`",
+    r"host:port, with a host name .*": "`HOST:PORT`",
+    r"id@address:port, with an IP address that has no": "`ID@IP:PORT`, without an",
+    r"an IP address that other nodes can reach, with or without a port": "`IP[:PORT]`",
 }
 
 
