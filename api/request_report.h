@@ -1,6 +1,6 @@
 /* The report of an exactly-once sink: its directory, its backlog and its latest error.
  *
- * A report occurs as JSON in the request `status` (docs/reference/requests.md), in the rows of
+ * A report occurs as JSON in the request `status` (docs/internals/local.md), in the rows of
  * `info` and `pipeline`, and in the KV entries with which nodes gossip about backlogs. To add a
  * number, give it a member in struct request_progress and an entry in request_report_fields. */
 #pragma once

@@ -117,7 +117,7 @@ struct weft_sink *weft_sink_attach_since(
 /* Attaches a committing sink with the format WEFT_WHOLE that shares the node's keys with other such
  * sinks. `number` is the sink's number before it was left out, or 0. `ended` is the number of its
  * sources that had ended when it detached, as reported by the request `status`. Nodes of earlier
- * releases close the connection; see the request `outcome` in docs/reference/requests.md. */
+ * releases close the connection; see "Older nodes" in docs/internals/local.md. */
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
         uint32_t number, uint64_t since, uint32_t ended);
 

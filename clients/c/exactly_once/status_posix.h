@@ -1,5 +1,5 @@
 /* Status reports: tell the node what a program is doing, so that `weft info` and `weft stages` can
- * show it. See the request `status` in docs/reference/requests.md.
+ * show it. See the request `status` in docs/internals/local.md.
  *
  * A status is only informative, so it is not an error if there is no node, or if the node is too
  * old for the request.

@@ -1,6 +1,6 @@
 /* Tells the node that a source is running, and later that it has stopped or failed, so that
  * `weft stages` can tell a crash from a clean stop. See `source_status` in
- * docs/reference/requests.md.
+ * docs/internals/local.md.
  *
  * Each report has its own connection, because the node does not read the socket of a paused source.
  * A report never waits, and it is not an error if there is no node, or if the node is too old.

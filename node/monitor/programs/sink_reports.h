@@ -1,6 +1,6 @@
 /* The table of reports: the backlog and the errors of the sinks on this node.
  *
- * A sink reports with the request `status` (docs/reference/requests.md), and the node keeps the
+ * A sink reports with the request `status` (docs/internals/local.md), and the node keeps the
  * latest report for each stage and directory. A report is stale once its program has disconnected,
  * or has been silent for NODE_REPORT_STALE_MS. A stale report disappears unless it has a backlog,
  * an error or records that were set aside. Then it stays until it is replaced or forgotten, or its

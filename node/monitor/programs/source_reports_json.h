@@ -1,7 +1,7 @@
 /* The table of sources: which named sources have crashed, and the errors of all sources.
  *
  * A node cannot tell from a closed connection whether a source was stopped or has crashed. A source
- * therefore reports with the request `source_status` (docs/reference/requests.md) that it is
+ * therefore reports with the request `source_status` (docs/internals/local.md) that it is
  * running, and later that it has stopped or failed. A source that disappears between the two has
  * crashed. A client of an earlier release reports nothing, so it never appears to have crashed.
  *

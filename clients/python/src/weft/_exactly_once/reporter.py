@@ -1,4 +1,4 @@
-"""What a committing sink tells its node about itself (`status` in docs/reference/requests.md)."""
+"""What a committing sink tells its node about itself (`status` in docs/internals/local.md)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Tells the node that a source is running, and later that it has stopped or failed, so that
 `weft stages` can tell a crash from a clean stop. See `source_status` in
-docs/reference/requests.md."""
+docs/internals/local.md."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ _log = logging.getLogger("weft")
 
 
 class Fault(enum.Enum):
-    """The kinds of faults. The node has a remedy for each (docs/reference/requests.md)."""
+    """The kinds of faults. The node has a remedy for each (docs/internals/local.md)."""
 
     DATABASE = "database"
     FUNCTION = "function"
