@@ -31,14 +31,13 @@ INTRODUCTION = """\
 
 # Python reference
 
-If you are new to the library, read [the guide](../../clients/python/README.md) first. Python's
-`help()` also shows the type of each argument. The rules for [timeouts](#timeouts),
-[threads](#threads-and-processes), [signals](#ctrl-c-and-other-signals) and [asyncio](#weftaio) have
-their own sections."""
+Begin with [the guide](../../clients/python/README.md). The rules for [errors](#errors),
+[timeouts](#timeouts), [threads](#threads-and-processes), [signals](#ctrl-c-and-other-signals) and
+[asyncio](#weftaio) follow the classes."""
 
 
 def public_members(parent: griffe.Object) -> list[griffe.Object]:
-    """Returns the members that get a heading. Attributes other than properties get none, because
+    """Returns the members to describe. Attributes other than properties are omitted, because
     the docstring of their class describes them."""
     members = [member.final_target if member.is_alias else member
                for name, member in parent.members.items()
@@ -67,9 +66,7 @@ def parameters(function: griffe.Object) -> Iterator[str]:
 
 
 def signature(member: griffe.Object) -> str:
-    """Returns an indented code block that shows how to call a function, or a property's type."""
-    if member.is_attribute:
-        return f"    {member.name}: {member.annotation}"
+    """Returns an indented code block that shows how to call a function."""
     line = f"{member.name}({', '.join(parameters(member))})"
     if str(member.returns) != "None":
         line += f" -> {member.returns}".replace("builtins.", "")
@@ -86,16 +83,36 @@ def docstring(member: griffe.Object) -> str:
     return str(member.docstring.value)
 
 
+def is_error(member: griffe.Object) -> bool:
+    return bool(member.name.endswith("Error"))
+
+
+def list_item(member: griffe.Object) -> str:
+    """Describes a property with its type, or an exception with its base classes."""
+    types = member.bases if member.is_class else [member.annotation]
+    text = f"- `{member.name}` (`{', '.join(map(str, types))}`): {docstring(member)}"
+    return textwrap.fill(text, WIDTH, subsequent_indent="  ", break_on_hyphens=False)
+
+
 def describe(member: griffe.Object, path: str, level: int) -> Iterator[str]:
     """Yields the paragraphs about a member, and about its own members."""
     text, heading, sections = docstring(member).partition("\n\n## ")
     yield f"{'#' * level} `{path}`"
-    if member.is_function or member.is_attribute:
+    if member.is_function:
         yield signature(member)
     yield text
     children = public_members(member) if member.is_module or member.is_class else []
+    properties = [child for child in children if child.is_attribute]
+    errors = [child for child in children if is_error(child)]
+    if properties:
+        yield "\n".join(map(list_item, properties))
     for child in children:
-        yield from describe(child, f"{path}.{child.name}", level + 1)
+        if child not in properties + errors:
+            yield from describe(child, f"{path}.{child.name}", level + 1)
+    if errors:
+        yield "## Errors"
+        yield "Base classes are in parentheses."
+        yield "\n".join(map(list_item, errors))
     if sections:
         yield heading.lstrip() + sections
 
@@ -106,7 +123,8 @@ def main() -> None:
     modules = [weft, weft["postgres"], weft["sqlalchemy"], weft["django"]]
     contents = "\n".join(
         f"- {link(module.path)}: "
-        + ", ".join(link(f"{module.path}.{member.name}") for member in public_members(module))
+        + ", ".join(link(f"{module.path}.{member.name}") for member in public_members(module)
+                    if not is_error(member))
         for module in modules)
     paragraphs = [text for module in modules for text in describe(module, module.path, 2)]
     # Describing all members checks that they have docstrings.

@@ -1,50 +1,60 @@
 """Use a Weft node from Python.
 
-Call `connect()`, and then open [peers](#weftnodepeers), a [group](#weftnodegroup), a source or a
-sink. A server that only sends records needs just a [`Producer`](#weftproducer).
+Call `connect()`, and then open peers, a group, a source or a sink. Pass each record or key as
+bytes, or as a str, which is encoded as UTF-8. Receivers and `key` functions get records as bytes.
 
 ## Timeouts
 
-Every call that waits accepts a `timeout` in seconds, and raises `TimeoutError` when it expires. A
-call that times out or is cancelled loses nothing, and you can repeat it. Only
-[`Producer.send()`](#weftproducersend) differs, because a second call sends a second record.
+Times are in seconds. By default, requests to the node and calls of a producer raise `TimeoutError`
+after 30 seconds, and other calls wait indefinitely. A call without a `timeout` uses the attribute
+`timeout` of its object. In a loop, the limit applies to each item.
 
-By default, requests and producers wait for 30 seconds, and other calls wait indefinitely. The
-`timeout` with which you open a source or a group limits only the wait for its sinks or members. To
-limit its later calls, including the end of the `with` block, set `source.timeout` or
-`group.timeout`.
+You can safely repeat a call that has timed out, except that [`Producer.send()`](#weftproducersend)
+and [`fan_out_barrier()`](#weftpeersfan_out_barrier) may then send duplicates.
+
+The `timeout` with which you open a source or a group limits only the wait for its sinks or members.
+To limit later calls and the end of the `with` block, set `source.timeout` or `group.timeout`.
 
 If the end of a source's `with` block times out, the source fails, and its last records may or may
-not have been delivered. To keep waiting instead, call `close()` inside the block, and repeat that
-call after each `TimeoutError`.
+not have been delivered. To keep waiting instead, call `close()` inside the block, and repeat it
+after each `TimeoutError`.
 
 ## Threads and processes
 
-Threads can share nodes, producers, sources and sinks, but only one thread may iterate over a given
-`Batches`. After a fork, the child can keep using nodes and producers, and must open its own
-sources, sinks and batches. [Peers](#weftpeers) and [groups](#weftgroup) have rules of their own for
-threads and signals.
+| Object | Use by several threads | Use in a forked child |
+|---|---|---|
+| `Node`, `Producer` | Allowed | Allowed |
+| `Source`, `Sink` | Allowed | Not allowed |
+| `Batches` | Only one may iterate. | Not allowed |
+| `Peers` | All may send, but only one may receive. | Not allowed |
+| `Group` | One at a time may call it, but any may close it. | Not allowed |
 
-A `__del__` method may close Weft's objects while the program exits. If the exit has stopped one of
-your daemon threads in the middle of a call, further calls of that source, sink or peer raise
-`RuntimeError`. You can still close the sink or peer.
+A process that skips `atexit` functions, such as a child of `multiprocessing`, must itself close the
+producers and peers that it has opened.
+
+A `__del__` method may close Weft's objects while the program exits. However, Python may by then
+have stopped a daemon thread inside a call to a source, sink or peer. Further calls to that object
+raise `RuntimeError`, although a sink or peer can still be closed.
 
 ## Ctrl-C and other signals
 
-A source remains usable after `KeyboardInterrupt`, or any other exception from a signal handler. If
-you catch the exception inside the `with` block, the end of the block delivers exactly the first
-`source.sent` records. If the exception leaves the block, the source fails.
+A signal handler may send to a source, call `Peers.leave()`, and close a source, a group, `Peers`, a
+sink, `Batches` or `Changes`. A `send()` whose source is closed by a handler either succeeds or
+raises `WeftError`.
 
-A signal can interrupt `send_many()` after it has taken a record from your iterator, but before it
-has sent that record. If a record may have been dropped, repeating the call raises an error.
+When a handler raises an exception, such as `KeyboardInterrupt`, the effect depends on the object
+that was in use:
 
-A sink or watch (`Changes`) remains usable if a signal handler raises an exception during a wait. If
-the exception interrupts the handling of received data, or a callback such as `on_mark`, the next
-call raises an error that reports the interruption. You must then open a new sink, watch or source.
+- A source remains usable if you catch the exception inside its `with` block, and delivers exactly
+  the first `source.sent` records. An interrupted `send_many()` may have taken a record from your
+  iterator without sending it, in which case repeating the call raises an error.
+- `Peers` remains usable. An interrupted send has sent its whole record or nothing.
+- A group that was waiting fails.
+- A `Sink` or `Changes` that was waiting remains usable.
 
-A signal handler may send records, and may call `close()` on a source, a sink, a watch or batches.
-Closing a source delivers its records as usual. An interrupted `send()` either succeeds or raises
-`WeftError`. Any later use of the closed object raises `WeftError`."""
+If the exception interrupts a callback or the decoding of received data, the source, sink or
+`Changes` fails on its next call.
+"""
 
 import sys as _sys
 

@@ -49,12 +49,11 @@ _CHECK_WITHOUT_READER_S = 0.002
 
 def connect(path: Union[str, os.PathLike[str], None] = None, timeout: float = 30.0,
             wait: float = 10.0) -> Node:
-    """Connects to the node on this machine.
+    """Connects to the node on this machine, and waits up to `wait` seconds for it to start.
 
-    - `path` is the node's socket. If you omit it, Weft uses `$WEFT_NODE_SOCKET`, or else the socket
-      configured in the file `$WEFT_CONFIG`, or else the default path.
-    - `timeout` is the default time limit of each request.
-    - `wait` is the number of seconds to wait for a node that is still starting."""
+    `path` is the node's socket. If you omit it, Weft uses `$WEFT_NODE_SOCKET`, or else the socket
+    configured in the file `$WEFT_CONFIG`, or else the default path.
+    """
     node = Node(socket_path(path), timeout)
     run(_steps.wait_for_node(node.path, min(wait, timeout)), deadline_of(timeout),
         lambda: f"the node at {node.path} is not responding")
@@ -64,13 +63,8 @@ def connect(path: Union[str, os.PathLike[str], None] = None, timeout: float = 30
 # --- requests ---
 
 class Node:
-    """The local node, which `connect()` returns.
-
-    Each request uses its own connection, so the node may restart between two requests.
-
-    - `kv` is the [KV store](#weftkeys).
-    - `path` is the node's socket.
-    - `timeout` limits each request, such as `info()`, that has no timeout of its own."""
+    """The local node. This object remains usable when the node restarts. Its attribute `kv` is the
+    [KV store](#weftkeys), and `path` is the node's socket."""
 
     def __init__(self, path: str, timeout: float) -> None:
         self.path = path
@@ -78,8 +72,7 @@ class Node:
         self.kv = Keys(self)
 
     def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
-        """Sends any [JSON request](requests.md) with the given fields, and returns
-        the decoded answer."""
+        """Sends any [JSON request](requests.md), and returns the decoded answer."""
         return run(_steps.call(self.path, command, fields),
                    deadline_of(self.timeout if timeout is None else timeout),
                    lambda: f"the node did not answer {command} in time")
@@ -93,34 +86,28 @@ class Node:
         return dict(self.call("health", timeout))
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
-        """Waits until at least `wait` cluster members are active, and returns all members. Each
-        member is a dict with fields such as `id` (a string), `state` and `live`."""
+        """Returns all of the cluster's [members](requests.md#members), once at least `wait` of them
+        are active."""
         return list(self.call("members", timeout, wait=wait))
 
     def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Takes a [checkpoint](delivery.md#checkpoints), and returns a dict that describes it.
-        **An aborted checkpoint raises no exception**, so check that `outcome` is "committed"."""
+        """Takes a [checkpoint](delivery.md#checkpoints). **An aborted checkpoint raises no
+        exception**, so check that the result's `outcome` is "committed"."""
         return dict(self.call("barrier", timeout))
 
     def owner(self, stage: str, key: Union[bytes, str],
               timeout: Optional[float] = None) -> dict[str, Any]:
-        """Returns a dict that describes the key's destination.
-
-        - `partition` is the key's partition, and `partitions` is the number of partitions. Both are
-          None if the stage has no fixed partitions.
-        - `node` and `node_name` identify the node that holds the key. Both are None while no node
-          holds it."""
+        """Returns the [node and partition](requests.md#owner) that receive this key."""
         return dict(self.call("owner", timeout, **owner_fields(stage, key)))
 
     def events(self, timeout: Optional[float] = None) -> Changes:
-        """Returns the [`Changes`](#weftchanges) of members, KV entries and checkpoints."""
+        """Yields the changes of members, KV entries and checkpoints."""
         return Changes(_steps.Changes(self.path, "events", {}), timeout)
 
     def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
-        """Returns [`Changes`](#weftchanges), which yields every node's KV entries whose names begin
-        with `prefix`, and then their changes. Each change has the fields `node` ([a
-        string](#weftkeys)), `key` and `value`. The value is None when the entry was deleted or has
-        expired, or its node has stopped."""
+        """Yields all nodes' KV entries whose names begin with `prefix`, and then each change to
+        them. An entry's `value` is None if the entry was deleted or has expired, or if its node has
+        stopped."""
         return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
 
     @either_order(TIMEOUT_FIRST, TIMEOUT_LAST)
@@ -131,23 +118,17 @@ class Node:
                name: Optional[str] = None, to: Union[int, str, None] = None) -> Source:
         """Opens a [`Source`](#weftsource), which sends records to a stage.
 
-        - `name` makes this a [named source](sources.md#named-sources), which can resume after a
-          crash. Your program must
-          [skip its committed records](sources.md#writing-a-source-that-resumes).
-        - `key` is a function that receives a record as bytes, and returns its key as bytes or a str
-          (encoded as UTF-8). By default, the key is the whole record, without a leading byte-order
-          mark or a trailing carriage return. You can compute [the same keys as
-          `weft send`](files.md#the-same-keys-in-python).
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
-        - `timeout` limits [only the wait for sinks](#timeouts).
-        - `to` is the id of a node whose at-most-once sink [receives all
-          records](delivery.md#sending-to-one-node), whatever their keys are.
-        - `on_mark` is called with a [`Mark`](#weftmark) when a
-          [checkpoint](delivery.md#checkpoints) passes through the source, and `on_outcome` is
-          called with its [`Outcome`](#weftoutcome).
-
-        Hashing the results of `key` is slow without the package `xxhash` or the system's
-        libxxhash."""
+        - `key(record)` returns a record's key. The default key is the whole record, without a
+          leading byte-order mark or a trailing carriage return. Install `xxhash` or libxxhash to
+          hash your own keys faster.
+        - `name` lets the source resume after a crash. Your program must
+          [skip the committed records](sources.md#writing-a-source-that-resumes).
+        - `to` is the id of a node whose at-most-once sink
+          [receives all records](delivery.md#sending-to-one-node).
+        - `on_mark(mark)` is called when a [checkpoint](delivery.md#checkpoints) reaches the source,
+          and `on_outcome(outcome)` when its result is known.
+        """
         return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name, to),
                       timeout)
 
@@ -155,18 +136,16 @@ class Node:
              on_mark: Optional[Callable[[Mark], None]] = None,
              on_outcome: Optional[Callable[[Outcome], None]] = None,
              timeout: Optional[float] = None, workers: int = 1) -> Sink:
-        """Opens a [`Sink`](#weftsink), which receives records
-        [at most once](delivery.md#at-most-once-delivery).
+        """Opens a sink that receives records [at most once](delivery.md#at-most-once-delivery).
 
-        - `sources` is the number of sources to wait for. The input ends when that many have
-          finished and no other source is still sending. With 0, it never ends.
-        - `timeout` limits the wait for each record.
-        - `workers` is the number of processes on this node that open a sink of the stage. A value
-          above 1 stops keys from moving between the processes, as
-          [`--workers`](delivery.md#at-most-once-delivery) does.
-        - `on_mark` is called with a [`Mark`](#weftmark) between the records before and after a
-          [checkpoint](delivery.md#checkpoints). The checkpoint waits until `on_mark` returns.
-        - `on_outcome` is called with the checkpoint's [`Outcome`](#weftoutcome)."""
+        - `sources` is the number of sources to wait for. The input ends once that many have
+          finished and no other source is sending. With 0, it never ends.
+        - `workers` is the number of processes on this node that open a sink of the stage. Setting
+          it stops keys from moving between them.
+        - `on_mark(mark)` is called when you have received all records before a
+          [checkpoint](delivery.md#checkpoints), and delays the checkpoint until it returns.
+          `on_outcome(outcome)` receives the checkpoint's result.
+        """
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
                     timeout)
 
@@ -175,42 +154,35 @@ class Node:
                 sources: Union[int, Iterable[str]] = 1, timeout: Optional[float] = None,
                 max_bytes: int = MAX_BYTES, partition: Optional[tuple[int, int]] = None,
                 commit_interval: float = INTERVAL_S) -> Batches:
-        """Returns a stage's records in numbered [`Batches`](#weftbatches). To process them exactly
-        once, follow [three rules](sinks.md#batches). See [the SQLite recipe](../recipes/sqlite.md).
+        """Opens a [batch reader](#weftbatches), which processes records exactly once if you follow
+        [three rules](sinks.md#batches).
 
-        - `directory` holds the batches that you have not processed yet. It belongs to this stage,
-          and only one program can use it at a time.
-        - `after` is a function that returns the stored number of the last batch that you processed,
-          or 0 if there is none. You receive only later batches. The function is called in your own
-          thread once the directory is locked.
-        - `sources` lists the names of the [job's sources](jobs.md), and the loop ends
-          after their last batch. With `sources=0`, the loop runs forever, even while its node
-          restarts. Any other number is [how many sources must finish](jobs.md#counted-jobs).
-        - `timeout` limits the wait for each batch.
-        - `max_bytes` limits the [size of the directory](sinks.md#when-a-directory-is-full).
+        - `directory` stores up to `max_bytes` of unprocessed batches. It serves one stage, and one
+          program at a time.
+        - `after()` returns the number of the last batch that you processed, or 0 if there is none.
+          Weft calls it in your thread after locking the directory, and delivers only later batches.
+        - `sources` is the number of [sources that must finish](jobs.md) before the loop ends, or a
+          list of their names. With 0, the loop runs forever.
         - `partition=(2, 3)` selects [fixed partition](sinks.md#fixed-partitions) 2 of 3.
-        - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
-          seconds. 0 selects the shortest interval."""
+        - `commit_interval=0` selects the shortest
+          [commit interval](delivery.md#the-commit-interval).
+        """
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
         return Batches(reader, timeout)
 
     def peers(self, stage: str, timeout: Optional[float] = None, *, align: bool = False,
               watch: bool = False, pace: bool = False) -> Peers:
-        """Opens a [`Peers`](#weftpeers) handle, which exchanges messages with the programs that
-        have opened this stage on other nodes. See [Peers](peers.md) for an example.
-
-        `timeout` is the default time limit of the handle's calls. With `align`, each barrier
-        [pauses its sender](peers.md#aligning-barriers) until `resume()`. With `watch`, the messages
-        "joined" and "left" [report each change](peers.md#watching-the-list) of the list of peers.
-        With `pace`, senders [cannot get far ahead](peers.md#pacing) of this program, so barriers
-        arrive quickly."""
+        """Makes this program one of the stage's [peers](peers.md). The options turn on
+        [barrier alignment](peers.md#aligning-barriers),
+        [messages about peers that join or leave](peers.md#watching-the-list), and
+        [pacing](peers.md#pacing)."""
         return Peers(self.path, PeerCore(stage, align, watch, pace), timeout, self.timeout)
 
     def register_peer(self, node: NodeId, address: str,
                       timeout: Optional[float] = None) -> None:
-        """Tells the local node to reach the member `node` at an [address](peers.md#addresses) such
-        as "192.0.2.7:7742". The address applies until you replace it or the local node stops."""
+        """Tells the local node to reach `node` at an [address](peers.md#addresses) such as
+        "192.0.2.7:7742"."""
         self.call("register_peer", timeout, node=str(node_id(node)),
                   address=check_text(address))
 
@@ -218,61 +190,57 @@ class Node:
               on_record: Optional[Callable[[int, bytes], object]] = None,
               timeout: Optional[float] = None,
               on_wait: Optional[Callable[[str], object]] = None) -> Group:
-        """Opens this program's member of a [`Group`](#weftgroup) of `size` programs.
-        See [Groups](groups.md) for an example.
+        """Makes this program a member of a [group](groups.md) of `size` programs, by default
+        `$WEFT_GROUP_SIZE`.
 
-        - A `size` of 0 stands for `$WEFT_GROUP_SIZE`, which `weft dev` sets.
-        - `on_record` is called with the sender's rank and the record. It [must not send or
-          wait](groups.md#rules), and cannot be `async`. Without this callback, any arriving record
-          fails the group. `exchange()` and `allreduce()` do not need it.
-        - `timeout` limits only the wait for the other members to join.
-        - `on_wait` is called after one second of waiting for a member, with a sentence that names
-          the member. When the wait ends, `on_wait` is called again with an empty string, unless the
-          wait was for members to join."""
+        - `on_record(rank, record)` receives each record with its sender's rank. It
+          [must not send or wait](groups.md#rules), and cannot be `async`. Without this callback, an
+          arriving record fails the group, but `exchange()` and `allreduce()` work.
+        - `on_wait(text)` is called after a second of waiting for another member, with a description
+          of the wait. In a group that has already formed, it is also called with an empty string
+          when the wait ends.
+        """
         return Group(self.path, name, size, on_record, on_wait, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
                         on_outcome: Callable[[Outcome], None], sources: int = 1,
                         on_header: Optional[Callable[[str], None]] = None,
                         timeout: Optional[float] = None, since: Optional[int] = None) -> Sink:
-        """Opens a sink for a program that stores its pending records itself. Most programs should
-        use `batches` instead. A node accepts only one such sink per stage, and the program must
-        follow [the rules of the local protocol](../internals/local.md#exactly-once-sinks).
+        """Opens an exactly-once sink for a program that stores uncommitted records itself,
+        following [the local protocol](../internals/local.md#exactly-once-sinks). Most programs
+        should use `batches()` instead. A node accepts one such sink per stage.
 
-        - `on_mark` must store all earlier records durably before it returns.
-        - `on_outcome` receives an [`Outcome`](#weftoutcome). Use the stored records only if its
-          `state` is "committed".
-        - `on_header` is called with the header of CSV records.
-        - `sources` and `timeout` have the same meaning as for `sink`.
-        - `since` is for a program that restarts before its sources have finished. Before you
-          first open the sink, send the JSON request `outcome` with `node.call()`. Its answer
-          contains an epoch in the field `decided`. Save that epoch, and pass it as `since` on
-          every start. Named sources that have finished since that epoch count towards `sources`."""
+        - `on_mark` must store all earlier records durably before it returns. Use them only after
+          `on_outcome` has received the state "committed".
+        - `on_header` receives the CSV header.
+        - `since` is an epoch. Named sources that have finished since then count towards `sources`,
+          so a restarted program does not wait for them again. Save
+          `node.call("outcome")["decided"]` before you first open the sink, and pass it on every
+          start.
+        """
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
                                           is_committing=True, since=since), timeout)
 
 
 class Keys:
-    """The [KV store](kv.md), which is available as `node.kv`. The name (`key`) and the value of an
-    entry must be str, and any other type raises `TypeError`. **The field `node` of an entry is a
-    string**, whereas peers and groups return node ids as integers, so write
-    `int(entry["node"]) in peers.list()`."""
+    """The [KV store](kv.md), available as `node.kv`. An entry is a dict whose fields `node`, `key`
+    and `value` are strings. **Peers and groups return node ids as integers**, so compare them with
+    `int(entry["node"])`."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
 
     def get(self, key: str, node: Optional[int] = None,
             timeout: Optional[float] = None) -> Optional[str]:
-        """Returns the value, or None if there is no such entry. `node` is the id of the entry's
-        owner, which by default is this node."""
+        """Returns the value that `node` (by default the local node) has published, or None."""
         rows = self._node.call("kv_ls", timeout, prefix=check_text(key),
                                node=None if node is None else str(node))
         return next((row["value"] for row in rows if row["key"] == key), None)
 
     def set(self, key: str, value: str, timeout: Optional[float] = None,
             keep: bool = False) -> None:
-        """Sets an entry of this node. The entry outlives this program. With `keep=True`, it also
-        survives a restart of the node."""
+        """Sets an entry of this node. With `keep=True`, the entry survives a restart of the
+        node."""
         self._node.call("kv_set", timeout, key=check_text(key), value=check_text(value),
                         **{"keep": True} if keep else {})
 
@@ -282,15 +250,14 @@ class Keys:
 
     def list(self, prefix: str = "", node: Optional[int] = None,
              timeout: Optional[float] = None) -> list[dict[str, Any]]:
-        """Returns the entries whose names begin with `prefix`, as dicts that include `node`, `key`
-        and `value`. `node` is the id of one node, or None for all live nodes."""
+        """Returns the entries whose names begin with `prefix`, from `node` or by default from all
+        live nodes."""
         return list(self._node.call("kv_ls", timeout, prefix=check_text(prefix),
                                     all=node is None, node=None if node is None else str(node)))
 
 
 class Changes:
-    """The iterator that `node.watch()` and `node.events()` return. Each change is a dict. The
-    attribute `timeout` limits the wait for each change."""
+    """The iterator of dicts that `node.watch()` and `node.events()` return."""
 
     def __init__(self, steps: _steps.Changes, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -352,12 +319,11 @@ class _Stream:
 
 
 class Source(_Stream):
-    """Sends records to a stage. `node.source()` returns it.
+    """Sends records to a stage.
 
-    **Always close a source**, with a `with` block or with `close()`. The end of the block waits
-    until all records are acknowledged. If the block raises an exception instead, the sinks are told
-    that the source failed. A source that is never closed drops its unacknowledged records, and
-    causes a `RuntimeWarning`."""
+    **Always close a source**, with a `with` block or `close()`, or it drops its unacknowledged
+    records. If the block raises an exception, the sinks are told that the source failed.
+    """
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
         self.timeout: Optional[float] = None
@@ -401,14 +367,13 @@ class Source(_Stream):
 
     @property
     def sent(self) -> int:
-        """The number of records accepted so far, including by calls that later failed."""
+        """The number of records queued so far, including by calls that later failed."""
         return self._stream.count
 
     @property
     def acknowledged(self) -> int:
-        """The number of acknowledged records, which is final once the source has ended. On an
-        exactly-once stage, it counts this source's committed records. On an at-most-once stage, it
-        is 0 until the end. Reading it never waits."""
+        """The number of this source's committed records. On an at-most-once stage, it is 0 until
+        the source ends, and then the number that sinks have accepted."""
         if self._steps.link is not None and not self._lock.is_owned():
             with contextlib.suppress(Abandoned):
                 self._receive_now()
@@ -418,21 +383,15 @@ class Source(_Stream):
         return deadline_of(self.timeout if timeout is None else timeout)
 
     def send(self, record: Record, timeout: Optional[float] = None) -> None:
-        """Sends one record, which is bytes, or a str that is encoded as UTF-8. A trailing line feed
-        is not removed.
-
-        The call queues a copy of the record, which is sent within 0.1 s. If the call times out, the
-        record was not queued."""
+        """Queues a copy of the record (bytes or a str), which is sent within 0.1 s. A trailing line
+        feed is not removed."""
         if not self._stream.is_collecting:
             self._do(self._steps.prepare, self._deadline(timeout))
         self._lock.call(self._add, record)
 
     def send_many(self, records: Iterable[Record], timeout: Optional[float] = None) -> None:
-        """Sends records as the iterable yields them. Passing a list is several times faster than
-        passing an iterator.
-
-        After a timeout, repeat the call with the same iterator, or with a list of the same records.
-        The source sends only the records that it has not accepted yet."""
+        """Sends the records of an iterable. A list is several times faster than an iterator. After
+        a timeout, pass the same iterator or list again, and the call continues where it stopped."""
         if isinstance(records, (list, tuple)):
             self._send_list(records, self._deadline(timeout))
         else:
@@ -467,12 +426,9 @@ class Source(_Stream):
             raise
 
     def set_position(self, position: bytes) -> None:
-        """Declares that all records before `position` in the input have been sent. The
-        [position](sources.md#resume-from-a-position) is committed together with those records.
-
-        This method does not wait for the node, and may be called after every record. A resumed
-        source ignores this call until you send a record, so you may call it while you skip
-        committed records."""
+        """Declares that you have sent all records before this
+        [position](sources.md#resume-from-a-position) in your input. The call never waits. You may
+        call it after every record, even while you skip committed records."""
         self._steps.check()
         self._lock.call(self._set_position, position)
 
@@ -516,20 +472,13 @@ class Source(_Stream):
         self._do(self._steps.flush, self._deadline(timeout))
 
     def wait_for_commit(self, timeout: Optional[float] = None) -> None:
-        """Waits until all records that were sent before this call are committed. The source stays
-        open. Threads that share a source can send and wait at the same time, and one
-        [commit](delivery.md#the-commit-interval) confirms all their records.
+        """Waits until all records sent so far are committed. Other threads can keep sending
+        meanwhile. On an at-most-once stage, the call raises `WeftError`.
 
-        | Exception | Meaning |
-        |---|---|
-        | `TimeoutError` | The records may still be committed. The source remains usable. |
-        | `StreamError` | The source has failed. Its first `error.records` records are committed. |
-        | `WeftError` | The stage is at-most-once and has no commits. The source remains usable. |
+        After a `TimeoutError` or `StreamError`, the records may still be committed.
 
-        After a `StreamError`, records beyond `error.records` may be committed too.
-
-        The first call starts a thread that reads from the node. From then on, that thread may call
-        `on_mark` and `on_outcome`."""
+        Once you have called this method, `on_mark` and `on_outcome` may run in a background thread.
+        """
         deadline, count, wakeup = self._deadline(timeout), self._stream.count, Wakeup()
         try:
             self._steps.commit_waiters.add(wakeup.notify)
@@ -618,16 +567,12 @@ def _flush_often(source_of: Callable[[], Optional[Source]],
 
 
 class Sink(_Stream):
-    """Iterates over records, each of which is bytes. `node.sink()` and `node.committing_sink()`
-    return it. The sink acknowledges the records that it has yielded when the program requests more.
-    If the program leaves a loop early, its next loop resumes with the following record. The
-    attribute `timeout` limits the wait for each record.
+    """An iterator that yields each record once, even to several loops or threads. Requesting more
+    records acknowledges the earlier ones.
 
-    If a source was lost, the loop delivers the records that did arrive, and raises `StreamError` at
-    the end of the input. A sink with `sources=0` never reaches the end, so check `sink.lost`.
-
-    If threads share a sink, each record goes to one of them. The end of a `with` block closes the
-    sink."""
+    If a source was lost, the loop raises `StreamError` at the end of the input. With `sources=0`,
+    the input never ends, so check `lost`.
+    """
 
     def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -642,9 +587,8 @@ class Sink(_Stream):
 
     @property
     def sender(self) -> Optional[int]:
-        """The id of the node that sent the latest record or list of records. It is None before the
-        first record, and on an exactly-once stage. It is meaningful only if a single thread or task
-        reads the sink."""
+        """The id of the node that sent the latest record, or None on an exactly-once stage. It is
+        reliable only if a single thread or task reads the sink."""
         return self._steps.stream.sender
 
     def _next_batch(self) -> list[bytes]:
@@ -659,8 +603,7 @@ class Sink(_Stream):
         return []
 
     def batches(self) -> Iterator[list[bytes]]:
-        """Yields lists of records as they arrive. These lists are unrelated to the numbered batches
-        of `node.batches()`."""
+        """Yields lists of records as they arrive. It is unrelated to `node.batches()`."""
         return iter(self._next_batch, [])
 
     def __iter__(self) -> Sink:
@@ -678,8 +621,8 @@ class Sink(_Stream):
                 raise StopIteration
 
     def close(self) -> None:
-        """Acknowledges the processed records and closes the sink. If another thread is waiting for
-        records, or a signal handler calls this method, the call that reads records fails."""
+        """Acknowledges the processed records and closes the sink, as the end of a `with` block
+        does. A read in progress fails."""
         try:
             self._lock.call(_steps.SinkSteps.close, self._steps, deadline=0)
         except (Locked, Abandoned):

@@ -21,12 +21,8 @@ _new_tuple: Any = tuple.__new__  # This is twice as fast as the constructor of a
 
 
 class PeerError(WeftError):
-    """A message could not be sent to some peers, or may not have reached them.
-    See [the causes and their subclasses](peers.md#errors).
-
-    - `failed` maps each affected node's id to the reason.
-    - `timed_out` lists the nodes that are not in `failed`, but for which `fan_out_barrier()` was
-      still waiting at its timeout."""
+    """A message [may not have reached some peers](peers.md#errors). `failed` maps their node ids to
+    the reasons. `timed_out` lists any other nodes for which the call timed out."""
 
     def __init__(self, text: str, failed: dict[int, str]) -> None:
         super().__init__(text)
@@ -35,23 +31,24 @@ class PeerError(WeftError):
 
 
 class AbsentPeerError(PeerError):
-    """A `PeerError` for a peer that is unknown, has left, or cannot be reached."""
+    """The peer is unknown, has left, or cannot be reached."""
 
 
 class LostMessagesError(PeerError):
-    """A `PeerError` from `flush()`, which reports that messages may have been lost."""
+    """`flush()` has found that messages may have been lost."""
 
 
 class NodeStoppingError(PeerError):
-    """A `PeerError` for a send that the local node has refused because it is shutting down."""
+    """The local node refuses sends because it is shutting down."""
 
 
 class PausedSendersError(PeerError):
-    """A `PeerError` which reports that only paused senders have messages left after `leave()`."""
+    """After `leave()`, all remaining messages are from paused senders. Call `resume()` to receive
+    them."""
 
 
 class EndOfMessagesError(WeftError, EOFError):
-    """`recv()` and `drain()` raise this when the last message after `leave()` has been read."""
+    """After `leave()`, `recv()` or `drain()` has no more messages to return."""
 
 
 class Barrier(NamedTuple):

@@ -1,4 +1,4 @@
-"""The asyncio client, which has the same interface as the blocking client.
+"""The asyncio client, which has the interface of the blocking client, except for groups.
 
     import weft.aio
 
@@ -8,28 +8,21 @@
     async for record in node.sink("words"):
         print(record)
 
-Await every call that can wait, and iterate with `async for`. `set_position()` and the methods that
-return a source, a sink, batches or changes are not coroutines. These are the other differences:
+Await every call that can wait, and every method of `Peers` except `owner()`. Sources and sinks
+connect when you enter `async with`, or on their first call.
 
-- A `Producer` can be created before an event loop runs, and several loops may share it. The record
-  of a cancelled `send()` may still be committed.
-- Tasks may share a source or a sink, but only one task may iterate over a given `Batches`.
+- Cancelling a call or a source's `async with` block has the same effect as a [timeout](#timeouts).
+  Do not cancel `fan_out_barrier()`, because you would not learn which nodes it has reached.
+- A `TimeoutError` is also an `asyncio.TimeoutError`.
+- A `Producer` can be created before an event loop runs, and several loops may share it.
+- Tasks may share a source or a sink, but not `Batches`.
+- Open peers with `async with`. Sends to one peer keep the order in which their tasks began them.
 - Read a source's `committed`, `position` and `skip` inside `async with`.
-- `send_many()` also accepts an asynchronous iterable, and the argument `after` of `batches()` may
-  be a coroutine function.
+- `send_many()` accepts an asynchronous iterable, and the argument `after` of `batches()` may be a
+  coroutine function.
 - `Changes` has `aclose()` instead of `close()`.
-- Use `async with node.peers(stage) as peers`, and await all of its methods except `owner()`.
-  Sends to one peer keep the order in which their tasks began them. A cancelled `fan_out_barrier()`
-  may have reached some of its nodes. Pass a `timeout` instead of cancelling, because the resulting
-  error lists the unreached nodes.
-- There are no groups.
-
-Cancelling a call or a source's `async with` block has the same effect as a [timeout](#timeouts).
-
-Sources and sinks attach to their stage when you enter `async with`, or on their first call. A call
-that times out raises an error that is both a `TimeoutError` and an `asyncio.TimeoutError`.
-To stop on a signal, use `loop.add_signal_handler()` to start a task that closes the sources, sinks
-and batches."""
+- To stop on a signal, use `loop.add_signal_handler()` to start a task that closes Weft's objects.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,5 @@
-"""PostgreSQL workers whose function uses Django's models.
-
-This module needs Django 4.2 or later with psycopg 3. It opens its own connections with the settings
-in `DATABASES[using]`, and takes none from Django's pool. See [an
-example](../recipes/orms-and-testing.md#use-django)."""
+"""PostgreSQL workers for [Django](../recipes/orms-and-testing.md#use-django) 4.2 or later with
+psycopg 3. They use the settings in `DATABASES[using]`, but not Django's pool."""
 
 from __future__ import annotations
 
@@ -32,12 +29,12 @@ _SWALLOWED = ("the function has ignored an SQL error or called set_rollback(), s
 
 def process(stage: str, function: Callable[[Batch], object], using: str = "default",
             **options: Any) -> None:
-    """Like [`weft.postgres.process`](#weftpostgresprocess), and with the same options, but calls
-    `function(batch)` inside `transaction.atomic(using)`.
+    """Like [`weft.postgres.process`](#weftpostgresprocess), but calls `function(batch)` inside
+    `transaction.atomic(using)`.
 
-    The call's `on_commit` hooks run after its commit, on Django's usual connection and without the
-    `batch_timeout`. A hook's exception is only logged. The next call of `function` for the same key
-    does not wait for these hooks, so the hooks of two calls can run out of order."""
+    `on_commit` hooks run on Django's usual connection, and can run out of order even for one key.
+    They have no timeout, and their exceptions are only logged.
+    """
     adaptor = _adaptor_of(using)
     postgres.process(stage, adaptor.connect, adaptor.adapt(function, _call), **options)
 

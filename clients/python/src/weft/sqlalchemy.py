@@ -1,8 +1,5 @@
-"""PostgreSQL workers whose function uses a SQLAlchemy session.
-
-This module needs SQLAlchemy 2.0 or later, and an engine for `postgresql+psycopg://`. It opens its
-own connections with the engine's settings, and takes none from the engine's pool. See [an
-example](../recipes/orms-and-testing.md#use-sqlalchemy)."""
+"""PostgreSQL workers for [SQLAlchemy](../recipes/orms-and-testing.md#use-sqlalchemy) 2.0 or later.
+They need an engine for `postgresql+psycopg://`, and use its settings but not its pool."""
 
 from __future__ import annotations
 
@@ -52,13 +49,14 @@ _first_connections: weakref.WeakKeyDictionary[sqlalchemy.Dialect, Optional[threa
 
 def process(stage: str, engine: Union[Engine, sessionmaker[Any]],
             function: Callable[[Batch, Session], object], **options: Any) -> None:
-    """Like [`weft.postgres.process`](#weftpostgresprocess), and with the same options, but calls
-    `function(batch, session)`. `engine` may also be a `sessionmaker` that is bound to an engine.
+    """Like [`weft.postgres.process`](#weftpostgresprocess), but calls `function(batch, session)`.
+    `engine` may also be a bound `sessionmaker`.
 
     Each call gets a new session, which Weft commits when the function returns. `session.commit()`
-    and `session.rollback()` affect only a savepoint. The `after_commit` listeners run after the
-    call's real commit, without the `batch_timeout`, and their exceptions are only logged. The next
-    call of `function` for the same key does not wait for these listeners."""
+    and `session.rollback()` affect only a savepoint. `after_commit` listeners run after Weft's
+    commit, and may overlap the next call for the same key. They have no timeout, and their
+    exceptions are only logged.
+    """
     postgres.process(stage, *_adapt(engine, function), **options)
 
 

@@ -14,13 +14,8 @@ from .rows import Rows, byte_of, without_boms
 
 
 class Batch:
-    """A batch contains committed records. `for record in batch` yields each record as bytes,
-    exactly as it was sent. `number` is the epoch of the first record.
-
-    A batch can be read any number of times until the program requests the next batch.
-
-    `csv()` and `lines()` copy the whole batch into memory, where [a library can parse
-    it](../recipes/sqlite.md#reading-a-batch). Libraries usually parse faster than a Python loop."""
+    """An iterable of committed records, which you can read repeatedly until you request the next
+    batch. Its `number` is the epoch of the first record."""
 
     def __init__(self, number: int, paths: list[str]) -> None:
         self.number = number
@@ -28,8 +23,8 @@ class Batch:
 
     @staticmethod
     def of(records: Iterable[Union[bytes, str]], header: Union[bytes, str] = b"") -> Batch:
-        """Builds a batch numbered 1, for unit tests without a node. Text is encoded as UTF-8.
-        `header` is the CSV header, without a line end."""
+        """Builds a batch numbered 1, for unit tests. `header` is the CSV header, without a line
+        ending."""
         if isinstance(records, (bytes, str)):
             raise TypeError("records must be a list of records, and not a single record")
         return MemoryBatch(1, _bytes_of(header), b"".join(
@@ -41,31 +36,27 @@ class Batch:
             yield from records
 
     def lines(self) -> io.BytesIO:
-        """Returns a file in memory that has each record on a line, without the CSV header and
-        without byte-order marks at the start of lines.
-
-        Raises WeftError if a record contains a line feed, which would split the record."""
+        """Returns an in-memory file with one record per line, without the CSV header or leading
+        byte-order marks. Raises `WeftError` if a record contains a line feed."""
         return _join(map(self._as_lines, self._blocks()), b"\n")
 
     def csv(self, header: bool = True, delimiter: Optional[str] = None, *,
             requote: bool = False, escape: Optional[str] = None) -> io.BytesIO:
-        r"""Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. All rows get the
-        line ending of the batch's first line, and leading byte-order marks are removed.
+        r"""Returns an in-memory CSV file, for polars, pyarrow, pandas or DuckDB. All rows get the
+        line ending of the first line, and leading byte-order marks are removed.
 
-        - `header=False` omits the CSV header. Pass it if the sources sent no header.
-        - `requote=True` converts rows that libraries parse differently, such as `5" disk, "a, b"`,
-          to the quoting of RFC 4180: `"5"" disk","a, b"`.
-        - `delimiter` is the character between two fields. By default it is inferred from the
-          batch's first line. If that line is ambiguous, `requote` may miss a row.
-        - `escape` is the character that was passed to `weft send --escape`. It implies `requote`,
-          which then converts escapes too. MySQL's `\N` is left unchanged.
+        - Pass `header=False` if the sources sent no header, or to omit it.
+        - `requote=True` converts irregular quoting, such as `5" disk, "a, b"`, to RFC 4180:
+          `"5"" disk","a, b"`.
+        - `delimiter` is guessed from the first line by default. A wrong guess can leave rows
+          unconverted.
+        - `escape` is the character that you passed to `weft send --escape`. Escapes other than
+          MySQL's `\N` are then converted to RFC 4180 too.
 
-        Raises `WeftError` if the header is wanted but none was sent, if the sources have sent
-        different columns, or if a record is not exactly one row, for example because of an unclosed
-        quote. The number of fields is not checked.
-
-        `polars.read_csv` reads a blank line as a row of nulls, and cannot guess any types if a
-        batch has only blank lines."""
+        Raises `WeftError` if the sources have sent different headers, or if a record is not exactly
+        one row. The number of fields is not checked. Blank lines are kept, and polars reads them as
+        rows of nulls.
+        """
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
         files = self._read_files()
         headers = list(filter(None, map(_read_header, files)))

@@ -218,23 +218,19 @@ class BatchReader:
 
 
 class Batches:
-    """Iterates over the batches of a stage, each of which is a [`Batch`](#weftbatch).
-    `node.batches()` returns it. The attribute `timeout` limits the wait for each batch.
+    """An iterator that yields each [`Batch`](#weftbatch) of a stage.
 
-    **Requesting the next batch deletes the previous batch**, so your transaction must be
-    [durable](sinks.md#batches) by then. If a transaction fails, close this iterator, and call
-    `node.batches()` again with the batch number from your database. If you leave a loop early, your
-    next loop resumes with the following batch.
+    **Requesting the next batch deletes the previous batch**, even in a new loop, so your
+    transaction must be [durable](sinks.md#batches) by then. If a transaction fails, close this
+    iterator, and call `node.batches()` again.
 
-    A background thread writes arriving batches to the directory, so your transaction can take as
-    long as it needs. The thread reconnects if the node restarts. If the thread fails, for example
-    with an I/O error, your loop receives the batches that were already written, and then raises
-    `StreamError`. The end of the input also raises `StreamError` if a source was lost.
+    A background thread stores arriving batches and reconnects if the node restarts, so your
+    transaction can take as long as it needs. If that thread fails or a source was lost, the loop
+    raises `StreamError` after the last stored batch.
 
-    [`weft stages`](../operate/monitoring.md#look-at-one-stage) shows the worker's backlog. It also
-    shows any uncaught exception of the main thread, even one raised after the loop. If you catch
-    exceptions outside the loop, or run the loop in another thread, write
-    `with node.batches(...) as batches:` around the loop to report those exceptions too."""
+    `weft stages` shows uncaught exceptions of the main thread. To make it show any exception that
+    ends your loop, put the loop inside `with node.batches(...) as batches:`.
+    """
 
     def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
         self.timeout = timeout

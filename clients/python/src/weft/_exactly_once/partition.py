@@ -30,7 +30,7 @@ class Partition(NamedTuple):
 
 
 def partition_of(key: Union[bytes, str], partitions: int) -> int:
-    """Returns the partition of a key in a stage that has this many partitions. It needs no node."""
+    """Computes a key's [fixed partition](sinks.md#fixed-partitions) without contacting a node."""
     if not 0 < operator.index(partitions) <= PARTITIONS_MAX:
         raise ValueError(f"partitions is {partitions}, and must be between 1 and {PARTITIONS_MAX}")
     return hash_key(key) % partitions

@@ -69,8 +69,7 @@ _WAITS_FOR = "waiting for the other members of group {}"
 
 
 class GroupError(WeftError):
-    """A group has failed or was refused, and cannot be used any more. If a member was lost, the
-    message names that member."""
+    """The group has failed or was refused, and cannot be used any more."""
 
     __module__ = "weft._group"  # Release 0.10 needs this name to load a pickle.
 
@@ -113,29 +112,16 @@ def _encode(records: list[bytes]) -> list[bytes]:
 
 
 class Group:
-    """This program's member of a [group](groups.md). `node.group()` returns it. The `with` block
-    joins the group at its start, and closes the member at its end.
+    """This program's member of a [group](groups.md) of `size` members. A `with` block calls
+    `join()` at its start and `close()` at its end.
 
-    **Call `finish()` inside the block.** Otherwise all other members fail, and the block raises
-    `GroupError`, even for `sys.exit(0)`. If an error ends the block, that error is raised instead.
+    **Call `finish()` inside the block.** Otherwise all members fail, even if you leave with
+    `sys.exit(0)`. An exception in a callback also fails the group, and propagates to your code.
 
-    - `size` is the number of members.
-    - `ALL` is the rank that stands for all members, including the sender.
-    - `timeout` [limits the calls after the join](#timeouts).
-
-    | Exception | Meaning |
-    |---|---|
-    | `TimeoutError` | The call has sent no record. Repeat it with the same arguments. |
-    | `TypeError`, `ValueError` | An argument is invalid. Nothing was sent. |
-    | `GroupError` | The group has failed. |
-    | any other `WeftError` | The call is not allowed at this point. Nothing was sent. |
-
-    An exception from a callback reaches your code, and [fails the group](groups.md#failures). The
-    same holds for an exception from a signal handler, such as `KeyboardInterrupt`, while a call is
-    waiting.
-
-    One thread at a time may use a group, but any thread or signal handler may close it. A forked
-    child cannot use its parent's group, and does not affect it."""
+    `GroupError` means that the group has failed. A call that raises another `WeftError`, has an
+    invalid argument or times out has sent no record. After a `TimeoutError`, repeat the call with
+    the same arguments.
+    """
 
     ALL = 0xFFFFFFFF
 
@@ -181,7 +167,7 @@ class Group:
 
     def join(self, timeout: Optional[float] = None) -> None:
         """Waits until exactly `size` members have opened the group. No record arrives during this
-        call. By default, it uses the `timeout` of `node.group()`."""
+        call."""
         self._perform(self._join(), self._join_timeout if timeout is None else timeout)
 
     @property
@@ -211,15 +197,13 @@ class Group:
     # --- sending ---
 
     def send(self, record: object, key: Union[bytes, str], timeout: Optional[float] = None) -> None:
-        """Sends a record to the member that owns the key. The record and the key are bytes, or a
-        str that is encoded as UTF-8. The record may also be any other buffer, such as a NumPy
-        array.
-
-        Records are buffered, and the call waits while a receiver is too far behind."""
+        """Sends a record, which may be any buffer, to the member that owns the key. The call waits
+        while a receiver is too far behind."""
         self.send_to(self.owner(key), record, timeout)
 
     def send_to(self, rank: SupportsIndex, record: object, timeout: Optional[float] = None) -> None:
-        """Works like `send()`, but sends the record to this rank, or to `group.ALL`."""
+        """Sends a record to one rank. The rank `group.ALL` stands for all members, including the
+        sender."""
         data = record if type(record) is bytes else _copy(record)
         if type(rank) is not int:
             rank = check_range("rank", rank, 0, self.ALL)
@@ -238,11 +222,9 @@ class Group:
 
     def send_many(self, records: Iterable[object], key: Optional[KeyOf] = None,
                   to: Optional[SupportsIndex] = None, timeout: Optional[float] = None) -> None:
-        """Sends many records faster than `send()` would. Pass either `key` or `to`. The function
-        `key` receives a record as bytes and returns its key. `to` is a rank or `group.ALL`.
-
-        If the call must wait, it does so before it reads `records`. The call sends all records or
-        none. They must fit in memory, so divide larger inputs among several calls."""
+        """Sends records faster than `send()`. Pass either a function `key(record)` or a rank `to`.
+        The call sends all records or none, so they must fit in memory. A call that times out has
+        not read from `records`."""
         if (key is None) == (to is None):
             raise TypeError("send_many() needs either key= or to=")
         if isinstance(records, (str, bytes)):
@@ -300,10 +282,8 @@ class Group:
     # --- barriers ---
 
     def barrier(self, id: SupportsIndex, timeout: Optional[float] = None) -> None:
-        """[Ends a round](groups.md#rules), and waits until every member has done so.
-
-        All members must pass the same `id`, from 0 to 2⁶⁴ − 1. After a timeout, repeat the call
-        before you send another record."""
+        """Waits until every member has ended the round with the same `id`, an unsigned 64-bit
+        number. After a timeout, repeat the call before you send another record."""
         meet = check_range("id", id, 0, 2**64 - 1), BARRIER
         self._check()
         self._check_pending(meet)
@@ -375,16 +355,13 @@ class Group:
 
     def exchange(self, buffers: Iterable[object],
                  timeout: Optional[float] = None) -> list[bytearray]:
-        """Sends one buffer to each rank, including this member's, and returns the buffer that each
-        rank has sent to this member.
+        """[Sends `buffers[i]` to rank i](groups.md#exchange), and returns one buffer from each
+        rank, which you may keep and change. Each buffer may hold up to 1 GiB. Arrays are sent as
+        raw bytes, in row-major order.
 
-        A buffer is a str, bytes, an array or any other buffer of up to 1 GiB. Only its bytes are
-        sent, in row-major order. You may keep and change the results. The call can also [broadcast,
-        scatter and gather](groups.md#exchange).
-
-        This call and `allreduce()` also act as barriers. Error messages identify each such call by
-        a sequence number, which starts at 1. Until the call succeeds, do not change its input, not
-        even in `on_record` or after a timeout."""
+        Do not change the input of `exchange()` or `allreduce()` until the call has succeeded, even
+        after a timeout.
+        """
         if isinstance(buffers, (str, bytes, bytearray, Mapping, Set)):
             raise TypeError("exchange() needs a list with one buffer for each rank, not "
                             f"{type(buffers).__name__}")
@@ -399,14 +376,13 @@ class Group:
     def allreduce(self, values: Any, op: str = "sum", timeout: Optional[float] = None) -> Any:
         """Returns the `"sum"`, `"min"` or `"max"` of the values of all members, element by element.
 
-        `values` is a number, an `array.array` or a NumPy array of up to 1 GiB, and is not changed.
-        The result has the same kind and shape as `values`. The type of the elements must be int64,
-        float32 or float64, and [the same in all members](groups.md#allreduce). Long arrays are slow
-        unless the program has imported NumPy.
+        `values` is a number, an `array.array` or a NumPy array of up to 1 GiB, and the result is a
+        new object of the same type and shape. All members must use the same element type: int64,
+        float32 or float64. Long arrays are slow unless the program has imported NumPy.
 
-        Values are combined in the order of the ranks, so every member and every run gets identical
-        results. A sum of integers wraps around at 64 bits, and a sum of floats overflows to
-        infinity. If any member's value is NaN, so is the result."""
+        Values are combined in rank order, so results are reproducible. Integer sums wrap around,
+        and any NaN makes the result NaN.
+        """
         reduction = Allreduce(values, op)
         return self._collect(reduction.call, [], timeout,
                              lambda: reduction.run(self._run_round, self._rank, self.size))
@@ -629,9 +605,8 @@ class Group:
     # --- the end ---
 
     def abort(self, reason: str) -> None:
-        """[Fails the group](groups.md#failures) with this reason, which is shortened if it is long.
-        The call waits up to about a second, and is allowed in `on_record`. It does nothing if the
-        group has finished or failed."""
+        """[Fails the group](groups.md#failures), unless it has already finished. The call takes up
+        to about a second, and is allowed in `on_record`."""
         self._abort(check_text(reason) or "no reason was given")
 
     def _abort(self, reason: str, cause: Optional[BaseException] = None) -> GroupError:

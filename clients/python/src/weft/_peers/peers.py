@@ -55,24 +55,16 @@ class _Sleeper(PollWakeup):
 
 
 class Peers:
-    """The handle of a [peer](peers.md). `node.peers()` returns it. Iterating over it yields each
-    [`Message`](#weftmessage) until `leave()` completes or the handle is closed. The end of a `with`
-    block flushes and closes the handle. An exception skips the flush. Unflushed messages cause a
-    warning if the program exits without `close()`, or if `sys.exit(0)` ends the block. A process
-    that skips `atexit` functions, such as a child of `multiprocessing`, must close its handle, or
-    its exit is reported as a crash.
+    """The handle of a [peer](peers.md). Iterating over it yields each [`Message`](#weftmessage).
+    Pass node ids as integers or strings of digits. Several threads may send, but only one may
+    receive.
 
-    The attribute `timeout` limits each call that has no timeout of its own. Even without any
-    timeout, a send or flush raises `TimeoutError` if [it might wait
-    forever](peers.md#sending-before-receiving).
+    The end of a `with` block flushes and closes the handle. An exception, including `sys.exit(0)`,
+    skips the flush.
 
-    The handle remains usable after a [`PeerError`](#weftpeererror), a `TimeoutError` or a
-    `KeyboardInterrupt`. Any other `WeftError` means that this peer has left, the handle is closed,
-    or the local node has stopped. Pass node ids as integers or strings of digits.
-
-    Several threads may send, but only one may receive. A signal handler may call only `leave()` and
-    `close()`. An interrupted send has sent either its whole record or nothing. A forked child
-    cannot use its parent's handle, and does not disturb it."""
+    The handle remains usable after a `PeerError` or `TimeoutError`. Even without a timeout, a send
+    or flush raises `TimeoutError` [to avoid a deadlock](peers.md#sending-before-receiving).
+    """
 
     def __init__(self, path: str, core: PeerCore, timeout: Optional[float],
                  open_timeout: float) -> None:
@@ -111,8 +103,8 @@ class Peers:
         return self._steps.core.id
 
     def list(self, wait: SupportsIndex = 0, timeout: Optional[float] = None) -> builtins.list[int]:
-        """Returns the ids of the live nodes that read the stage, including the local node, in
-        ascending order. The call waits for at least `wait` nodes."""
+        """Returns the sorted node ids of all peers, including this one, once there are at least
+        `wait` peers."""
         found: builtins.list[int] = []
         self._run(self._call("list", timeout), self._steps.await_peers(wait, found))
         return found
@@ -123,12 +115,9 @@ class Peers:
         return owner_of(nodes, key)
 
     def send_to(self, node: NodeId, record: object, timeout: Optional[float] = None) -> None:
-        """Queues a copy of the record for the peer on that node. The record is a str, which is
-        encoded as UTF-8, or any buffer of up to 16 MiB, such as bytes or a NumPy array. Masked
-        arrays and arrays of objects are refused.
-
-        Raises `AbsentPeerError` if the peer [is absent](peers.md#when-a-call-waits). A call that
-        fails or times out has sent nothing."""
+        """Queues a copy of the record for the peer on `node`. A call that fails has sent nothing.
+        The record may be any buffer of up to 16 MiB, such as a NumPy array, but not a masked array
+        or an array of objects."""
         steps, caller = self._steps, self._thread.caller
         if steps.append(caller, node, record):
             return
@@ -148,13 +137,12 @@ class Peers:
     def fan_out_barrier(self, nodes: Iterable[NodeId], checkpoint: SupportsIndex,
                         epoch: SupportsIndex = 0, flags: SupportsIndex = 0,
                         timeout: Optional[float] = None) -> None:
-        """Sends each node a [`Barrier`](#weftbarrier), which arrives after the records already
-        sent.
+        """Sends a barrier to each of the nodes, even if some sends fail.
 
-        The call tries every node. It then raises `PeerError` if a send failed, or else
-        `SendTimeoutError` if a send timed out. Both errors list the affected nodes in `failed` and
-        `timed_out`. Repeat the call only for those nodes, because any other node would get the
-        barrier twice."""
+        The call raises `PeerError` if a send failed, or else `SendTimeoutError` if a send timed
+        out. Repeat it only for the nodes in the error's `failed` and `timed_out`, because the
+        others would get the barrier twice.
+        """
         call, body = self._call("send", timeout), encode_barrier(checkpoint, epoch, flags)
         self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))
 
@@ -185,26 +173,26 @@ class Peers:
         return [*itertools.islice(self._steps.inbox.rest, count)]
 
     def resume(self, node: Optional[NodeId] = None) -> None:
-        """Ends the [pause](peers.md#aligning-barriers) of one sender, or of all senders by
-        default."""
+        """Resumes a sender that [a barrier has paused](peers.md#aligning-barriers), or by default
+        all senders."""
         self._threads.add(threading.get_ident())
         self._steps.resume(0 if node is None else node_id(node, 0))
 
     def leave(self) -> None:
-        """Begins a [planned stop](peers.md#leaving), and does not wait for it. Keep receiving until
-        the iteration ends, or until `recv()` or `drain()` raises `EndOfMessagesError`. The call
-        does nothing if the handle is closed or has failed, so a signal handler can always call it.
+        """Begins a [planned stop](peers.md#leaving). Keep receiving until the iteration ends. A
+        signal handler can always call this method, even on a closed handle:
 
             with node.peers("mesh") as peers:
                 signal.signal(signal.SIGTERM, lambda *_: peers.leave())
                 for message in peers:
-                    print(message)"""
+                    print(message)
+        """
         self._steps.leave()
 
     def flush(self, timeout: Optional[float] = None) -> None:
-        """Waits until everything that was sent has reached the receivers' handles. Raises
-        `LostMessagesError` if a stream has broken with unacknowledged messages since the last
-        flush. The loss is reported to every thread or task that has sent messages."""
+        """Waits until all sent messages have reached the receivers' handles. If any may have been
+        lost since the last flush, each thread or task that has sent messages gets
+        `LostMessagesError` from its own flush."""
         call = self._call("flush", timeout)
         self._run(call, self._steps.flush(call))
 

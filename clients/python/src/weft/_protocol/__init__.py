@@ -12,8 +12,7 @@ KeyOf = Callable[[bytes], Union[bytes, str]]
 
 
 class WeftError(Exception):
-    """The node has refused a request, or cannot be reached. This is the base class of Weft's other
-    errors."""
+    """The node has refused a request, or cannot be reached."""
 
     may_be_committed: bool  # Only the errors of `Producer.send` have this attribute.
 
@@ -27,12 +26,8 @@ def _restore_error(kind: type[WeftError], args: tuple[object, ...]) -> WeftError
 
 
 class SendTimeoutError(TimeoutError):
-    """The `TimeoutError` of a producer's or a peer's send. It is not a `WeftError`. Catch this
-    class so that type checkers recognize its attributes.
-
-    - [`Producer.send()`](#weftproducersend) sets `may_be_committed`.
-    - `Peers.send_to()` and `Peers.fan_out_barrier()` set `failed` and `timed_out`, as in a
-      [`PeerError`](#weftpeererror)."""
+    """A send has timed out. A producer sets the attribute `may_be_committed`, and a peer sets
+    `failed` and `timed_out`, as in `PeerError`."""
 
     may_be_committed: bool
     failed: dict[int, str]
@@ -52,16 +47,14 @@ class StreamError(WeftError):
 
 
 class LeftOutError(StreamError):
-    """A `StreamError` which reports that the node has given the uncommitted records of a
-    `committing_sink()` to other sinks. The program must open a new sink."""
+    """The node has given the uncommitted records of a `committing_sink()` to other sinks. Open a
+    new sink."""
 
 
 @dataclasses.dataclass(frozen=True)
 class Mark:
-    """The argument of an `on_mark` callback: the place of a checkpoint or commit in a stream.
-
-    - `checkpoint` and `epoch` identify the checkpoint. Its `Outcome` has the same values.
-    - `records` is the number of the stream's records before this place."""
+    """The argument of `on_mark`. The numbers `checkpoint` and `epoch` identify a checkpoint or
+    commit, and `records` is the number of records before it."""
 
     checkpoint: int
     epoch: int
@@ -70,13 +63,13 @@ class Mark:
 
 @dataclasses.dataclass(frozen=True)
 class Outcome:
-    """The argument of an `on_outcome` callback: the result of a checkpoint or commit.
+    """The argument of `on_outcome`: the result for the `Mark` with the same `checkpoint` and
+    `epoch`.
 
-    - `checkpoint` and `epoch` identify the checkpoint, as in its `Mark`.
-    - `state` is "committed", "aborted" or "unknown". A source also gets "aborted" if a checkpoint
-      was committed while a sink that the source had sent records to was on a
-      [suspended node](delivery.md#suspended-nodes).
-    - `reason` is the node's explanation, and may be empty."""
+    `state` is "committed", "aborted" or "unknown", and `reason` may explain it. A source that has
+    sent records to a [suspended node](delivery.md#suspended-nodes) gets "aborted" even if the other
+    nodes committed the checkpoint.
+    """
 
     checkpoint: int
     epoch: int

@@ -295,23 +295,18 @@ def _close_all() -> None:
 
 class Producer:
     """Sends a server's records to an exactly-once stage, and confirms each record. Create one
-    producer, and call `send()` in each request:
+    producer, which threads or gevent's greenlets can share:
 
         clicks = weft.Producer("clicks")
 
         def handle(user, click):
             clicks.send(click, key=user, timeout=5)
 
-    `Producer(stage, *, path=None, timeout=30)` does not connect until the first `send()`. `path` is
-    the node's socket, as for [`connect()`](#weftconnect), and `timeout` limits each call that has
-    no timeout of its own.
-
-    Threads and gevent's greenlets can share a producer, and a forked child gets a connection of its
-    own. When the node shuts down, the producer ends its input, and holds new records until the node
-    is back. In a one-node cluster, a shutdown can still fail calls in progress.
-
-    Each connection counts as one source, so the sinks must run as a
-    [service](delivery.md#when-a-sink-exits), which keeps running when sources finish."""
+    `Producer(stage, *, path=None, timeout=30)` connects to the node's socket, `path`, on the first
+    `send()`. It reconnects when the node restarts, although calls in progress can fail if the
+    cluster has only one node. Each connection is a new source, so run the sinks as a
+    [service](delivery.md#when-a-sink-exits).
+    """
 
     def __init__(self, stage: str, *, path: Union[str, os.PathLike[str], None] = None,
                  timeout: float = 30.0) -> None:
@@ -320,22 +315,15 @@ class Producer:
 
     def send(self, record: Record, key: Optional[Record] = None,
              timeout: Optional[float] = None) -> None:
-        """Sends one record, and returns when it is committed. The record and its key are bytes, or
-        a str that is encoded as UTF-8. By default, the key is the whole record. If the node or the
-        workers are not running, the call waits for them.
+        """Sends one record, and returns when it is committed. The default key is the whole record.
+        If the node or the workers are not running, the call waits for them.
 
-        | Exception | Cause | Its attribute `may_be_committed` |
-        |---|---|---|
-        | `SendTimeoutError`, a `TimeoutError` | No commit arrived. | True if the record was sent |
-        | `StreamError` | The connection failed. | True |
-        | Another `WeftError` | For example, the stage is at-most-once. | False |
-        | `ValueError`, `TypeError` | The record is too long or invalid. | False |
-
-        The producer remains usable after any exception. After `KeyboardInterrupt`, the record may
-        still be committed. The producer never sends a record twice, but **repeating a call can
-        create a duplicate**, which [an idempotency key](../recipes/http-endpoint.md) removes. To
-        send from a database transaction, use [an
-        outbox](../recipes/two-steps.md#pass-records-on-through-an-outbox)."""
+        The producer remains usable after any exception. An error's attribute `may_be_committed` is
+        true if the record was sent before the call timed out (`SendTimeoutError`) or the connection
+        failed (`StreamError`). The record may also be committed after `KeyboardInterrupt`. In these
+        cases, **repeating the call can create a duplicate**, so give each record
+        [an idempotency key](../recipes/http-endpoint.md).
+        """
         deadline, wakeup = deadline_of(self.timeout if timeout is None else timeout), Wakeup()
         sender, call = self._sender.get(), Call(record, key, wakeup.notify)
         try:
@@ -346,11 +334,8 @@ class Producer:
             sender.withdraw(call)
 
     def close(self, timeout: Optional[float] = None) -> None:
-        """Ends the input, and waits for the records that were sent. Any pending or later `send()`
-        whose record was not sent raises `WeftError`.
-
-        Producers close automatically at exit, which can delay the exit by up to 5 seconds. Call
-        `close()` yourself in a process that skips `atexit` functions, such as a child of
-        `multiprocessing`."""
+        """Waits for the commit of the records already sent. Calls that have not yet sent their
+        record raise `WeftError`. Producers close automatically at exit, which can take up to 5
+        seconds."""
         self._sender.close()
         self._sender.get().join(self.timeout if timeout is None else timeout)

@@ -1,8 +1,5 @@
-"""Exactly-once workers that keep their pending batches and their results in PostgreSQL.
-
-This module needs psycopg 3.2 or later, and PostgreSQL 14 or later.
-See [an example](../../clients/python/README.md#process-records-with-postgresql) and [the rules for
-workers](postgres.md)."""
+"""[Exactly-once workers](postgres.md) that keep their pending batches and their results in
+PostgreSQL 14 or later. This module needs psycopg 3.2 or later."""
 
 from __future__ import annotations
 
@@ -40,42 +37,39 @@ def process(stage: str, database: Address, function: Function, *,
             batch_timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
             commit_interval: float = INTERVAL_S, stop: Optional[threading.Event] = None,
             node: Optional[Node] = None) -> None:
-    """Calls `function(batch, db)` for the batches of a stage, until the worker is stopped.
+    """Calls `function(batch, db)` for each [`Batch`](#weftbatch) of a stage, until the worker is
+    stopped.
 
-    `batch` is a [`Batch`](#weftbatch). `db` is a `psycopg.Connection` inside a transaction, which
-    the function must not end. Only changes made through `db` are committed exactly once. A key's
-    records are processed in the order in which their source sent them. Any worker may receive them,
-    so keep all state in the database. [Temporary errors](postgres.md#failures) are retried, and any
-    other exception rolls the call back and is raised here.
+    `db` is a `psycopg.Connection` inside a transaction, which the function must leave open. Only
+    changes made through `db` are committed exactly once. A key's records are processed in order,
+    but by any worker, so keep all state in the database.
 
-    - `database` is a libpq connection string, or a function that returns a new connection and may
-      be called from any thread.
-    - `key` gives each key [its own queue](postgres.md#a-queue-for-each-key), so that a slow or
-      failing record delays only its own key. It is the name of a JSON field or CSV column, or a
-      function that receives a record as bytes and returns bytes or a str. **It must select the same
-      key as the sources do**, or a key's records can be processed out of order.
+    - `database` is a libpq connection string, or a thread-safe function that returns a new
+      connection.
+    - `key` gives each key [its own queue](postgres.md#a-queue-for-each-key). It is the name of a
+      JSON field or CSV column, or a function `key(record)`. **It must select the same key as the
+      sources do**, or records can be processed out of order.
     - `threads` is the number of calls that this worker runs at once. It needs `key`.
     - `max_failed` is the number of [failed records](postgres.md#failed-records) that the stage may
       set aside.
-    - `on_error="retry"` logs and reports the function's exception instead of raising it, and tries
-      again. The worker keeps storing new records meanwhile, so use this in a service.
-    - `temporary` lists further exceptions, such as `(ConnectionError, TimeoutError)`, after which
-      the call is retried without counting any record as failed. An exception also matches if it was
-      raised while a listed exception was being handled, or if it is an `ExceptionGroup` that
-      contains a listed exception. `ConnectionError` and `TimeoutError` do not cover [HTTP
-      statuses](../recipes/remote-calls.md#write-the-worker) such as 503.
+    - `on_error="retry"` logs the function's exception and tries again, instead of raising it. The
+      worker keeps storing new records meanwhile, so use this in a service.
+    - `temporary` adds exception classes, such as `ConnectionError`, to the
+      [errors that are always retried](postgres.md#failures) and never count towards `max_failed`.
+      Weft also recognizes these exceptions inside an exception chain or `ExceptionGroup`.
+      `ConnectionError` does not include HTTP statuses such as 503.
     - `max_records` limits the number of records in one call. With `key`, the default is 1.
-    - `batch_timeout` is the number of seconds after which a call is interrupted, rolled back and
-      tried again with fewer records. If a worker freezes, the other workers end its transaction.
-      For that to work, give all workers the same `batch_timeout` and the same database user.
-    - `max_bytes` limits the size of the stage's unprocessed records, by default to 4 GiB. Above the
-      limit, sources wait until the backlog falls to half the limit, and `weft info` shows why.
-    - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
-      seconds.
-    - `stop` is a `threading.Event`. When it is set, the worker completes the running calls and
-      returns. If `process()` runs in the main thread, SIGTERM and Ctrl-C do the same, unless the
-      program handles them itself. A second signal rolls the calls back.
-    - `node` is a result of `weft.connect()`, and by default the local node."""
+    - `batch_timeout` is the time after which a call is rolled back and retried with fewer records.
+      Give all workers the same value and database user, so that they can end a frozen worker's
+      transaction.
+    - `max_bytes` limits the stage's backlog. At the limit, sources wait until half of the backlog
+      is processed.
+    - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval).
+    - `stop` is a `threading.Event` that makes the worker complete its running calls and return. In
+      the main thread, SIGTERM and Ctrl-C do the same, unless you handle them yourself. A second
+      signal rolls the calls back.
+    - `node` is a result of `weft.connect()`.
+    """
     _check(stage, function)
     if batch_timeout is not None and not 0.001 <= batch_timeout <= 86400:
         raise ValueError(f"batch_timeout is {batch_timeout}, and must be None or between 0.001 and "
@@ -104,25 +98,23 @@ def process(stage: str, database: Address, function: Function, *,
 
 
 def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None:
-    """Waits until the workers have processed the records that are already committed. It does not
-    wait for later records. It needs no node, and only reads from the database.
+    """Waits until the workers have processed the records that are already committed. It needs no
+    node, and only reads from the database, which must not be a replica.
 
-    Raises `TimeoutError` after `timeout` seconds. Raises `WeftError` if the stage has failed
-    records or is stopped, if no worker has ever stored the stage's batches in this database, or if
-    the database is a replica or cannot be reached."""
+    Raises `WeftError` if the stage is unknown, has failed records, or was
+    [stopped by a restore](postgres.md#if-the-database-is-restored).
+    """
     _inspection.wait(stage, database, timeout)
 
 
 def retry_failed(stage: str, database: Address, function: Function) -> int:
-    """Calls `function(batch, db)` once for each record of the stage in the table `weft_failed`,
-    oldest first. Returns the number of records that failed again. Those records stay in the table
-    with their new error, and the others are removed in the function's transaction. Each distinct
-    traceback is logged once.
+    """Calls `function(batch, db)` for each of the stage's records in the table `weft_failed`,
+    oldest first. Returns the number that failed again, which stay in the table with their new
+    errors. The call needs no node, and is safe to repeat.
 
-    The call needs no node, and you need not stop your workers. If a record was set aside by a
-    worker with `key`, retrying it delays only its own key. Retrying any other record delays every
-    worker that uses this database. A database error raises WeftError, and you can then repeat the
-    call."""
+    Workers may keep running, but all workers of this database wait while a record is retried. If
+    the record failed in a worker with `key`, only its own key waits.
+    """
     _check(stage, function)
     return _failed.retry(stage, Database(database), function)
 
