@@ -12,6 +12,29 @@
  *    continues. A loan would not help, because the blocked send itself has to return.
  *  - If none of these is possible and no data moves, the call gives up with WEFT_AGAIN.
  *
+ * A blocked call grants loans until the inbox contains 64 MiB, by any of these rules:
+ *
+ *  - A list or flush call lends freely after 10 ms. So does a send if the program has sent 1 MiB
+ *    since it last received, or if the streams to and from the borrower are both backed up.
+ *  - A send lends at once while the inbox contains less than the program's *surplus*, which is the
+ *    bytes that it has sent minus those it has consumed.
+ *  - A handle without options lends freely after a second without progress.
+ *  - Any call lends 1 MiB to each sender every second. A *relay* (a program that forwards records)
+ *    normally lends no faster than that, so it slows down its own senders.
+ *
+ * The first two rules apply a second later if another thread receives.
+ *
+ * A blocked call also lends on the other handles that its thread or task was the last to read, at
+ * 1 MiB per sender per second. If the call forwards such a handle's records, these loans begin
+ * after ten seconds. Otherwise they begin after one second, plus one for each MiB that a sender was
+ * lent and that is still unread. Unread loans never extend this delay beyond ten seconds or half of
+ * the call's timeout. Once the other inbox is full, the call keeps waiting, and `weft stages` and
+ * the log report the peer. Later calls on the full handle may accept another 64 MiB.
+ *
+ * After a loan, the sender waits until the program has read the backlog. If the handle has no
+ * options, or the call was blocked on another handle, the senders instead continue at half of the
+ * program's reading rate. docs/reference/peers.md lists the times after which a call gives up.
+ *
  * This policy is complete, although it does not suit every program. A relay sees the same events
  * when its worker has paused as when it is part of a deadlocked batch, so no local rule can serve
  * both. Exact detection would have to know the waits on the program's own queues, locks and event
