@@ -6,14 +6,17 @@ bytes, or as a str, which is encoded as UTF-8. Receivers and `key` functions get
 ## Timeouts
 
 Times are in seconds. By default, requests to the node and calls of a producer raise `TimeoutError`
-after 30 seconds, and other calls wait indefinitely. A call without a `timeout` uses the attribute
-`timeout` of its object. In a loop, the limit applies to each item.
+after 30 seconds, and other calls wait indefinitely. To change an object's default, set its
+attribute `timeout`, or pass `timeout` when you open it. For an iterator, the timeout limits the
+wait for each item.
 
-You can safely repeat a call that has timed out, except that [`Producer.send()`](#weftproducersend)
-and [`fan_out_barrier()`](#weftpeersfan_out_barrier) may then send duplicates.
+A call that times out loses nothing, and you can repeat it. Only
+[`Producer.send()`](#weftproducersend) and [`fan_out_barrier()`](#weftpeersfan_out_barrier) may then
+send duplicates.
 
-The `timeout` with which you open a source or a group limits only the wait for its sinks or members.
-To limit later calls and the end of the `with` block, set `source.timeout` or `group.timeout`.
+Sources and groups are special: the `timeout` with which you open them limits only the wait for
+sinks or members. To limit later calls and the end of the `with` block, set `source.timeout` or
+`group.timeout`.
 
 If the end of a source's `with` block times out, the source fails, and its last records may or may
 not have been delivered. To keep waiting instead, call `close()` inside the block, and repeat it
@@ -38,9 +41,10 @@ raise `RuntimeError`, although a sink or peer can still be closed.
 
 ## Ctrl-C and other signals
 
-A signal handler may send to a source, call `Peers.leave()`, and close a source, a group, `Peers`, a
-sink, `Batches` or `Changes`. A `send()` whose source is closed by a handler either succeeds or
-raises `WeftError`.
+A signal handler may close a `Source`, `Sink`, `Group`, `Batches` or `Changes`, and may send records
+through a source. On `Peers`, it may call only `leave()` and `close()`. A source that a handler
+closes delivers its records as usual, and an interrupted `send()` either succeeds or raises
+`WeftError`.
 
 When a handler raises an exception, such as `KeyboardInterrupt`, the effect depends on the object
 that was in use:
@@ -53,7 +57,7 @@ that was in use:
 - A `Sink` or `Changes` that was waiting remains usable.
 
 If the exception interrupts a callback or the decoding of received data, the source, sink or
-`Changes` fails on its next call.
+`Changes` fails on its next call, and you must open a new one.
 """
 
 import sys as _sys

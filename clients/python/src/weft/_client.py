@@ -120,8 +120,9 @@ class Node:
 
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
         - `key(record)` returns a record's key. The default key is the whole record, without a
-          leading byte-order mark or a trailing carriage return. Install `xxhash` or libxxhash to
-          hash your own keys faster.
+          leading byte-order mark or a trailing carriage return. If you pass `key`, install `xxhash`
+          or libxxhash for faster hashing. See also [how to match the keys of
+          `weft send`](files.md#the-same-keys-in-python).
         - `name` lets the source resume after a crash. Your program must
           [skip the committed records](sources.md#writing-a-source-that-resumes).
         - `to` is the id of a node whose at-most-once sink
@@ -140,8 +141,8 @@ class Node:
 
         - `sources` is the number of sources to wait for. The input ends once that many have
           finished and no other source is sending. With 0, it never ends.
-        - `workers` is the number of processes on this node that open a sink of the stage. Setting
-          it stops keys from moving between them.
+        - `workers` is the number of processes on this node that open a sink of the stage. With a
+          value above 1, the node waits for all of them, so that each key stays with one process.
         - `on_mark(mark)` is called when you have received all records before a
           [checkpoint](delivery.md#checkpoints), and delays the checkpoint until it returns.
           `on_outcome(outcome)` receives the checkpoint's result.
@@ -190,12 +191,12 @@ class Node:
               on_record: Optional[Callable[[int, bytes], object]] = None,
               timeout: Optional[float] = None,
               on_wait: Optional[Callable[[str], object]] = None) -> Group:
-        """Makes this program a member of a [group](groups.md) of `size` programs, by default
-        `$WEFT_GROUP_SIZE`.
+        """Makes this program a member of a [group](groups.md) of `size` programs. The default size
+        is `$WEFT_GROUP_SIZE`.
 
         - `on_record(rank, record)` receives each record with its sender's rank. It
           [must not send or wait](groups.md#rules), and cannot be `async`. Without this callback, an
-          arriving record fails the group, but `exchange()` and `allreduce()` work.
+          arriving record fails the group. `exchange()` and `allreduce()` do not need it.
         - `on_wait(text)` is called after a second of waiting for another member, with a description
           of the wait. In a group that has already formed, it is also called with an empty string
           when the wait ends.
@@ -210,13 +211,13 @@ class Node:
         following [the local protocol](../internals/local.md#exactly-once-sinks). Most programs
         should use `batches()` instead. A node accepts one such sink per stage.
 
-        - `on_mark` must store all earlier records durably before it returns. Use them only after
-          `on_outcome` has received the state "committed".
+        - `on_mark` is called at each commit, and must durably store all records received so far.
+          Use those records only after `on_outcome` has received the state "committed".
         - `on_header` receives the CSV header.
-        - `since` is an epoch. Named sources that have finished since then count towards `sources`,
-          so a restarted program does not wait for them again. Save
-          `node.call("outcome")["decided"]` before you first open the sink, and pass it on every
-          start.
+        - `since` keeps a restarted program from waiting for sources that have already finished.
+          Before you first open the sink, save the epoch `node.call("outcome")["decided"]`, and pass
+          it on every start. Named sources that have finished since that epoch count towards
+          `sources`.
         """
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
                                           is_committing=True, since=since), timeout)
@@ -239,8 +240,8 @@ class Keys:
 
     def set(self, key: str, value: str, timeout: Optional[float] = None,
             keep: bool = False) -> None:
-        """Sets an entry of this node. With `keep=True`, the entry survives a restart of the
-        node."""
+        """Sets an entry of this node. The entry outlives your program. With `keep=True`, it also
+        survives a restart of the node."""
         self._node.call("kv_set", timeout, key=check_text(key), value=check_text(value),
                         **{"keep": True} if keep else {})
 
@@ -321,8 +322,9 @@ class _Stream:
 class Source(_Stream):
     """Sends records to a stage.
 
-    **Always close a source**, with a `with` block or `close()`, or it drops its unacknowledged
-    records. If the block raises an exception, the sinks are told that the source failed.
+    **Always close a source**, by using a `with` block or `close()`. An unclosed source drops its
+    unacknowledged records. If the block raises an exception, the sinks are told that the source
+    failed.
     """
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
@@ -475,7 +477,9 @@ class Source(_Stream):
         """Waits until all records sent so far are committed. Other threads can keep sending
         meanwhile. On an at-most-once stage, the call raises `WeftError`.
 
-        After a `TimeoutError` or `StreamError`, the records may still be committed.
+        After a `TimeoutError`, the source remains usable, and the records may still be committed.
+        After a `StreamError`, the source's first `error.records` records are committed, and later
+        ones may be too.
 
         Once you have called this method, `on_mark` and `on_outcome` may run in a background thread.
         """
@@ -567,8 +571,8 @@ def _flush_often(source_of: Callable[[], Optional[Source]],
 
 
 class Sink(_Stream):
-    """An iterator that yields each record once, even to several loops or threads. Requesting more
-    records acknowledges the earlier ones.
+    """An iterator over the records that a sink receives. If several loops or threads share it, each
+    record goes to only one of them. Requesting more records acknowledges the earlier ones.
 
     If a source was lost, the loop raises `StreamError` at the end of the input. With `sources=0`,
     the input never ends, so check `lost`.

@@ -1,4 +1,4 @@
-"""The asyncio client, which has the interface of the blocking client, except for groups.
+"""The asyncio client, which has the same interface as the blocking client, but lacks groups.
 
     import weft.aio
 
@@ -8,7 +8,8 @@
     async for record in node.sink("words"):
         print(record)
 
-Await every call that can wait, and every method of `Peers` except `owner()`. Sources and sinks
+Await every call that can wait, and every method of `Peers` except `owner()`. Do not await
+`set_position()`, or the methods that open an object, such as `node.source()`. Sources and sinks
 connect when you enter `async with`, or on their first call.
 
 - Cancelling a call or a source's `async with` block has the same effect as a [timeout](#timeouts).

@@ -32,8 +32,8 @@ def process(stage: str, function: Callable[[Batch], object], using: str = "defau
     """Like [`weft.postgres.process`](#weftpostgresprocess), but calls `function(batch)` inside
     `transaction.atomic(using)`.
 
-    `on_commit` hooks run on Django's usual connection, and can run out of order even for one key.
-    They have no timeout, and their exceptions are only logged.
+    `on_commit` hooks run after the commit, on Django's usual connection. The hooks of two calls can
+    run out of order even for one key. They have no timeout, and their exceptions are only logged.
     """
     adaptor = _adaptor_of(using)
     postgres.process(stage, adaptor.connect, adaptor.adapt(function, _call), **options)

@@ -48,14 +48,14 @@ class Batch:
         - Pass `header=False` if the sources sent no header, or to omit it.
         - `requote=True` converts irregular quoting, such as `5" disk, "a, b"`, to RFC 4180:
           `"5"" disk","a, b"`.
-        - `delimiter` is guessed from the first line by default. A wrong guess can leave rows
-          unconverted.
-        - `escape` is the character that you passed to `weft send --escape`. Escapes other than
-          MySQL's `\N` are then converted to RFC 4180 too.
+        - `delimiter` is guessed from the first line by default. If the guess is wrong, `requote`
+          may miss some rows.
+        - `escape` is the character that you passed to `weft send --escape`. It turns on `requote`,
+          which then also converts all escapes except MySQL's `\N`.
 
-        Raises `WeftError` if the sources have sent different headers, or if a record is not exactly
+        Raises `WeftError` if the sources have sent different columns, or if a record is not exactly
         one row. The number of fields is not checked. Blank lines are kept, and polars reads them as
-        rows of nulls.
+        rows of nulls. It cannot infer types from a batch that has only blank lines.
         """
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
         files = self._read_files()

@@ -220,13 +220,14 @@ class BatchReader:
 class Batches:
     """An iterator that yields each [`Batch`](#weftbatch) of a stage.
 
-    **Requesting the next batch deletes the previous batch**, even in a new loop, so your
-    transaction must be [durable](sinks.md#batches) by then. If a transaction fails, close this
-    iterator, and call `node.batches()` again.
+    **Requesting the next batch deletes the previous batch**, so your transaction must be
+    [durable](sinks.md#batches) by then. Starting a new loop also requests the next batch. If a
+    transaction fails, close this iterator, and call `node.batches()` again.
 
     A background thread stores arriving batches and reconnects if the node restarts, so your
-    transaction can take as long as it needs. If that thread fails or a source was lost, the loop
-    raises `StreamError` after the last stored batch.
+    transaction can take as long as it needs. If that thread fails, the loop yields the stored
+    batches, and then raises `StreamError`. A lost source causes `StreamError` only at the end of
+    the input.
 
     `weft stages` shows uncaught exceptions of the main thread. To make it show any exception that
     ends your loop, put the loop inside `with node.batches(...) as batches:`.

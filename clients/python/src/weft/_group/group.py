@@ -112,15 +112,15 @@ def _encode(records: list[bytes]) -> list[bytes]:
 
 
 class Group:
-    """This program's member of a [group](groups.md) of `size` members. A `with` block calls
-    `join()` at its start and `close()` at its end.
+    """This program's membership in a [group](groups.md). The attribute `size` is the number of
+    members. A `with` block calls `join()` at its start and `close()` at its end.
 
     **Call `finish()` inside the block.** Otherwise all members fail, even if you leave with
     `sys.exit(0)`. An exception in a callback also fails the group, and propagates to your code.
 
-    `GroupError` means that the group has failed. A call that raises another `WeftError`, has an
-    invalid argument or times out has sent no record. After a `TimeoutError`, repeat the call with
-    the same arguments.
+    `GroupError` means that the group has failed. After any other `WeftError`, an invalid argument
+    or a timeout, the call has sent no record. After a timeout, repeat the call with the same
+    arguments.
     """
 
     ALL = 0xFFFFFFFF
@@ -359,8 +359,8 @@ class Group:
         rank, which you may keep and change. Each buffer may hold up to 1 GiB. Arrays are sent as
         raw bytes, in row-major order.
 
-        Do not change the input of `exchange()` or `allreduce()` until the call has succeeded, even
-        after a timeout.
+        Do not change the input of `exchange()` or `allreduce()` until the call has succeeded, not
+        even in `on_record` or after a timeout.
         """
         if isinstance(buffers, (str, bytes, bytearray, Mapping, Set)):
             raise TypeError("exchange() needs a list with one buffer for each rank, not "
@@ -381,7 +381,8 @@ class Group:
         float32 or float64. Long arrays are slow unless the program has imported NumPy.
 
         Values are combined in rank order, so results are reproducible. Integer sums wrap around,
-        and any NaN makes the result NaN.
+        and float sums overflow to infinity. An element that is NaN in any member is NaN in the
+        result.
         """
         reduction = Allreduce(values, op)
         return self._collect(reduction.call, [], timeout,

@@ -55,15 +55,15 @@ class _Sleeper(PollWakeup):
 
 
 class Peers:
-    """The handle of a [peer](peers.md). Iterating over it yields each [`Message`](#weftmessage).
-    Pass node ids as integers or strings of digits. Several threads may send, but only one may
-    receive.
+    """The handle of a [peer](peers.md). Iterating over it yields each [`Message`](#weftmessage),
+    until the peer has left or the handle is closed. Pass node ids as integers or strings of digits.
+    Several threads may send, but only one may receive.
 
     The end of a `with` block flushes and closes the handle. An exception, including `sys.exit(0)`,
     skips the flush.
 
     The handle remains usable after a `PeerError` or `TimeoutError`. Even without a timeout, a send
-    or flush raises `TimeoutError` [to avoid a deadlock](peers.md#sending-before-receiving).
+    or flush can raise `TimeoutError` [to avoid a deadlock](peers.md#sending-before-receiving).
     """
 
     def __init__(self, path: str, core: PeerCore, timeout: Optional[float],

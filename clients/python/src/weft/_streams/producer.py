@@ -303,9 +303,11 @@ class Producer:
             clicks.send(click, key=user, timeout=5)
 
     `Producer(stage, *, path=None, timeout=30)` connects to the node's socket, `path`, on the first
-    `send()`. It reconnects when the node restarts, although calls in progress can fail if the
-    cluster has only one node. Each connection is a new source, so run the sinks as a
-    [service](delivery.md#when-a-sink-exits).
+    `send()`. If the node stops, new calls wait until it is back. Calls in progress can fail if the
+    node crashes, or if the cluster's only node shuts down.
+
+    Each connection is a new source, so run the sinks as a [service](delivery.md#when-a-sink-exits),
+    which keeps running when sources finish.
     """
 
     def __init__(self, stage: str, *, path: Union[str, os.PathLike[str], None] = None,
@@ -318,11 +320,11 @@ class Producer:
         """Sends one record, and returns when it is committed. The default key is the whole record.
         If the node or the workers are not running, the call waits for them.
 
-        The producer remains usable after any exception. An error's attribute `may_be_committed` is
-        true if the record was sent before the call timed out (`SendTimeoutError`) or the connection
-        failed (`StreamError`). The record may also be committed after `KeyboardInterrupt`. In these
-        cases, **repeating the call can create a duplicate**, so give each record
-        [an idempotency key](../recipes/http-endpoint.md).
+        The producer never resends a record by itself, and remains usable after any exception. A
+        timeout raises `SendTimeoutError`, and a broken connection raises `StreamError`. If the
+        record had already been sent, the error's attribute `may_be_committed` is true. The record
+        may also be committed after `KeyboardInterrupt`. In both cases, **repeating the call can
+        create a duplicate**, so give each record [an idempotency key](../recipes/http-endpoint.md).
         """
         deadline, wakeup = deadline_of(self.timeout if timeout is None else timeout), Wakeup()
         sender, call = self._sender.get(), Call(record, key, wakeup.notify)

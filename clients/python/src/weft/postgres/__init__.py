@@ -41,8 +41,8 @@ def process(stage: str, database: Address, function: Function, *,
     stopped.
 
     `db` is a `psycopg.Connection` inside a transaction, which the function must leave open. Only
-    changes made through `db` are committed exactly once. A key's records are processed in order,
-    but by any worker, so keep all state in the database.
+    changes made through `db` are committed exactly once. A key's records are processed in the order
+    in which their source sent them. Any worker may receive them, so keep all state in the database.
 
     - `database` is a libpq connection string, or a thread-safe function that returns a new
       connection.
@@ -54,16 +54,16 @@ def process(stage: str, database: Address, function: Function, *,
       set aside.
     - `on_error="retry"` logs the function's exception and tries again, instead of raising it. The
       worker keeps storing new records meanwhile, so use this in a service.
-    - `temporary` adds exception classes, such as `ConnectionError`, to the
-      [errors that are always retried](postgres.md#failures) and never count towards `max_failed`.
+    - `temporary` is a tuple of exception classes, such as `ConnectionError`, to treat as
+      [temporary failures](postgres.md#failures). The call is retried, and no record is set aside.
       Weft also recognizes these exceptions inside an exception chain or `ExceptionGroup`.
       `ConnectionError` does not include HTTP statuses such as 503.
     - `max_records` limits the number of records in one call. With `key`, the default is 1.
     - `batch_timeout` is the time after which a call is rolled back and retried with fewer records.
-      Give all workers the same value and database user, so that they can end a frozen worker's
-      transaction.
-    - `max_bytes` limits the stage's backlog. At the limit, sources wait until half of the backlog
-      is processed.
+      Give all workers the same `batch_timeout` and the same database user, so that they can end a
+      frozen worker's transaction.
+    - `max_bytes` limits the stage's backlog. At the limit, sources wait until the backlog falls to
+      half the limit.
     - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval).
     - `stop` is a `threading.Event` that makes the worker complete its running calls and return. In
       the main thread, SIGTERM and Ctrl-C do the same, unless you handle them yourself. A second
@@ -109,11 +109,12 @@ def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None
 
 def retry_failed(stage: str, database: Address, function: Function) -> int:
     """Calls `function(batch, db)` for each of the stage's records in the table `weft_failed`,
-    oldest first. Returns the number that failed again, which stay in the table with their new
-    errors. The call needs no node, and is safe to repeat.
+    oldest first. A record that succeeds is removed in the same transaction. Records that fail again
+    stay in the table with their new errors, and the call returns their number. It needs no node,
+    and is safe to repeat.
 
-    Workers may keep running, but all workers of this database wait while a record is retried. If
-    the record failed in a worker with `key`, only its own key waits.
+    You need not stop your workers. If a record failed in a worker with `key`, retrying it delays
+    only its own key. Retrying any other record delays all workers of this database.
     """
     _check(stage, function)
     return _failed.retry(stage, Database(database), function)
