@@ -33,7 +33,7 @@
  *
  * Participants. Every live node that has a disk and belongs to this node's history (history.h)
  * takes part in elections and holds the whole state, whether or not it votes. It also takes part in
- * cuts, unless it is idle and has stepped aside (presence.h). A stage gets its first placement only when no live, active node lacks a `data_dir`.
+ * cuts, unless it is idle and has stepped aside (presence.h).
  *
  * Blocked stages (blocked.h). A member that does not answer within a second is left out of cuts
  * until it answers again. Cuts skip a stage while a member reports it as blocked or one of its
@@ -57,6 +57,7 @@
  *
  * Layers, from the bottom. A layer calls only the layers that are listed before it.
  *
+ *   wire/        the encoding of the messages
  *   tables/      the decided state, its tables, and the journal, as plain data
  *   state/       struct commit, the participants, the choice of a leader, and the queue of actions
  *   policy/      quorums, and what to propose; a policy returns its result and sends nothing
