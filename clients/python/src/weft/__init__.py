@@ -14,8 +14,8 @@ A call that times out loses nothing, and you can repeat it. Only
 [`Producer.send()`](#weftproducersend) and [`fan_out_barrier()`](#weftpeersfan_out_barrier) may then
 send duplicates.
 
-Sources and groups are special: the `timeout` with which you open them limits only the wait for
-sinks or members. To limit later calls and the end of the `with` block, set `source.timeout` or
+The `timeout` of `node.source()` or `node.group()` limits only the initial wait for sinks or
+members. To limit later calls and the end of the `with` block, set `source.timeout` or
 `group.timeout`.
 
 If the end of a source's `with` block times out, the source fails, and its last records may or may
@@ -35,29 +35,30 @@ after each `TimeoutError`.
 A process that skips `atexit` functions, such as a child of `multiprocessing`, must itself close the
 producers and peers that it has opened.
 
-A `__del__` method may close Weft's objects while the program exits. However, Python may by then
-have stopped a daemon thread inside a call to a source, sink or peer. Further calls to that object
-raise `RuntimeError`, although a sink or peer can still be closed.
+A `__del__` method may close Weft's objects while the program exits. By then, Python may have killed
+a daemon thread that was in the middle of using a source, sink or peer. Further calls to that object
+raise `RuntimeError`. Only `close()` on a sink or peer still works.
 
 ## Ctrl-C and other signals
 
 A signal handler may close a `Source`, `Sink`, `Group`, `Batches` or `Changes`, and may send records
-through a source. On `Peers`, it may call only `leave()` and `close()`. A source that a handler
-closes delivers its records as usual, and an interrupted `send()` either succeeds or raises
-`WeftError`.
+through a source. On `Peers`, it may call only `leave()` and `close()`. If a handler closes a
+source, the queued records are still delivered. A `send()` that the signal interrupted then either
+succeeds or raises `WeftError`.
 
 When a handler raises an exception, such as `KeyboardInterrupt`, the effect depends on the object
 that was in use:
 
-- A source remains usable if you catch the exception inside its `with` block, and delivers exactly
-  the first `source.sent` records. An interrupted `send_many()` may have taken a record from your
-  iterator without sending it, in which case repeating the call raises an error.
+- A source remains usable if you catch the exception inside its `with` block. `source.sent` tells
+  you exactly how many records it will deliver. An interrupted `send_many()` may have taken a record
+  from your iterator without sending it. Repeating the call then raises an error rather than skip
+  that record.
 - `Peers` remains usable. An interrupted send has sent its whole record or nothing.
-- A group that was waiting fails.
+- A group fails if one of its calls was waiting.
 - A `Sink` or `Changes` that was waiting remains usable.
 
-If the exception interrupts a callback or the decoding of received data, the source, sink or
-`Changes` fails on its next call, and you must open a new one.
+The handler may instead raise its exception while a source, sink or `Changes` is running a callback
+or decoding received data. That object then fails on its next call, and you must open a new one.
 """
 
 import sys as _sys

@@ -82,7 +82,7 @@ class Node:
         return dict(self.call("info", timeout))
 
     def health(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Returns the node's [health](requests.md#the-node-and-the-cluster)."""
+        """Returns the node's [health](requests.md#health)."""
         return dict(self.call("health", timeout))
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
@@ -101,7 +101,7 @@ class Node:
         return dict(self.call("owner", timeout, **owner_fields(stage, key)))
 
     def events(self, timeout: Optional[float] = None) -> Changes:
-        """Yields the changes of members, KV entries and checkpoints."""
+        """Yields an event for each change to the cluster's members, KV entries or checkpoints."""
         return Changes(_steps.Changes(self.path, "events", {}), timeout)
 
     def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
@@ -144,7 +144,7 @@ class Node:
         - `workers` is the number of processes on this node that open a sink of the stage. With a
           value above 1, the node waits for all of them, so that each key stays with one process.
         - `on_mark(mark)` is called when you have received all records before a
-          [checkpoint](delivery.md#checkpoints), and delays the checkpoint until it returns.
+          [checkpoint](delivery.md#checkpoints), and the checkpoint waits until it returns.
           `on_outcome(outcome)` receives the checkpoint's result.
         """
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
@@ -165,8 +165,8 @@ class Node:
         - `sources` is the number of [sources that must finish](jobs.md) before the loop ends, or a
           list of their names. With 0, the loop runs forever.
         - `partition=(2, 3)` selects [fixed partition](sinks.md#fixed-partitions) 2 of 3.
-        - `commit_interval=0` selects the shortest
-          [commit interval](delivery.md#the-commit-interval).
+        - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval). 0
+          selects the minimum.
         """
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
@@ -195,11 +195,11 @@ class Node:
         is `$WEFT_GROUP_SIZE`.
 
         - `on_record(rank, record)` receives each record with its sender's rank. It
-          [must not send or wait](groups.md#rules), and cannot be `async`. Without this callback, an
-          arriving record fails the group. `exchange()` and `allreduce()` do not need it.
+          [must not send or wait](groups.md#rules), and cannot be `async`. If you omit it, the group
+          fails as soon as a record arrives. `exchange()` and `allreduce()` do not use it.
         - `on_wait(text)` is called after a second of waiting for another member, with a description
-          of the wait. In a group that has already formed, it is also called with an empty string
-          when the wait ends.
+          of the wait. When the wait ends, it is called again with an empty string, except during
+          `join()`.
         """
         return Group(self.path, name, size, on_record, on_wait, timeout)
 
@@ -215,9 +215,9 @@ class Node:
           Use those records only after `on_outcome` has received the state "committed".
         - `on_header` receives the CSV header.
         - `since` keeps a restarted program from waiting for sources that have already finished.
-          Before you first open the sink, save the epoch `node.call("outcome")["decided"]`, and pass
-          it on every start. Named sources that have finished since that epoch count towards
-          `sources`.
+          Before you first open the sink, get the latest epoch from
+          `node.call("outcome")["decided"]`. Save it, and pass it on every start. With `sources=3`,
+          if two named sources have finished since that epoch, the sink waits for only one more.
         """
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
                                           is_committing=True, since=since), timeout)
@@ -359,12 +359,14 @@ class Source(_Stream):
 
     @property
     def position(self) -> Optional[bytes]:
-        """The last position that an earlier source of this name committed, or None."""
+        """The place in your input at which to resume, or None. It is the last committed position
+        that an earlier source with this name passed to `set_position()`."""
         return self._stream.position
 
     @property
     def skip(self) -> int:
-        """The number of records after `position` that are committed and must not be sent again."""
+        """The number of records to skip when you resume reading at `position`, because they are
+        already committed."""
         return self._stream.skip
 
     @property
@@ -374,8 +376,8 @@ class Source(_Stream):
 
     @property
     def acknowledged(self) -> int:
-        """The number of this source's committed records. On an at-most-once stage, it is 0 until
-        the source ends, and then the number that sinks have accepted."""
+        """The number of this source's committed records. On an at-most-once stage, it is the number
+        that sinks have accepted, but stays 0 until the source ends."""
         if self._steps.link is not None and not self._lock.is_owned():
             with contextlib.suppress(Abandoned):
                 self._receive_now()
@@ -430,7 +432,7 @@ class Source(_Stream):
     def set_position(self, position: bytes) -> None:
         """Declares that you have sent all records before this
         [position](sources.md#resume-from-a-position) in your input. The call never waits. You may
-        call it after every record, even while you skip committed records."""
+        call it after every record, including the records that you skip when resuming."""
         self._steps.check()
         self._lock.call(self._set_position, position)
 
@@ -574,8 +576,8 @@ class Sink(_Stream):
     """An iterator over the records that a sink receives. If several loops or threads share it, each
     record goes to only one of them. Requesting more records acknowledges the earlier ones.
 
-    If a source was lost, the loop raises `StreamError` at the end of the input. With `sources=0`,
-    the input never ends, so check `lost`.
+    If a source fails, the loop raises `StreamError` at the end of the input. With `sources=0`, the
+    input never ends, so check `lost`.
     """
 
     def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:

@@ -43,8 +43,8 @@ class NodeStoppingError(PeerError):
 
 
 class PausedSendersError(PeerError):
-    """After `leave()`, all remaining messages are from paused senders. Call `resume()` to receive
-    them."""
+    """You have called `leave()`, and all remaining messages are from senders that a barrier has
+    paused. Call `resume()` to receive them."""
 
 
 class EndOfMessagesError(WeftError, EOFError):

@@ -403,33 +403,33 @@ class Source:
 
     @property
     def committed(self) -> int:
-        """The asyncio version of [`weft.Source.committed`](#weftsourcecommitted). Use it inside
+        """The asyncio version of [`weft.Source.committed`](#weftsource). Use it inside
         `async with`."""
         self._check_attached("committed")
         return self._stream.committed
 
     @property
     def position(self) -> Optional[bytes]:
-        """The asyncio version of [`weft.Source.position`](#weftsourceposition). Use it inside
+        """The asyncio version of [`weft.Source.position`](#weftsource). Use it inside
         `async with`."""
         self._check_attached("position")
         return self._stream.position
 
     @property
     def skip(self) -> int:
-        """The asyncio version of [`weft.Source.skip`](#weftsourceskip). Use it inside
+        """The asyncio version of [`weft.Source.skip`](#weftsource). Use it inside
         `async with`."""
         self._check_attached("skip")
         return self._stream.skip
 
     @property
     def sent(self) -> int:
-        """The asyncio version of [`weft.Source.sent`](#weftsourcesent)."""
+        """The asyncio version of [`weft.Source.sent`](#weftsource)."""
         return self._stream.count
 
     @property
     def acknowledged(self) -> int:
-        """The asyncio version of [`weft.Source.acknowledged`](#weftsourceacknowledged)."""
+        """The asyncio version of [`weft.Source.acknowledged`](#weftsource)."""
         return self._stream.acknowledged()
 
     def _timeout_message(self) -> str:
@@ -612,12 +612,12 @@ class Sink:
 
     @property
     def lost(self) -> list[str]:
-        """The asyncio version of [`weft.Sink.lost`](#weftsinklost)."""
+        """The asyncio version of [`weft.Sink.lost`](#weftsink)."""
         return self._steps.stream.lost
 
     @property
     def sender(self) -> Optional[int]:
-        """The asyncio version of [`weft.Sink.sender`](#weftsinksender)."""
+        """The asyncio version of [`weft.Sink.sender`](#weftsink)."""
         return self._steps.stream.sender
 
     async def _do(self, steps: Steps[_Result]) -> _Result:
@@ -729,7 +729,7 @@ class Peers:
 
     @property
     def id(self) -> int:
-        """The asyncio version of [`weft.Peers.id`](#weftpeersid). Use it inside `async with`."""
+        """The asyncio version of [`weft.Peers.id`](#weftpeers). Use it inside `async with`."""
         if self._steps.core.id == 0:
             raise WeftError("`id` is not known before the handle is attached: use `async with`")
         return self._steps.core.id
@@ -855,7 +855,7 @@ class Batches:
 
     @property
     def lost(self) -> list[str]:
-        """The asyncio version of [`weft.Batches.lost`](#weftbatcheslost)."""
+        """The asyncio version of [`weft.Batches.lost`](#weftbatches)."""
         return self._reader.shared.lost
 
     def __aiter__(self) -> Batches:

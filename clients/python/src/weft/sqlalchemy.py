@@ -53,9 +53,9 @@ def process(stage: str, engine: Union[Engine, sessionmaker[Any]],
     `engine` may also be a bound `sessionmaker`.
 
     Each call gets a new session, which Weft commits when the function returns. `session.commit()`
-    and `session.rollback()` affect only a savepoint. `after_commit` listeners run after Weft's
-    commit, and may overlap the next call for the same key. They have no timeout, and their
-    exceptions are only logged.
+    and `session.rollback()` affect only a savepoint inside Weft's transaction. `after_commit`
+    listeners run after Weft's commit, and may overlap the next call for the same key. They have no
+    timeout, and their exceptions are only logged.
     """
     postgres.process(stage, *_adapt(engine, function), **options)
 

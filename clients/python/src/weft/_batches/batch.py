@@ -15,7 +15,7 @@ from .rows import Rows, byte_of, without_boms
 
 class Batch:
     """An iterable of committed records, which you can read repeatedly until you request the next
-    batch. Its `number` is the epoch of the first record."""
+    batch. Its attribute `number` is the epoch in which its first record was committed."""
 
     def __init__(self, number: int, paths: list[str]) -> None:
         self.number = number
@@ -49,13 +49,14 @@ class Batch:
         - `requote=True` converts irregular quoting, such as `5" disk, "a, b"`, to RFC 4180:
           `"5"" disk","a, b"`.
         - `delimiter` is guessed from the first line by default. If the guess is wrong, `requote`
-          may miss some rows.
+          may leave some rows unconverted.
         - `escape` is the character that you passed to `weft send --escape`. It turns on `requote`,
-          which then also converts all escapes except MySQL's `\N`.
+          which then also converts escaped characters to standard CSV, except for MySQL's null
+          marker `\N`.
 
         Raises `WeftError` if the sources have sent different columns, or if a record is not exactly
         one row. The number of fields is not checked. Blank lines are kept, and polars reads them as
-        rows of nulls. It cannot infer types from a batch that has only blank lines.
+        rows of nulls. If a batch has only blank lines, polars cannot infer the column types.
         """
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
         files = self._read_files()

@@ -221,16 +221,18 @@ class Batches:
     """An iterator that yields each [`Batch`](#weftbatch) of a stage.
 
     **Requesting the next batch deletes the previous batch**, so your transaction must be
-    [durable](sinks.md#batches) by then. Starting a new loop also requests the next batch. If a
-    transaction fails, close this iterator, and call `node.batches()` again.
+    [durable](sinks.md#batches) by then. Breaking out of the loop and starting another also requests
+    the next batch. If a transaction fails, close this iterator, and call `node.batches()` again to
+    retry the batch.
 
     A background thread stores arriving batches and reconnects if the node restarts, so your
     transaction can take as long as it needs. If that thread fails, the loop yields the stored
-    batches, and then raises `StreamError`. A lost source causes `StreamError` only at the end of
-    the input.
+    batches, and then raises `StreamError`. If a source fails, the loop continues, and raises
+    `StreamError` at the end of the input.
 
-    `weft stages` shows uncaught exceptions of the main thread. To make it show any exception that
-    ends your loop, put the loop inside `with node.batches(...) as batches:`.
+    If your main thread dies of an exception, the command `weft stages` shows it. To also show
+    exceptions that end the loop in another thread, or that you catch later, put the loop inside
+    `with node.batches(...) as batches:`.
     """
 
     def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
@@ -242,7 +244,8 @@ class Batches:
 
     @property
     def lost(self) -> list[str]:
-        """One message for each source that has failed, and whose records may be incomplete."""
+        """One message for each source that has failed, and whose records may be missing. The list
+        is complete only once the loop has ended."""
         return self._reader.shared.lost
 
     def __iter__(self) -> Batches:

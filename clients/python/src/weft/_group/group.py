@@ -69,7 +69,7 @@ _WAITS_FOR = "waiting for the other members of group {}"
 
 
 class GroupError(WeftError):
-    """The group has failed or was refused, and cannot be used any more."""
+    """The group has failed, or the node has refused to open it. It cannot be used any more."""
 
     __module__ = "weft._group"  # Release 0.10 needs this name to load a pickle.
 
@@ -118,8 +118,8 @@ class Group:
     **Call `finish()` inside the block.** Otherwise all members fail, even if you leave with
     `sys.exit(0)`. An exception in a callback also fails the group, and propagates to your code.
 
-    `GroupError` means that the group has failed. After any other `WeftError`, an invalid argument
-    or a timeout, the call has sent no record. After a timeout, repeat the call with the same
+    `GroupError` means that the group has failed. A call that raises any other `WeftError`, rejects
+    an argument or times out has sent no record. After a timeout, repeat the call with the same
     arguments.
     """
 
@@ -222,9 +222,10 @@ class Group:
 
     def send_many(self, records: Iterable[object], key: Optional[KeyOf] = None,
                   to: Optional[SupportsIndex] = None, timeout: Optional[float] = None) -> None:
-        """Sends records faster than `send()`. Pass either a function `key(record)` or a rank `to`.
-        The call sends all records or none, so they must fit in memory. A call that times out has
-        not read from `records`."""
+        """Sends records faster than `send()`. Pass either `key`, a function that returns a record's
+        key, or `to`, the receiver's rank. The call sends all records or none, so they must fit in
+        memory. A call that times out has not read from `records`, so you can pass the same iterator
+        again."""
         if (key is None) == (to is None):
             raise TypeError("send_many() needs either key= or to=")
         if isinstance(records, (str, bytes)):
@@ -450,9 +451,9 @@ class Group:
             self._perform(steps(), None)
 
     def poll(self) -> tuple[int, int]:
-        """Returns the file descriptor and the events of `select.poll` that an event loop must wait
-        for. After an event, repeat your last call if it timed out. Otherwise, call `advance()`. The
-        descriptor is -1 once the group has finished or failed."""
+        """Returns a file descriptor and an event mask, such as `select.POLLIN`, for your event
+        loop. When the descriptor is ready, repeat your last call to the group if it timed out.
+        Otherwise, call `advance()`. The descriptor is -1 once the group has finished or failed."""
         if self._link.is_closed:
             return -1, 0
         # The socket is usually writable, so POLLOUT also stands for work that needs no event.
@@ -628,7 +629,7 @@ class Group:
         return GroupError(self._reason)
 
     def close(self) -> None:
-        """Closes the member. Unless it has finished, all other members fail."""
+        """Leaves the group. If `finish()` has not completed, all other members fail."""
         self._fail(f"this member of group {self._name} was closed before it had finished")
 
     def __enter__(self) -> Group:

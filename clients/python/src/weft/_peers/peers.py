@@ -139,9 +139,9 @@ class Peers:
                         timeout: Optional[float] = None) -> None:
         """Sends a barrier to each of the nodes, even if some sends fail.
 
-        The call raises `PeerError` if a send failed, or else `SendTimeoutError` if a send timed
-        out. Repeat it only for the nodes in the error's `failed` and `timed_out`, because the
-        others would get the barrier twice.
+        If any send failed, the call raises `PeerError`. If sends only timed out, it raises
+        `SendTimeoutError`. Repeat the call only for the nodes in the error's attributes `failed`
+        and `timed_out`, because the others would get the barrier twice.
         """
         call, body = self._call("send", timeout), encode_barrier(checkpoint, epoch, flags)
         self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))
@@ -167,8 +167,8 @@ class Peers:
             self._fill(timeout)
 
     def drain(self) -> builtins.list[Message]:
-        """Returns the messages that have arrived, without waiting. With `align`, the list ends
-        after the first message that is not a record."""
+        """Returns the messages that have arrived, without waiting. With `align=True`, the list
+        stops after the first barrier or other message that is not a record."""
         count = self._steps.drain(self._thread.caller)
         return [*itertools.islice(self._steps.inbox.rest, count)]
 
@@ -190,9 +190,9 @@ class Peers:
         self._steps.leave()
 
     def flush(self, timeout: Optional[float] = None) -> None:
-        """Waits until all sent messages have reached the receivers' handles. If any may have been
-        lost since the last flush, each thread or task that has sent messages gets
-        `LostMessagesError` from its own flush."""
+        """Waits until all sent messages have reached the receivers' handles. Raises
+        `LostMessagesError` if any may have been lost since the last flush. If several threads or
+        tasks have sent messages, each gets this error when it flushes."""
         call = self._call("flush", timeout)
         self._run(call, self._steps.flush(call))
 

@@ -47,8 +47,8 @@ class StreamError(WeftError):
 
 
 class LeftOutError(StreamError):
-    """The node has given the uncommitted records of a `committing_sink()` to other sinks. Open a
-    new sink."""
+    """The cluster has excluded this `committing_sink()`, and sends its uncommitted records to other
+    sinks. Open a new sink."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -66,9 +66,9 @@ class Outcome:
     """The argument of `on_outcome`: the result for the `Mark` with the same `checkpoint` and
     `epoch`.
 
-    `state` is "committed", "aborted" or "unknown", and `reason` may explain it. A source that has
-    sent records to a [suspended node](delivery.md#suspended-nodes) gets "aborted" even if the other
-    nodes committed the checkpoint.
+    `state` is "committed", "aborted" or "unknown", and `reason` may explain it. A checkpoint can
+    commit without a node that is [suspended](delivery.md#suspended-nodes) for failing earlier
+    checkpoints. Sources that have sent records to that node still get "aborted".
     """
 
     checkpoint: int

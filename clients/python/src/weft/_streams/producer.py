@@ -306,8 +306,8 @@ class Producer:
     `send()`. If the node stops, new calls wait until it is back. Calls in progress can fail if the
     node crashes, or if the cluster's only node shuts down.
 
-    Each connection is a new source, so run the sinks as a [service](delivery.md#when-a-sink-exits),
-    which keeps running when sources finish.
+    Whenever the producer reconnects, the sinks see a new source. Run them as a
+    [service](delivery.md#when-a-sink-exits), which keeps running when sources finish.
     """
 
     def __init__(self, stage: str, *, path: Union[str, os.PathLike[str], None] = None,
@@ -322,9 +322,10 @@ class Producer:
 
         The producer never resends a record by itself, and remains usable after any exception. A
         timeout raises `SendTimeoutError`, and a broken connection raises `StreamError`. If the
-        record had already been sent, the error's attribute `may_be_committed` is true. The record
-        may also be committed after `KeyboardInterrupt`. In both cases, **repeating the call can
-        create a duplicate**, so give each record [an idempotency key](../recipes/http-endpoint.md).
+        record had already been sent, the error's attribute `may_be_committed` is true. A call that
+        Ctrl-C interrupts may also have sent its record. **Repeating a call that has sent its record
+        can create a duplicate**, so give each record
+        [an idempotency key](../recipes/http-endpoint.md).
         """
         deadline, wakeup = deadline_of(self.timeout if timeout is None else timeout), Wakeup()
         sender, call = self._sender.get(), Call(record, key, wakeup.notify)

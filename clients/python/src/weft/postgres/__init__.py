@@ -50,14 +50,14 @@ def process(stage: str, database: Address, function: Function, *,
       JSON field or CSV column, or a function `key(record)`. **It must select the same key as the
       sources do**, or records can be processed out of order.
     - `threads` is the number of calls that this worker runs at once. It needs `key`.
-    - `max_failed` is the number of [failed records](postgres.md#failed-records) that the stage may
-      set aside.
+    - `max_failed` is the number of [failed records](postgres.md#failed-records) that the stage's
+      workers may skip and set aside in the table `weft_failed`.
     - `on_error="retry"` logs the function's exception and tries again, instead of raising it. The
       worker keeps storing new records meanwhile, so use this in a service.
     - `temporary` is a tuple of exception classes, such as `ConnectionError`, to treat as
       [temporary failures](postgres.md#failures). The call is retried, and no record is set aside.
       Weft also recognizes these exceptions inside an exception chain or `ExceptionGroup`.
-      `ConnectionError` does not include HTTP statuses such as 503.
+      An HTTP response such as 503 is not a `ConnectionError`.
     - `max_records` limits the number of records in one call. With `key`, the default is 1.
     - `batch_timeout` is the time after which a call is rolled back and retried with fewer records.
       Give all workers the same `batch_timeout` and the same database user, so that they can end a
@@ -101,8 +101,8 @@ def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None
     """Waits until the workers have processed the records that are already committed. It needs no
     node, and only reads from the database, which must not be a replica.
 
-    Raises `WeftError` if the stage is unknown, has failed records, or was
-    [stopped by a restore](postgres.md#if-the-database-is-restored).
+    Raises `WeftError` if the stage is unknown, has failed records, or has stopped because
+    [the database was restored](postgres.md#if-the-database-is-restored).
     """
     _inspection.wait(stage, database, timeout)
 
@@ -113,8 +113,8 @@ def retry_failed(stage: str, database: Address, function: Function) -> int:
     stay in the table with their new errors, and the call returns their number. It needs no node,
     and is safe to repeat.
 
-    You need not stop your workers. If a record failed in a worker with `key`, retrying it delays
-    only its own key. Retrying any other record delays all workers of this database.
+    You need not stop your workers. If the worker that set a record aside used `key`, the retry
+    delays only records with the same key. Otherwise, it delays all workers of this database.
     """
     _check(stage, function)
     return _failed.retry(stage, Database(database), function)
