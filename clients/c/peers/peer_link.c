@@ -87,6 +87,7 @@ bool peer_link_awaits_pace(struct peer_link *link, uint64_t now_ms)
 void peer_link_hurry(struct peer_link *link)
 {
     link->pace.patience_ms = PEER_LINK_PACE_MS;
+    link->pace.byte_limit = MAX(link->pace.byte_limit, link->pace.first_byte_limit);
     if (link->pace.byte_limit <= link->pace.sent_bytes + SHUFFLE_PACE_START_BYTES) {
         link->pace.start_limit = UINT64_MAX;
         link->pace.record_limit = UINT64_MAX;
@@ -237,6 +238,9 @@ static void on_credit(struct peer_link *link, uint64_t now_ms, struct shuffle_wi
     link->pace.record_limit = credit.held_record == 0 ? UINT64_MAX : credit.held_record - 1;
     link->pace.patience_ms = is_patient ? PEER_LINK_PATIENT_PACE_MS : PEER_LINK_PACE_MS;
     link->pace.held_ms = 0;
+    if (credit.window != 0) {
+        link->pace.first_byte_limit = credit.bytes;
+    }
 }
 
 enum peer_link_event peer_link_on_frame(

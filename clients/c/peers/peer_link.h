@@ -51,6 +51,7 @@ struct peer_link_pace {
     uint64_t byte_limit;
     uint64_t start_limit; /* The small start in bytes (shuffle/peers/credit.h). */
     uint64_t record_limit;
+    uint64_t first_byte_limit; /* The `byte_limit` that came with the small start, or 0. */
     uint64_t held_ms; /* When a send first waited at these limits, or 0. */
     uint64_t patience_ms; /* The limits expire this long after `held_ms`. */
 };
@@ -106,7 +107,8 @@ static inline bool peer_link_is_ahead(const struct peer_link *link)
 bool peer_link_awaits_pace(struct peer_link *link, uint64_t now_ms);
 
 /* Relaxes the current limits for a send that cannot wait much longer. They expire after the shorter
- * time, and only `byte_limit` applies if it is no further away than a first window. */
+ * time, and only `byte_limit` applies if it is no further away than a first window. The whole
+ * first window stays available, so that the small start cannot make a short burst time out. */
 void peer_link_hurry(struct peer_link *link);
 
 /* Call these after sending ATTACH, a LOST notice, and the stream's final MARK, respectively. */

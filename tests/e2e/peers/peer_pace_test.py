@@ -4,6 +4,7 @@ import asyncio
 import os
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
@@ -35,8 +36,8 @@ class Libraries(Shared):
         return self.start_process([*program, role, stage, str(count)],
                                   {"WEFT_NODE_SOCKET": self.nodes[number - 1].socket}, **files)
 
-    def open(self, number, stage, wait=2):
-        peers = weft.connect(self.nodes[number - 1].socket).peers(stage, LIMIT_S)
+    def open(self, number, stage, wait=2, **options):
+        peers = weft.connect(self.nodes[number - 1].socket).peers(stage, LIMIT_S, **options)
         self.addCleanup(peers.close)
         peers.list(wait)
         return peers
@@ -72,6 +73,21 @@ class Libraries(Shared):
 
     def test_few_records_lie_ahead_of_a_paced_barrier(self):
         self.with_each_client(self.check_pace)
+
+    def check_burst(self, client, stage):
+        """The reader's window shrinks while the small start holds the burst back."""
+        sender = self.start(1, client, "burst", stage, 200, stdout=subprocess.PIPE)
+        reader = self.open(2, stage, pace=True)
+        for _ in range(30):
+            records(reader, 1)
+            time.sleep(0.05)
+        with sender.stdout:
+            self.assertEqual(sender.stdout.readline(), b"sent\n")
+        self.assertEqual(records(reader, 170), [bytes(20)] * 170)
+        self.assertEqual(sender.wait(LIMIT_S), 0)
+
+    def test_burst_within_the_first_window_does_not_time_out_when_the_reader_stalls(self):
+        self.with_each_client(self.check_burst)
 
     def check_two_handles(self, client, stage, role):
         """The flush needs more than the sender's credit, while the reader waits elsewhere."""

@@ -68,6 +68,21 @@ static void produce(struct weft_peers *peers, long count)
     check(peers, weft_peers_flush(peers));
 }
 
+static void burst(struct weft_peers *peers, long count)
+{
+    static const char record[20];
+
+    await_peers(peers, 2);
+    check(peers, weft_peers_send_to(peers, 2, record, sizeof(record)));
+    weft_peers_set_timeout(peers, 1000);
+    for (long i = 1; i < count; i++) {
+        check(peers, weft_peers_send_to(peers, 2, record, sizeof(record)));
+    }
+    (void)puts("sent");
+    weft_peers_set_timeout(peers, -1);
+    check(peers, weft_peers_flush(peers));
+}
+
 static void consume(struct weft_peers *peers, long count)
 {
     for (long i = 0; i < count; i++) {
@@ -110,6 +125,8 @@ static void play(const char *role, const char *stage, struct job *job)
             weft_peers_open_with(NULL, stage, strcmp(role, "consume") == 0 ? WEFT_PEERS_PACE : 0);
     if (strcmp(role, "produce") == 0) {
         produce(job->first, job->count);
+    } else if (strcmp(role, "burst") == 0) {
+        burst(job->first, job->count);
     } else if (strcmp(role, "consume") == 0) {
         consume(job->first, job->count);
     } else if (strcmp(role, "ring") == 0) {

@@ -55,6 +55,16 @@ async def produce():
     await result_of(peers.flush())
 
 
+async def burst():
+    """Sends small records to node 2 with a timeout, and prints a line once it has sent them."""
+    peers = await open_handle(STAGE, 2)
+    await result_of(peers.send_to(2, bytes(20)))
+    for _ in range(COUNT - 1):
+        await result_of(peers.send_to(2, bytes(20), timeout=1))
+    print("sent", flush=True)
+    await result_of(peers.flush())
+
+
 async def consume():
     """Reads a paced handle slowly, and prints one byte for each record."""
     peers = await open_handle(STAGE, pace=True)

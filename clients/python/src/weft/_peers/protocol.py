@@ -81,6 +81,7 @@ class PeerStream(SourceStream):
         # is the small start if there is one, and otherwise equals `_byte_limit`.
         self.accepted_bytes = self.accepted_records = 0
         self.pace_limit = self._byte_limit = self.record_limit = _NO_LIMIT
+        self._first_byte_limit = 0  # The limit in bytes that came with the small start.
         self._held_at = math.inf  # When a send first waited at these limits.
         self._patience_s = PACE_S
         self._impatient_until: float = -math.inf if previous is None else previous._impatient_until
@@ -158,6 +159,7 @@ class PeerStream(SourceStream):
     def hurry(self) -> bool:
         """Relaxes the limits like peer_link_hurry(). Returns whether that shortens the wait."""
         was_patient, self._patience_s = self._patience_s > PACE_S, PACE_S
+        self._byte_limit = max(self._byte_limit, self._first_byte_limit)
         if self._byte_limit <= self.accepted_bytes + START_BYTES:
             self.pace_limit, self.record_limit = self._byte_limit, _NO_LIMIT
         return was_patient or not self.is_at_pace
@@ -287,6 +289,8 @@ class PeerStream(SourceStream):
         if tag == wire.CREDIT:
             fields = wire.PACED_CREDIT_FIELDS
             _, self._byte_limit, start, held = fields.unpack_from(payload.ljust(fields.size, b"\0"))
+            if start:
+                self._first_byte_limit = self._byte_limit
             self.pace_limit = min(start or _NO_LIMIT, self._byte_limit)
             self.record_limit, self._held_at = held - 1 if held else _NO_LIMIT, math.inf
             is_patient = held and self._now >= self._impatient_until
