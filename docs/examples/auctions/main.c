@@ -211,8 +211,11 @@ int main(int argc, char **argv)
     bool has_rate = argc > 2 && strcmp(argv[1], "--rate") == 0;
 
     setvbuf(stderr, NULL, _IOLBF, 0); /* Copies that share a terminal must print whole lines. */
-    if (argc != (has_rate ? 5 : 3) || (has_rate && !parse_rate(argv[2], &job.rate))) {
+    if (argc != (has_rate ? 5 : 3)) {
         errx(2, "usage: auctions [--rate ROWS_PER_SECOND] INPUT_DIR STORE_DIR");
+    }
+    if (has_rate && !parse_rate(argv[2], &job.rate)) {
+        errx(2, "--rate is \"%s\", and must be a positive whole number", argv[2]);
     }
 
     /* Until this copy has joined the group, it has nothing to finish before it exits. */

@@ -198,6 +198,11 @@ class Mistakes(Auctions):
         self.assertEqual(copy.wait(LIMIT_S), 1, copy.said())
         self.assertIn(cause, copy.said())
 
+    def test_fractional_rate_is_refused_with_the_reason(self):
+        copy = self.start(self.node, rate=1.5)
+        self.assertEqual(copy.wait(LIMIT_S), 2)
+        self.assertIn('"1.5", and must be a positive whole number', copy.said())
+
     def test_bad_line_is_reported_and_the_corrected_input_runs(self):
         path = self.input / "a.csv"
         for line in ("9,bid,1", "9,bid,1,-1", "9,bid,1,1,1", "9,bid,1,1\0", "8,bid,1,1",
