@@ -57,7 +57,7 @@ that was in use:
 - A group fails if one of its calls was waiting.
 - A `Sink` or `Changes` that was waiting remains usable.
 
-The handler may instead raise its exception while a source, sink or `Changes` is running a callback
+However, the exception can also interrupt a source, sink or `Changes` that is running a callback
 or decoding received data. That object then fails on its next call, and you must open a new one.
 """
 

@@ -48,7 +48,7 @@ class PausedSendersError(PeerError):
 
 
 class EndOfMessagesError(WeftError, EOFError):
-    """After `leave()`, `recv()` or `drain()` has no more messages to return."""
+    """You have called `leave()`, and no messages remain for `recv()` or `drain()`."""
 
 
 class Barrier(NamedTuple):

@@ -39,7 +39,7 @@ class NoNodeError(WeftError):
 
 
 class StreamError(WeftError):
-    """A source or sink has failed. `records` is the number of its acknowledged records."""
+    """A source, sink or peer has failed. `records` is the number of its acknowledged records."""
 
     def __init__(self, text: str, records: int) -> None:
         super().__init__(text)
@@ -66,9 +66,9 @@ class Outcome:
     """The argument of `on_outcome`: the result for the `Mark` with the same `checkpoint` and
     `epoch`.
 
-    `state` is "committed", "aborted" or "unknown", and `reason` may explain it. A checkpoint can
-    commit without a node that is [suspended](delivery.md#suspended-nodes) for failing earlier
-    checkpoints. Sources that have sent records to that node still get "aborted".
+    `state` is "committed", "aborted" or "unknown", and `reason` may explain it. A checkpoint
+    skips [suspended nodes](delivery.md#suspended-nodes). Even if it commits, sources that have sent
+    records to those nodes get "aborted".
     """
 
     checkpoint: int
