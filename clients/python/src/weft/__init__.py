@@ -10,17 +10,17 @@ after 30 seconds, and other calls wait indefinitely. To change an object's defau
 attribute `timeout`, or pass `timeout` when you open it. For an iterator, the timeout limits the
 wait for each item.
 
-A call that times out loses nothing, and you can repeat it. Only
+After a method times out, you can repeat it without losing records. Only
 [`Producer.send()`](#weftproducersend) and [`fan_out_barrier()`](#weftpeersfan_out_barrier) may then
 send duplicates.
 
 The `timeout` of `node.source()` or `node.group()` limits only the initial wait for sinks or
-members. To limit later calls and the end of the `with` block, set `source.timeout` or
-`group.timeout`.
+members. To limit later calls, including the `close()` that ends a `with` block, set
+`source.timeout` or `group.timeout`.
 
-If the end of a source's `with` block times out, the source fails, and its last records may or may
-not have been delivered. To keep waiting instead, call `close()` inside the block, and repeat it
-after each `TimeoutError`.
+**A timeout at the end of a source's `with` block fails the source**, so its last records may be
+lost. To keep waiting instead, call `close()` inside the block, and repeat it after each
+`TimeoutError`.
 
 ## Threads and processes
 
@@ -30,14 +30,14 @@ after each `TimeoutError`.
 | `Source`, `Sink` | Allowed | Not allowed |
 | `Batches` | Only one may iterate. | Not allowed |
 | `Peers` | All may send, but only one may receive. | Not allowed |
-| `Group` | One at a time may call it, but any may close it. | Not allowed |
+| `Group` | Calls must not overlap, except for `close()`. | Not allowed |
 
 A process that skips `atexit` functions, such as a child of `multiprocessing`, must itself close the
 producers and peers that it has opened.
 
-A `__del__` method may close Weft's objects while the program exits. By then, Python may have killed
-a daemon thread that was in the middle of using a source, sink or peer. Further calls to that object
-raise `RuntimeError`. Only `close()` on a sink or peer still works.
+At exit, a `__del__` method may close Weft's objects. However, if Python has killed a daemon thread
+that was using a source, sink or peer, calls to that object raise `RuntimeError`. Only
+`Sink.close()` and `Peers.close()` still work.
 
 ## Ctrl-C and other signals
 
@@ -51,14 +51,14 @@ that was in use:
 
 - A source remains usable if you catch the exception inside its `with` block. `source.sent` tells
   you exactly how many records it will deliver. An interrupted `send_many()` may have taken a record
-  from your iterator without sending it. Repeating the call then raises an error rather than skip
+  from your iterator without sending it. Repeating the call then raises `WeftError` rather than skip
   that record.
 - `Peers` remains usable. An interrupted send has sent its whole record or nothing.
 - A group fails if one of its calls was waiting.
 - A `Sink` or `Changes` that was waiting remains usable.
 
-However, the exception can also interrupt a source, sink or `Changes` that is running a callback
-or decoding received data. That object then fails on its next call, and you must open a new one.
+However, a source, sink or `Changes` fails if the exception interrupts a callback or the decoding of
+received data. Its next call raises `WeftError`, and you must reopen it.
 """
 
 import sys as _sys

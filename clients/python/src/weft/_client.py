@@ -87,7 +87,7 @@ class Node:
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
         """Returns all of the cluster's [members](requests.md#members), once at least `wait` of them
-        are active."""
+        are in the state "active"."""
         return list(self.call("members", timeout, wait=wait))
 
     def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
@@ -116,7 +116,7 @@ class Node:
                on_mark: Optional[Callable[[Mark], None]] = None,
                on_outcome: Optional[Callable[[Outcome], None]] = None,
                name: Optional[str] = None, to: Union[int, str, None] = None) -> Source:
-        """Opens a [`Source`](#weftsource), which sends records to a stage.
+        """Opens a [`Source`](#weftsource).
 
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
         - `key(record)` returns a record's key. The default key is the whole record, without a
@@ -124,7 +124,7 @@ class Node:
           or libxxhash for faster hashing. See also [how to match the keys of
           `weft send`](files.md#the-same-keys-in-python).
         - `name` lets the source resume after a crash. Your program must
-          [skip the committed records](sources.md#writing-a-source-that-resumes).
+          [skip the records that earlier runs committed](sources.md#writing-a-source-that-resumes).
         - `to` is the id of a node whose at-most-once sink
           [receives all records](delivery.md#sending-to-one-node).
         - `on_mark(mark)` is called when a [checkpoint](delivery.md#checkpoints) reaches the source,
@@ -142,7 +142,8 @@ class Node:
         - `sources` is the number of sources to wait for. The input ends once that many have
           finished and no other source is sending. With 0, it never ends.
         - `workers` is the number of processes on this node that open a sink of the stage. With a
-          value above 1, the node waits for all of them, so that each key stays with one process.
+          value above 1, no records arrive until all have started, so each key stays with one
+          process.
         - `on_mark(mark)` is called when you have received all records before a
           [checkpoint](delivery.md#checkpoints), and the checkpoint waits until it returns.
           `on_outcome(outcome)` receives the checkpoint's result.
@@ -158,13 +159,14 @@ class Node:
         """Opens a [batch reader](#weftbatches), which processes records exactly once if you follow
         [three rules](sinks.md#batches).
 
-        - `directory` stores up to `max_bytes` of unprocessed batches. It serves one stage, and one
-          program at a time.
+        - `directory` stores up to `max_bytes` of unprocessed batches. It belongs to one stage, and
+          only one program at a time can open it.
         - `after()` returns the number of the last batch that you processed, or 0 if there is none.
           Weft calls it in your thread after locking the directory, and delivers only later batches.
         - `sources` is the number of [sources that must finish](jobs.md) before the loop ends, or a
           list of their names. With 0, the loop runs forever.
-        - `partition=(2, 3)` selects [fixed partition](sinks.md#fixed-partitions) 2 of 3.
+        - `partition=(2, 3)` selects [fixed partition](sinks.md#fixed-partitions) 2 of 3, counted
+          from 0.
         - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval). 0
           selects the minimum.
         """
@@ -198,8 +200,7 @@ class Node:
           [must not send or wait](groups.md#rules), and cannot be `async`. If you omit it, the group
           fails as soon as a record arrives. `exchange()` and `allreduce()` do not use it.
         - `on_wait(text)` is called after a second of waiting for another member, with a description
-          of the wait. When the wait ends, it is called again with an empty string, except during
-          `join()`.
+          of the wait. Except in `join()`, Weft calls `on_wait("")` when the wait ends.
         """
         return Group(self.path, name, size, on_record, on_wait, timeout)
 
@@ -214,10 +215,9 @@ class Node:
         - `on_mark` is called at each commit, and must durably store all records received so far.
           Use those records only after `on_outcome` has received the state "committed".
         - `on_header` receives the CSV header.
-        - `since` keeps a restarted program from waiting for sources that have already finished.
-          Before you first open the sink, get the latest epoch from
-          `node.call("outcome")["decided"]`. Save it, and pass it on every start. With `sources=3`,
-          if two named sources have finished since that epoch, the sink waits for only one more.
+        - `since` is an epoch. Named sources that have finished since then count towards `sources`,
+          so a restarted program does not wait for them. Before you first open the sink, get the
+          latest epoch from `node.call("outcome")["decided"]`. Save it, and pass it on every start.
         """
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, on_header,
                                           is_committing=True, since=since), timeout)
@@ -376,8 +376,8 @@ class Source(_Stream):
 
     @property
     def acknowledged(self) -> int:
-        """The number of this source's committed records. On an at-most-once stage, it is the number
-        that sinks have accepted, but stays 0 until the source ends."""
+        """The number of this source's committed records. On an at-most-once stage, it is 0 until
+        the source ends, and then the number that sinks have accepted."""
         if self._steps.link is not None and not self._lock.is_owned():
             with contextlib.suppress(Abandoned):
                 self._receive_now()
@@ -387,8 +387,8 @@ class Source(_Stream):
         return deadline_of(self.timeout if timeout is None else timeout)
 
     def send(self, record: Record, timeout: Optional[float] = None) -> None:
-        """Queues a copy of the record (bytes or a str), which is sent within 0.1 s. A trailing line
-        feed is not removed."""
+        """Queues a copy of the record, which is sent within 0.1 s. A trailing line feed is not
+        removed."""
         if not self._stream.is_collecting:
             self._do(self._steps.prepare, self._deadline(timeout))
         self._lock.call(self._add, record)
@@ -627,8 +627,8 @@ class Sink(_Stream):
                 raise StopIteration
 
     def close(self) -> None:
-        """Acknowledges the processed records and closes the sink, as the end of a `with` block
-        does. A read in progress fails."""
+        """Closes the sink, as the end of a `with` block does. Closing does not acknowledge the
+        record or list that you read last. A read in progress raises `StreamError`."""
         try:
             self._lock.call(_steps.SinkSteps.close, self._steps, deadline=0)
         except (Locked, Abandoned):

@@ -12,13 +12,14 @@ Await every call that can wait, and every method of `Peers` except `owner()`. Do
 `set_position()`, or the methods that open an object, such as `node.source()`. Sources and sinks
 connect when you enter `async with`, or on their first call.
 
-- Cancelling a call or a source's `async with` block has the same effect as a [timeout](#timeouts).
-  Do not cancel `fan_out_barrier()`, because you would not learn which nodes it has reached.
+- Cancelling a call acts like a [timeout](#timeouts). Cancelling a source's `async with` block fails
+  the source. Do not cancel `fan_out_barrier()`, because you would not learn which nodes it has
+  reached.
 - A `TimeoutError` is also an `asyncio.TimeoutError`.
 - A `Producer` can be created before an event loop runs, and several loops may share it.
 - Tasks may share a source or a sink, but not `Batches`.
 - Open peers with `async with`. Sends to one peer keep the order in which their tasks began them.
-- Read a source's `committed`, `position` and `skip` inside `async with`.
+- A source's `committed`, `position` and `skip` raise `WeftError` until it connects.
 - `send_many()` accepts an asynchronous iterable, and the argument `after` of `batches()` may be a
   coroutine function.
 - `Changes` has `aclose()` instead of `close()`.

@@ -230,9 +230,8 @@ class Batches:
     batches, and then raises `StreamError`. If a source fails, the loop continues, and raises
     `StreamError` at the end of the input.
 
-    If your main thread dies of an exception, the command `weft stages` shows it. To also show
-    exceptions that end the loop in another thread, or that you catch later, put the loop inside
-    `with node.batches(...) as batches:`.
+    The command `weft stages` shows your main thread's uncaught exception. It also shows any
+    `Exception` that escapes from a `with node.batches(...)` block while you process a batch.
     """
 
     def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
@@ -270,7 +269,7 @@ class Batches:
             self._changed.wait(left)
 
     def close(self) -> None:
-        """Closes the sink. The latest batch stays in the directory."""
+        """Closes the sink without deleting the latest batch, so you can retry that batch."""
         if sys.exc_info()[1] is None:
             self._reader.note_exit(None)
         self._finalizer.detach()

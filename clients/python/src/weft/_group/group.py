@@ -118,9 +118,9 @@ class Group:
     **Call `finish()` inside the block.** Otherwise all members fail, even if you leave with
     `sys.exit(0)`. An exception in a callback also fails the group, and propagates to your code.
 
-    `GroupError` means that the group has failed. A call that raises any other `WeftError`, rejects
-    an argument or times out has sent no record. After a timeout, repeat the call with the same
-    arguments.
+    `GroupError` means that the group has failed. A call that raises any other `WeftError` or
+    rejects an argument has sent no record. After a timeout, repeat the call with the same
+    arguments: a send has sent nothing, and other calls continue where they stopped.
     """
 
     ALL = 0xFFFFFFFF
@@ -197,8 +197,8 @@ class Group:
     # --- sending ---
 
     def send(self, record: object, key: Union[bytes, str], timeout: Optional[float] = None) -> None:
-        """Sends a record, which may be any buffer, to the member that owns the key. The call waits
-        while a receiver is too far behind."""
+        """Sends a record, which may be any buffer, to the member that owns the key. A slow receiver
+        makes the call wait."""
         self.send_to(self.owner(key), record, timeout)
 
     def send_to(self, rank: SupportsIndex, record: object, timeout: Optional[float] = None) -> None:
@@ -360,8 +360,8 @@ class Group:
         rank, which you may keep and change. Each buffer may hold up to 1 GiB. Arrays are sent as
         raw bytes, in row-major order.
 
-        Do not change the input of `exchange()` or `allreduce()` until the call has succeeded, not
-        even in `on_record` or after a timeout.
+        `exchange()` and `allreduce()` keep reading their input until they succeed, so do not change
+        it in `on_record` or after a timeout.
         """
         if isinstance(buffers, (str, bytes, bytearray, Mapping, Set)):
             raise TypeError("exchange() needs a list with one buffer for each rank, not "
@@ -379,7 +379,8 @@ class Group:
 
         `values` is a number, an `array.array` or a NumPy array of up to 1 GiB, and the result is a
         new object of the same type and shape. All members must use the same element type: int64,
-        float32 or float64. Long arrays are slow unless the program has imported NumPy.
+        float32 or float64. A long `array.array` is slow unless you import NumPy, which then does
+        the arithmetic.
 
         Values are combined in rank order, so results are reproducible. Integer sums wrap around,
         and float sums overflow to infinity. An element that is NaN in any member is NaN in the
@@ -452,8 +453,8 @@ class Group:
 
     def poll(self) -> tuple[int, int]:
         """Returns a file descriptor and an event mask, such as `select.POLLIN`, for your event
-        loop. When the descriptor is ready, repeat your last call to the group if it timed out.
-        Otherwise, call `advance()`. The descriptor is -1 once the group has finished or failed."""
+        loop. When the descriptor is ready, call `advance()`. If your last call timed out, repeat
+        that call instead. The descriptor is -1 once the group has finished or failed."""
         if self._link.is_closed:
             return -1, 0
         # The socket is usually writable, so POLLOUT also stands for work that needs no event.

@@ -56,11 +56,11 @@ class _Sleeper(PollWakeup):
 
 class Peers:
     """The handle of a [peer](peers.md). Iterating over it yields each [`Message`](#weftmessage),
-    until the peer has left or the handle is closed. Pass node ids as integers or strings of digits.
-    Several threads may send, but only one may receive.
+    until a [planned stop](#weftpeersleave) completes or the handle is closed. Pass node ids as
+    integers or strings of digits.
 
     The end of a `with` block flushes and closes the handle. An exception, including `sys.exit(0)`,
-    skips the flush.
+    skips the flush. If the flush times out, the handle still closes, and messages may be lost.
 
     The handle remains usable after a `PeerError` or `TimeoutError`. Even without a timeout, a send
     or flush can raise `TimeoutError` [to avoid a deadlock](peers.md#sending-before-receiving).
@@ -167,8 +167,8 @@ class Peers:
             self._fill(timeout)
 
     def drain(self) -> builtins.list[Message]:
-        """Returns the messages that have arrived, without waiting. With `align=True`, the list
-        stops after the first barrier or other message that is not a record."""
+        """Returns the messages that have arrived, without waiting. With `align=True`, the list ends
+        with the first message that is not a record."""
         count = self._steps.drain(self._thread.caller)
         return [*itertools.islice(self._steps.inbox.rest, count)]
 
@@ -191,8 +191,8 @@ class Peers:
 
     def flush(self, timeout: Optional[float] = None) -> None:
         """Waits until all sent messages have reached the receivers' handles. Raises
-        `LostMessagesError` if any may have been lost since the last flush. If several threads or
-        tasks have sent messages, each gets this error when it flushes."""
+        `LostMessagesError` if any may have been lost since the last flush. Every thread or task
+        that has sent messages gets this error from its own flush."""
         call = self._call("flush", timeout)
         self._run(call, self._steps.flush(call))
 

@@ -47,14 +47,14 @@ class StreamError(WeftError):
 
 
 class LeftOutError(StreamError):
-    """The cluster has excluded this `committing_sink()`, and sends its uncommitted records to other
-    sinks. Open a new sink."""
+    """The cluster [treats this `committing_sink()` as failed](delivery.md#when-a-sink-fails), and
+    sends its uncommitted records to other sinks. Open a new sink."""
 
 
 @dataclasses.dataclass(frozen=True)
 class Mark:
     """The argument of `on_mark`. The numbers `checkpoint` and `epoch` identify a checkpoint or
-    commit, and `records` is the number of records before it."""
+    commit. `records` is the total number of this source's or sink's records before that point."""
 
     checkpoint: int
     epoch: int
@@ -66,9 +66,9 @@ class Outcome:
     """The argument of `on_outcome`: the result for the `Mark` with the same `checkpoint` and
     `epoch`.
 
-    `state` is "committed", "aborted" or "unknown", and `reason` may explain it. A checkpoint
-    skips [suspended nodes](delivery.md#suspended-nodes). Even if it commits, sources that have sent
-    records to those nodes get "aborted".
+    `state` is "committed", "aborted" or "unknown", and `reason` may explain it. A checkpoint skips
+    [suspended nodes](delivery.md#suspended-nodes). Sources that have sent records to those nodes
+    get "aborted" even if the checkpoint commits.
     """
 
     checkpoint: int

@@ -306,7 +306,7 @@ class Producer:
     `send()`. If the node stops, new calls wait until it is back. Calls in progress can fail if the
     node crashes, or if the cluster's only node shuts down.
 
-    Whenever the producer reconnects, the sinks see a new source. Run them as a
+    Whenever the producer reconnects, the sinks see a new source. Run the sinks as a
     [service](delivery.md#when-a-sink-exits), which keeps running when sources finish.
     """
 
@@ -337,8 +337,8 @@ class Producer:
             sender.withdraw(call)
 
     def close(self, timeout: Optional[float] = None) -> None:
-        """Waits for the commit of the records already sent. Calls that have not yet sent their
-        record raise `WeftError`. Producers close automatically at exit, which can take up to 5
+        """Waits for the commit of the records already sent. Any `send()` that has not yet sent its
+        record raises `WeftError`. Producers close automatically at exit, which can take up to 5
         seconds."""
         self._sender.close()
         self._sender.get().join(self.timeout if timeout is None else timeout)

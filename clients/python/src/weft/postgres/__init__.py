@@ -49,19 +49,19 @@ def process(stage: str, database: Address, function: Function, *,
     - `key` gives each key [its own queue](postgres.md#a-queue-for-each-key). It is the name of a
       JSON field or CSV column, or a function `key(record)`. **It must select the same key as the
       sources do**, or records can be processed out of order.
-    - `threads` is the number of calls that this worker runs at once. It needs `key`.
+    - `threads` is the number of calls that this worker runs at once. Values above 1 require `key`.
     - `max_failed` is the number of [failed records](postgres.md#failed-records) that the stage's
       workers may skip and set aside in the table `weft_failed`.
     - `on_error="retry"` logs the function's exception and tries again, instead of raising it. The
       worker keeps storing new records meanwhile, so use this in a service.
     - `temporary` is a tuple of exception classes, such as `ConnectionError`, to treat as
       [temporary failures](postgres.md#failures). The call is retried, and no record is set aside.
-      Weft also recognizes these exceptions inside an exception chain or `ExceptionGroup`.
-      An HTTP response such as 503 is not a `ConnectionError`.
+      Weft also recognizes these exceptions inside an exception chain or `ExceptionGroup`. To retry
+      an HTTP 503 response, raise one of them yourself.
     - `max_records` limits the number of records in one call. With `key`, the default is 1.
     - `batch_timeout` is the time after which a call is rolled back and retried with fewer records.
-      Give all workers the same `batch_timeout` and the same database user, so that they can end a
-      frozen worker's transaction.
+      Give all workers the same `batch_timeout` and the same database user, so that they can abort a
+      hung worker's transaction.
     - `max_bytes` limits the stage's backlog. At the limit, sources wait until the backlog falls to
       half the limit.
     - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval).
@@ -110,8 +110,8 @@ def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None
 def retry_failed(stage: str, database: Address, function: Function) -> int:
     """Calls `function(batch, db)` for each of the stage's records in the table `weft_failed`,
     oldest first. A record that succeeds is removed in the same transaction. Records that fail again
-    stay in the table with their new errors, and the call returns their number. It needs no node,
-    and is safe to repeat.
+    stay in the table with their new errors. The call returns how many failed. It needs no node, and
+    is safe to repeat.
 
     You need not stop your workers. If the worker that set a record aside used `key`, the retry
     delays only records with the same key. Otherwise, it delays all workers of this database.
