@@ -120,9 +120,9 @@ void commit_on_connection_lost(struct commit *c, uint64_t id);
  * records, so it is neither unreachable nor silent. This affects only timeouts, never a vote. */
 void commit_on_contact(struct commit *c, uint64_t now_ms, uint64_t id);
 
-/* Reports that there is progress towards having both connections with the member. It gets up to
- * three more seconds to reply to a probe, because handshakes cross full queues several times. */
-void commit_on_half_contact(struct commit *c, uint64_t id);
+/* Reports that one connection with the member advances, while a full link may hold up the other.
+ * The member gets up to three more seconds before it is unreachable or silent. */
+void commit_on_half_contact(struct commit *c, uint64_t now_ms, uint64_t id);
 
 /* Reports that the member with that id has changed or was removed from the table. */
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);

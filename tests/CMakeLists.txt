@@ -84,7 +84,7 @@ set(MEDIUM_TESTS checkpoint_outcome_test checkpoint_random_test cli_send_follow_
 set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
     checkpoint_stories_test commits_idle_members_test commits_intervals_test commits_memory_test
     commits_name_table_test commits_partitions_test commits_links_test commits_progress_test
-    commits_random_test commits_service_test commits_shared_sinks_test
+    commits_random_test commits_service_test commits_shared_sinks_test commits_tcp_pause_test
     files_pipe_test gossip_mixed_test gossip_packets_test gossip_stories_test groups_large_test
     limits_commit_limits_test limits_stream_limits_test monitor_health_test node_joining_test
     limits_budget_test node_killed_test node_urgent_news_test monitor_pipeline_test peers_pace_test

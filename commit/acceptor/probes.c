@@ -17,8 +17,8 @@ enum {
     REPLYING_MS = 500,
     /* The number of candidates that a node probes in advance. Any other is probed when it leads. */
     CANDIDATES_MAX = 32,
-    /* The most probes that are excused between two replies. They add three seconds. */
-    EXCUSED_MAX = 12,
+    /* The most probes that are excused between two replies. */
+    EXCUSED_MAX = COMMIT_EXCUSED_MAX_MS / ROUND_MS,
 };
 
 /* --- choosing the nodes to probe --- */

@@ -95,6 +95,16 @@ void commit_blocked_on_storing(struct commit *c, uint64_t now_ms, uint64_t from)
     commit_blocked_on_answer(c, now_ms, from);
 }
 
+void commit_blocked_on_half_contact(struct commit *c, uint64_t now_ms, uint64_t id)
+{
+    struct commit_participant *participant = commit_participants_find(&c->lead, id);
+
+    if (participant != NULL) {
+        participant->excused_until_ms =
+                MIN(now_ms, participant->heard_ms + COMMIT_EXCUSED_MAX_MS) + SILENT_MS;
+    }
+}
+
 static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     if (!commit_participants_is_silent(c, id)) {
@@ -128,7 +138,7 @@ bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old
 
         if (!participant->has_answered && participant->id != c->options.id && entry != NULL &&
                 (with_old_releases || compat_knows_blocked(&entry->facts)) &&
-                now_ms >= participant->heard_ms + SILENT_MS) {
+                now_ms >= MAX(participant->heard_ms + SILENT_MS, participant->excused_until_ms)) {
             add_silent(c, now_ms, participant->id);
         }
     }

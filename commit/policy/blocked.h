@@ -38,6 +38,9 @@ void commit_blocked_on_storing(struct commit *c, uint64_t now_ms, uint64_t from)
 /* Counts contact with a member as its keepalive in the running phase, for up to two minutes. */
 void commit_blocked_on_contact(struct commit *c, uint64_t now_ms, uint64_t id);
 
+/* Counts half contact as a keepalive too, but only for three seconds after the last real one. */
+void commit_blocked_on_half_contact(struct commit *c, uint64_t now_ms, uint64_t id);
+
 /* Marks the participants as silent that have neither answered nor sent a keepalive for a second,
  * and returns whether there were any new ones. Nodes of Weft 0.2 send no keepalives, so they are
  * marked only if `with_old_releases` is set. */

@@ -18,6 +18,8 @@
 enum {
     /* A node is unreachable when more probes than this have been sent to it without a reply. */
     COMMIT_PROBES_MISSED_MAX = 4,
+    /* The most time that half contact adds to the wait for a node's answer. */
+    COMMIT_EXCUSED_MAX_MS = 3000,
     /* The maximum number of reports per node. Further unreachable nodes are not published. */
     COMMIT_REPORTS_MAX = 64,
 };

@@ -158,6 +158,8 @@ struct commit_participant {
     uint64_t disk;
     /* When it last sent a keepalive in this phase, or else when it was listed. */
     uint64_t heard_ms;
+    /* Half contact keeps it from being silent until this time. */
+    uint64_t excused_until_ms;
 };
 
 /* The latest request of a member to step aside from cuts or to return to them. */

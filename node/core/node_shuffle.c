@@ -184,7 +184,7 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
         node_update_member(n, action->peer);
         break;
     case SHUFFLE_POOL_UP:
-        commit_on_half_contact(&n->commit, action->peer);
+        commit_on_half_contact(&n->commit, n->now_ms, action->peer);
         if (!action->outgoing) {
             node_note_connected(n);
         } else if (action->is_first_contact) {
@@ -220,7 +220,7 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
         node_refuse_connection(n, action);
         break;
     case SHUFFLE_POOL_HALF_CONTACT:
-        commit_on_half_contact(&n->commit, action->peer);
+        commit_on_half_contact(&n->commit, n->now_ms, action->peer);
         break;
     case SHUFFLE_POOL_CONTACT:
         commit_on_contact(&n->commit, n->now_ms, action->peer);

@@ -11,8 +11,12 @@ enum {
     LATE_WAKEUP_MS = 50,
 
     CONFIRM_MS = 250,
+    CONFIRM_TOKEN = 0, /* The number in a PONG that confirms progress, and answers no PING. */
     /* A shorter piece may belong to a PING, and confirmations must not provoke each other. */
     PIECE_MIN_BYTES = 64,
+    /* Confirmations outlast a backlog by this time. During a cut, two nodes may have no records for
+     * each other while their records for other nodes still fill the link. */
+    RECENT_BACKLOG_MS = 4000,
 
     FULL_MS = 500, /* A connection is full if its queue has not been empty for this long. */
     SILENT_MS = 1000, /* A connection is stuck if nothing arrives for this long after a PING. */
@@ -68,11 +72,12 @@ static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *lin
         shuffle_link_remote(pool, link)->slow_frame_until_ms = pool->now_ms + SILENT_MS;
     }
     if (!shuffle_link_has_output(link)) {
-        (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, 0);
+        (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, CONFIRM_TOKEN);
     }
     exercise_outgoing_link(pool, link->peer, is_same_frame);
     link->confirmed_frames = link->count.frames_in;
     link->confirmed_ms = pool->now_ms;
+    (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_HALF_CONTACT, NULL);
 }
 
 /* True if an answer to the peer may have to wait. A PONG then reaches the peer one round trip
@@ -97,9 +102,12 @@ void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link 
     }
     remote = shuffle_link_remote(pool, link);
     remote->heard_until_ms = pool->now_ms + 2 * (uint64_t)CONFIRM_MS;
+    if (has_backlog_for(pool, link->peer)) {
+        remote->backlog_until_ms = pool->now_ms + RECENT_BACKLOG_MS;
+    }
     if (shuffle_input_held_bytes(link) >= PIECE_MIN_BYTES) {
         remote->arriving_until_ms = pool->now_ms + SILENT_MS;
-    } else if (!has_backlog_for(pool, link->peer)) {
+    } else if (pool->now_ms >= remote->backlog_until_ms) {
         return;
     }
     if (pool->now_ms >= link->confirmed_ms + CONFIRM_MS) {
@@ -107,14 +115,23 @@ void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link 
     }
 }
 
-void shuffle_congestion_on_pong(struct shuffle_pool *pool, struct shuffle_link *link)
+/* A PONG has the layout of a PING. */
+static bool is_confirmation(struct bytes pong)
+{
+    uint64_t token;
+
+    return shuffle_wire_decode(SHUFFLE_TAG_PING, pong, &token) && token == CONFIRM_TOKEN;
+}
+
+void shuffle_congestion_on_pong(
+        struct shuffle_pool *pool, struct shuffle_link *link, struct bytes payload)
 {
     struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
     remote->was_stuck = false;
     if (pool->now_ms < remote->heard_until_ms) {
         (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_CONTACT, NULL);
-    } else if (has_backlog_for(pool, link->peer) && remote->accepted_count == 0) {
+    } else if (is_confirmation(payload)) {
         (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_HALF_CONTACT, NULL);
     }
 }

@@ -11,10 +11,13 @@
  * *contact* with a peer when it gets a PONG, and the peer's connection has just brought some bytes.
  * This proves as much as the answer to a message: both connections work, and the peer's process
  * runs. The acknowledgements of TCP would not prove that, because a frozen process has a kernel.
- * A node whose own queue for the peer has a backlog also answers small messages with a PONG.
+ * A node whose own queue for the peer has had a backlog in the last few seconds also answers small
+ * messages with a PONG.
  *
- * A handshake crosses full queues several times before contact is possible. Each of its steps is
- * reported as *half contact*, which earns the peer a limited amount of patience. */
+ * Half contact. On a full link, one of the two connections may be unusable for seconds: a handshake
+ * crosses the queues several times, and TCP pauses when they drop its retransmissions. Each step of
+ * a handshake, and each of the above PONGs that a node sends or receives, is therefore at least
+ * *half contact*, which earns the peer a limited amount of patience. */
 #pragma once
 
 #include "shuffle/wire/reason.h"

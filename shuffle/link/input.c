@@ -126,9 +126,8 @@ static void handle_ping(
 static void handle_pong(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
-    (void)frame;
     link->ping_ms = 0;
-    shuffle_congestion_on_pong(pool, link);
+    shuffle_congestion_on_pong(pool, link, frame->payload);
     if (shuffle_link_has_output(link)) {
         /* A PONG shows that the peer is still receiving, so restart the timeout for stalled output,
          * even if the socket buffer is still too full for a write. */

@@ -145,7 +145,8 @@ bool shuffle_link_has_output(const struct shuffle_link *link);
 void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link *link);
 
 void shuffle_congestion_on_accepted(struct shuffle_pool *pool, const struct addr *from);
-void shuffle_congestion_on_pong(struct shuffle_pool *pool, struct shuffle_link *link);
+void shuffle_congestion_on_pong(
+        struct shuffle_pool *pool, struct shuffle_link *link, struct bytes payload);
 bool shuffle_congestion_is_stuck(const struct shuffle_link *link, uint64_t now_ms);
 
 /* --- shuffle/link/handshake.c --- */

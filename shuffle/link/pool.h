@@ -115,7 +115,7 @@ enum shuffle_pool_action_type {
     SHUFFLE_POOL_REFUSED,
     /* Both connections with `peer` have just proved to work (shuffle/link/congestion.h). */
     SHUFFLE_POOL_CONTACT,
-    /* `peer` lacks one of its two connections, but a handshake or a full connection advances. */
+    /* A handshake with `peer` advances, or at least one of its connections works under load. */
     SHUFFLE_POOL_HALF_CONTACT,
 };
 

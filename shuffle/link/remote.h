@@ -78,6 +78,7 @@ struct shuffle_remote {
     uint64_t heard_until_ms;
     uint64_t arriving_until_ms;
     uint64_t slow_frame_until_ms; /* Until then, one frame counts as holding up the peer's link. */
+    uint64_t backlog_until_ms; /* Until then, the latest backlog for the peer counts as recent. */
     bool was_stuck; /* The previous link ended while it was stuck, and no PONG has come since. */
 
     struct outbox pending; /* frames that wait until the link is up */
