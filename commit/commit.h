@@ -120,8 +120,9 @@ void commit_on_connection_lost(struct commit *c, uint64_t id);
  * records, so it is neither unreachable nor silent. This affects only timeouts, never a vote. */
 void commit_on_contact(struct commit *c, uint64_t now_ms, uint64_t id);
 
-/* Reports that one connection with the member advances, while a full link may hold up the other.
- * The member gets up to three more seconds before it is unreachable or silent. */
+/* Reports that data has arrived from the member on one of the two connections, during a handshake
+ * or under load. Congestion may be delaying the other connection, so this node waits up to three
+ * more seconds before it considers the member unreachable or silent. */
 void commit_on_half_contact(struct commit *c, uint64_t now_ms, uint64_t id);
 
 /* Reports that the member with that id has changed or was removed from the table. */

@@ -38,7 +38,8 @@ void commit_blocked_on_storing(struct commit *c, uint64_t now_ms, uint64_t from)
 /* Counts contact with a member as its keepalive in the running phase, for up to two minutes. */
 void commit_blocked_on_contact(struct commit *c, uint64_t now_ms, uint64_t id);
 
-/* Counts half contact as a keepalive too, but only for three seconds after the last real one. */
+/* Postpones marking the member as silent, by at most three seconds in total between two of its
+ * keepalives. See commit_on_half_contact. */
 void commit_blocked_on_half_contact(struct commit *c, uint64_t now_ms, uint64_t id);
 
 /* Marks the participants as silent that have neither answered nor sent a keepalive for a second,

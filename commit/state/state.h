@@ -158,7 +158,7 @@ struct commit_participant {
     uint64_t disk;
     /* When it last sent a keepalive in this phase, or else when it was listed. */
     uint64_t heard_ms;
-    /* Half contact keeps it from being silent until this time. */
+    /* The member is not marked as silent before this time (commit_on_half_contact). */
     uint64_t excused_until_ms;
 };
 

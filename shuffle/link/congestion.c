@@ -14,8 +14,8 @@ enum {
     CONFIRM_TOKEN = 0, /* The number in a PONG that confirms progress, and answers no PING. */
     /* A shorter piece may belong to a PING, and confirmations must not provoke each other. */
     PIECE_MIN_BYTES = 64,
-    /* Confirmations outlast a backlog by this time. During a cut, two nodes may have no records for
-     * each other while their records for other nodes still fill the link. */
+    /* A node keeps sending PONGs for this long after its backlog has drained. During a cut, two
+     * nodes may have no records for each other while their other records still fill the link. */
     RECENT_BACKLOG_MS = 4000,
 
     FULL_MS = 500, /* A connection is full if its queue has not been empty for this long. */

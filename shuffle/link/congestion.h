@@ -15,9 +15,9 @@
  * messages with a PONG.
  *
  * Half contact. On a full link, one of the two connections may be unusable for seconds: a handshake
- * crosses the queues several times, and TCP pauses when they drop its retransmissions. Each step of
- * a handshake, and each of the above PONGs that a node sends or receives, is therefore at least
- * *half contact*, which earns the peer a limited amount of patience. */
+ * needs several slow round trips, and TCP pauses after repeated packet loss. A node has *half
+ * contact* with a peer whenever a handshake makes progress, and whenever it sends or receives a
+ * PONG that no PING has requested. It then waits a few seconds longer for the peer's answers. */
 #pragma once
 
 #include "shuffle/wire/reason.h"
