@@ -130,17 +130,10 @@ static int compare_doubles(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-double bench_quantile(double values[], size_t count, double part)
-{
-    size_t at = (size_t)((double)count * part);
-
-    qsort(values, count, sizeof(values[0]), compare_doubles);
-    return values[at < count ? at : count - 1];
-}
-
 double bench_median(double values[], int count)
 {
-    return bench_quantile(values, (size_t)count, 0.5);
+    qsort(values, (size_t)count, sizeof(values[0]), compare_doubles);
+    return values[count / 2];
 }
 
 /* --- the system --- */

@@ -57,8 +57,7 @@ struct bench_usage {
 
 struct bench_usage bench_usage(void);
 
-/* Sorts, and returns the value that a part of all, 0 to 1, lie below. */
-double bench_quantile(double values[], size_t count, double part);
+/* Sorts the values, and returns their median. */
 double bench_median(double values[], int count);
 
 /* Says what the system refused, and ends the process. */

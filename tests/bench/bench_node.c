@@ -19,9 +19,6 @@ static void act(struct bench_node *node, const struct shuffle_pool_action *actio
     case SHUFFLE_POOL_LAMINAR:
         node->on_frame(node->owner, action->peer, action->payload.size);
         break;
-    case SHUFFLE_POOL_UP:
-        node->links_up += action->outgoing ? 1 : 0;
-        break;
     case SHUFFLE_POOL_DOWN:
         node->has_lost = true;
         break;
@@ -145,13 +142,6 @@ bool bench_node_send(struct bench_node *node, uint64_t peer, size_t payload)
     assert(payload >= 16 && payload <= PAYLOAD_MAX_BYTES);
     return shuffle_pool_vnode_data(&node->pool, uv_now(&node->loop), peer, VNODE,
                    bytes_of(ARROW, payload - VNODE_HEAD_BYTES), NULL, NULL) == 0;
-}
-
-bool bench_node_is_idle_to(const struct bench_node *node, uint64_t peer)
-{
-    uint32_t link = shuffle_pool_link_to(&node->pool, peer);
-
-    return link != 0 && !shuffle_pool_has_output(&node->pool, link);
 }
 
 void bench_node_kick(struct bench_node *node)

@@ -11,7 +11,7 @@
 struct bench_node {
     void *owner; /* the caller's, handed to the functions; set before open */
 
-    /* A frame has come. It may be answered at once. */
+    /* A frame has arrived. */
     void (*on_frame)(void *owner, uint64_t peer, size_t payload);
 
     /* There may be room again: fill the queues. Called once a turn in which
@@ -30,7 +30,6 @@ struct bench_node {
     uv_check_t after_poll;
     struct addr bound; /* where it listens */
     uint64_t polls; /* how often the loop has asked the system */
-    uint32_t links_up; /* that we opened */
     bool has_lost; /* a link, since the node was opened */
 };
 
@@ -41,9 +40,6 @@ void bench_node_register(struct bench_node *node, uint64_t peer, const struct ad
 
 /* One frame of `payload` bytes, at least 16; false: there is no room. */
 bool bench_node_send(struct bench_node *node, uint64_t peer, size_t payload);
-
-/* Nothing is written to the peer's link just now, and it is up. */
-bool bench_node_is_idle_to(const struct bench_node *node, uint64_t peer);
 
 /* Acts on what was asked of the node outside of its turns. */
 void bench_node_kick(struct bench_node *node);

@@ -45,8 +45,6 @@ BENCHES = {
                program("frames", "--ms", 200)),
     "data": ("records in DATA frames, one process to another, beside raw sockets",
              program("data")),
-    "pingpong": ("round trips, compared with blocking sockets", program("pingpong")),
-    "alltoall": ("all to all, compared with plain epoll", program("alltoall")),
     "records": ("through streams, without sockets", program("records")),
     "counts": ("what a record costs in copies and allocations", program("counts")),
     "gossip": ("the cost of an exchange, including the most expensive input", program("gossip")),

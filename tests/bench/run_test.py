@@ -9,7 +9,7 @@ import unittest
 
 from targets import TARGETS
 
-RATE, LATENCY = "frames of 1 KiB", "ping-pong of 64 B, p50"
+RATE, LATENCY = "frames of 1 KiB", "C peers, unencrypted, round trip"
 
 
 def row(name, ratio, value=1000):
