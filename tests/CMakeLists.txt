@@ -91,7 +91,7 @@ set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_te
     scenario_run_test streams_placement_random_test streams_placement_stories_test
     streams_random_test streams_records_test streams_session_stories_test
     streams_shared_plain_sinks_test monitor_network_waits_test peers_flow_test world_faults_test
-    monitor_crashes_test)
+    monitor_crashes_test commits_busy_jobs_test)
 
 # weft_tests(PROGRAM [SLOW] ...): the program gets either the slow tests among SOURCES or the
 # others, so that each build compiles only the tests that it runs.

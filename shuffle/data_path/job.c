@@ -9,6 +9,7 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
+#include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/tables/unfinished.h"
 #include "shuffle/wire/passed_position.h"
@@ -17,6 +18,7 @@ enum {
     /* The limit on the new sources that a sink records in one cut. Later cuts record the rest. */
     NEW_SOURCES_MAX = 128,
     KEEP_TURN_MS = 3000,
+    INTERRUPTED_MAX = 4096, /* With more interrupted sources, the watch begins anew. */
 };
 
 /* True if the job must track its unfinished sources. Only a counted job (job.h) does so, and only
@@ -222,6 +224,71 @@ static void identify_listed(const struct shuffle_streams *st, struct shuffle_sta
     }
 }
 
+/* ---- the watch ---- */
+
+static uint64_t dropped_epoch(const struct shuffle_names *table, const struct shuffle_stage *stage)
+{
+    return shuffle_unfinished_dropped_epoch(table, bytes_text(stage->name));
+}
+
+/* Begins or resumes the watch, when a sink gets its first placement. */
+static void resume_watch(const struct shuffle_streams *st, struct shuffle_stage *stage)
+{
+    struct shuffle_job_watch *watch = &stage->job.watch;
+
+    if (watch->placement_epoch == 0) {
+        watch->unseen_epoch = dropped_epoch(st->options.unfinished, stage);
+    }
+    for (size_t i = 0; i < st->options.unfinished->count; i++) {
+        const struct shuffle_name *entry = &st->options.unfinished->items[i];
+
+        if (bytes_equal_text(entry->stage, stage->name)) {
+            shuffle_names_set(&watch->interrupted, entry);
+        }
+    }
+}
+
+/* Remembers the running sources of a sink that leaves. */
+static void suspend_watch(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    struct shuffle_job_watch *watch = &sink->stage->job.watch;
+
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        char text[SHUFFLE_NOTE_NAME_BYTES];
+        const struct shuffle_name note =
+                shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
+        struct shuffle_name entry = shuffle_unfinished_entry(st->options.names, &note);
+
+        entry.began = sink->placement.epoch;
+        if (!shuffle_instream_is_delivered(in) && entry.name.size > 0) {
+            shuffle_names_set(&watch->interrupted, &entry);
+        }
+    }
+    if (watch->interrupted.count > INTERRUPTED_MAX) {
+        shuffle_names_clear(&watch->interrupted);
+        watch->placement_epoch = 0;
+    }
+}
+
+/* True if the stage has been placed anew without a sink on this node. Sources may then have come
+ * and gone unseen. */
+static bool has_run_elsewhere(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    const struct shuffle_stored_placement *placement =
+            shuffle_placements_find(st, bytes_text(stage->name));
+
+    return placement != NULL && placement->sinks.epoch != stage->job.watch.placement_epoch;
+}
+
+/* True if a source of the job may be missing from all tables. */
+static bool may_have_overlooked_source(const struct shuffle_sink *sink)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+
+    return is_in_job(sink, bytes_text(sink->stage->name),
+            MAX(job->watch.unseen_epoch, dropped_epoch(&job->lost_sources, sink->stage)));
+}
+
 /* ---- events of the sources ---- */
 
 void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffle_sink *sink,
@@ -253,7 +320,12 @@ void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffl
 void shuffle_job_on_source_finished(const struct shuffle_instream *in)
 {
     struct shuffle_job *job = &in->sink->stage->job;
+    char text[SHUFFLE_NOTE_NAME_BYTES];
+    const struct shuffle_name note =
+            shuffle_unfinished_note(bytes_text(in->sink->stage->name), &in->source, text);
 
+    /* The entry of a named source stays, because the table of names shows whether it has ended. */
+    shuffle_unfinished_remove(&job->watch.interrupted, &note);
     if (!job->counts_names || !shuffle_source_has_name(&in->source)) {
         job->ended_count++;
         job->finished_count++;
@@ -342,6 +414,7 @@ void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffl
         update_listed(stage, name);
     }
     shuffle_unfinished_remove(&stage->job.lost_sources, name);
+    shuffle_unfinished_remove(&stage->job.watch.interrupted, name);
     if (stage->sink != NULL && stage->job.named_count > 0 && name->ended > stage->job.names_since) {
         stage->job.named_count--;
         if (shuffle_sink_is_ending(stage->sink) || st->options.allows_partial_jobs ||
@@ -388,12 +461,19 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
 {
     struct shuffle_job *job = &sink->stage->job;
     const struct shuffle_job before = *job;
+    bool is_reattaching = sink->mode->is_exactly_once && before.evicted.is_running &&
+                          attach->want == before.want &&
+                          st->now_ms < before.evicted.started_ms + SHUFFLE_REATTACH_MS;
 
     *job = (struct shuffle_job){.want = attach->want,
             .may_lack_sources = sink->mode->is_exactly_once,
             .had_running_source = before.had_running_source,
             .lost_sources = before.lost_sources,
+            .watch = before.watch,
             .suspended_runs = before.suspended_runs};
+    if (!is_reattaching && has_run_elsewhere(st, sink->stage)) {
+        job->watch.placement_epoch = 0;
+    }
     free(before.listed);
     if (attach->options.has_sources) {
         job->listed = xmalloc(sizeof(*job->listed));
@@ -407,8 +487,7 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
         return;
     }
     job->ended_count = attach->options.ended;
-    if (sink->mode->is_exactly_once && before.evicted.is_running && job->want == before.want &&
-            st->now_ms < before.evicted.started_ms + SHUFFLE_REATTACH_MS) {
+    if (is_reattaching) {
         job->first_epoch = before.first_epoch;
         job->ended_count = MAX(job->ended_count, before.ended_count);
         job->may_lack_sources = job->had_running_source || !has_enough_sources(job) ||
@@ -446,11 +525,22 @@ void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuff
     }
 }
 
-void shuffle_job_on_placed(struct shuffle_sink *sink)
+void shuffle_job_on_placed(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, bool is_first)
 {
-    if (sink->stage->job.first_epoch == 0) {
-        sink->stage->job.first_epoch = sink->placement.epoch;
+    struct shuffle_job *job = &sink->stage->job;
+
+    if (job->first_epoch == 0) {
+        job->first_epoch = sink->placement.epoch;
     }
+    if (!tracks_sources(st, sink)) {
+        job->watch.placement_epoch = 0;
+        return;
+    }
+    if (is_first) {
+        resume_watch(st, sink->stage);
+    }
+    job->watch.placement_epoch = sink->placement.epoch;
 }
 
 void shuffle_job_confirm(struct shuffle_sink *sink)
@@ -483,16 +573,20 @@ void shuffle_job_on_evicted(const struct shuffle_streams *st, struct shuffle_sin
     }
 }
 
-void shuffle_job_on_sink_left(struct shuffle_sink *sink)
+void shuffle_job_on_sink_left(const struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct shuffle_job *job = &sink->stage->job;
 
     job->had_running_source = job->may_lack_sources || shuffle_sink_has_open_stream(sink);
+    if (tracks_sources(st, sink)) {
+        suspend_watch(st, sink);
+    }
 }
 
 void shuffle_job_close(struct shuffle_job *job)
 {
     shuffle_names_clear(&job->lost_sources);
+    shuffle_names_clear(&job->watch.interrupted);
     free(job->suspended_runs);
     free(job->listed);
 }
@@ -555,32 +649,39 @@ static void add_to_survey(const struct shuffle_streams *st, const struct shuffle
     }
 }
 
+static bool is_in_job_of(const struct shuffle_sink *sink, const struct shuffle_name *entry)
+{
+    return entry != NULL && is_in_job(sink, entry->stage, entry->began);
+}
+
 /* Summarizes the job's unfinished sources. The result is empty if the sink has an open stream, or
  * is shutting down without finishing the job. */
 static struct survey survey_of(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    const struct shuffle_names *lost = &sink->stage->job.lost_sources;
+    const struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_names *tables[] = {
+            st->options.unfinished, &job->lost_sources, &job->watch.interrupted};
+    size_t tables_count = COUNT_OF(tables);
     struct survey survey = {.awaited = NULL};
 
-    if (!tracks_sources(st, sink) || sink->stage->job.is_left_unfinished ||
+    if (!tracks_sources(st, sink) || job->is_left_unfinished ||
             shuffle_sink_has_open_stream(sink)) {
         return survey;
     }
-    for (size_t i = 0; i < st->options.unfinished->count; i++) {
-        const struct shuffle_name *entry = &st->options.unfinished->items[i];
-
-        if (is_in_job(sink, entry->stage, entry->began)) {
-            add_to_survey(st, &sink->stage->job, entry, &survey);
-        }
+    /* An interrupted source may have finished elsewhere, so prefer a table that is complete. */
+    if (!is_in_job(sink, bytes_text(sink->stage->name), dropped_epoch(tables[0], sink->stage))) {
+        tables_count--;
     }
-    for (size_t i = 0; i < lost->count; i++) {
-        const struct shuffle_name *entry = &lost->items[i];
+    for (size_t t = 0; t < tables_count; t++) {
+        for (size_t i = 0; i < tables[t]->count; i++) {
+            const struct shuffle_name *entry = &tables[t]->items[i];
+            bool is_new = is_in_job_of(sink, entry);
 
-        if (is_in_job(sink, entry->stage, entry->began)) {
-            const struct shuffle_name *decided = find(st->options.unfinished, entry);
-
-            if (decided == NULL || !is_in_job(sink, decided->stage, decided->began)) {
-                add_to_survey(st, &sink->stage->job, entry, &survey);
+            for (size_t earlier = 0; is_new && earlier < t; earlier++) {
+                is_new = !is_in_job_of(sink, find(tables[earlier], entry));
+            }
+            if (is_new) {
+                add_to_survey(st, job, entry, &survey);
             }
         }
     }
@@ -829,6 +930,13 @@ static int find_failure(
                 "source %" PRIu64 " of node %" PRIu64
                 " was lost earlier in this job, so the output is incomplete",
                 survey.unnamed->number, survey.unnamed->node);
+    }
+    if (tracks_sources(st, sink) && may_have_overlooked_source(sink)) {
+        return error_set(why, ERR_INVALID,
+                "the output may be incomplete: the cluster had more than %d unfinished sources, so "
+                "this node cannot tell whether a source was lost earlier in this job; check the "
+                "exit codes of the sources",
+                SHUFFLE_UNFINISHED_MAX);
     }
     if (has_incomplete_source(st, sink)) {
         return error_set(why, ERR_INVALID,

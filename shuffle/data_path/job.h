@@ -21,6 +21,11 @@
  *  - If an unnamed source is unfinished, the job fails. That source counts as ended only if it
  *    began during the sink's present run. Otherwise the sink waits for another source instead.
  *
+ * The cluster's table may have dropped sources of the job. The node then relies on its *watch*: it
+ * also remembers which sources were running whenever its sink left or arrived, and treats them as
+ * lost until they finish. The job fails if a source was dropped before the watch began, or was
+ * dropped from the node's own table of lost sources.
+ *
  * Any job fails if one of its sources reports incomplete input (SHUFFLE_INCOMPLETE_POSITION). */
 #pragma once
 
@@ -123,7 +128,9 @@ bool shuffle_job_matches(const struct shuffle_sink *sink, const struct shuffle_w
 void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach);
 
-void shuffle_job_on_placed(struct shuffle_sink *sink);
+/* `is_first` is true if the sink has had no placement since it attached. */
+void shuffle_job_on_placed(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, bool is_first);
 
 /* Called before a sink whose node is shutting down is removed from its placement. */
 void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink);
@@ -149,7 +156,7 @@ void shuffle_job_on_loss_reported(struct shuffle_sink *sink, bool is_told_to_all
 void shuffle_job_on_evicted(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called when a sink leaves, before its streams are ended. */
-void shuffle_job_on_sink_left(struct shuffle_sink *sink);
+void shuffle_job_on_sink_left(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
 void shuffle_job_close(struct shuffle_job *job);
 

@@ -20,6 +20,17 @@ struct shuffle_suspended_run {
     uint64_t until_ms; /* A worker that attaches before this time continues the run. */
 };
 
+/* What a node knows about a stage's sources without the cluster's table of unfinished sources,
+ * which may overflow (job.h). */
+struct shuffle_job_watch {
+    /* The epoch of the latest sink's placement, or 0 if the watch has yet to begin. */
+    uint64_t placement_epoch;
+    /* The latest epoch that the cluster's table had dropped when the watch began. */
+    uint64_t unseen_epoch;
+    /* The sources that were unfinished while no sink was here, and have not finished here since. */
+    struct shuffle_names interrupted;
+};
+
 struct shuffle_job {
     /* Written by job.c. */
 
@@ -66,6 +77,7 @@ struct shuffle_job {
     /* The sources that this node knows to be lost. The entries have the same format as in the table
      * of unfinished sources (shuffle/tables/unfinished.h). */
     struct shuffle_names lost_sources;
+    struct shuffle_job_watch watch;
 
     struct stopwatch evicted; /* Measures the time since the latest sink was evicted. */
     /* NULL, or an array with an entry for each fixed partition. */

@@ -367,12 +367,13 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks)
 {
     bool is_placed = shuffle_sink_is_in(st, sink, sinks);
+    bool is_first = sink->placement.packed == NULL;
 
     if (is_placed && !shuffle_claims_match(st, sink, sinks)) {
         shuffle_sink_evict(st, sink, "was detached, because its placement has other partitions");
     } else if (is_placed) {
         shuffle_sink_set_placement(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
-        shuffle_job_on_placed(sink);
+        shuffle_job_on_placed(st, sink, is_first);
         remove_decided_marks(st, sink);
     } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
                shuffle_claims_of(sink) == NULL && shuffle_sink_is_fully_committed(sink)) {

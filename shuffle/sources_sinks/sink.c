@@ -268,7 +268,7 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
         enum shuffle_instream_state state, enum shuffle_fail_code code)
 {
-    shuffle_job_on_sink_left(sink);
+    shuffle_job_on_sink_left(st, sink);
     while (sink->streams != NULL) {
         if (sink->streams->state == SHUFFLE_IN_LOST) {
             shuffle_instream_free(st, sink->streams);

@@ -1,9 +1,13 @@
 #include "shuffle/tables/unfinished.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/macros.h"
+
+/* The stage of all traces, and the name of the trace that stands for every stage. */
+#define TRACE_STAGE "_weft.dropped"
 
 struct shuffle_name shuffle_unfinished_note(struct bytes stage,
         const struct shuffle_source_id *source, char text[static SHUFFLE_NOTE_NAME_BYTES])
@@ -18,8 +22,7 @@ struct shuffle_name shuffle_unfinished_note(struct bytes stage,
             .is_removed = true};
 }
 
-/* Returns the entry that the note's source would have. Its name is empty if that is unknown. */
-static struct shuffle_name entry_of(
+struct shuffle_name shuffle_unfinished_entry(
         const struct shuffle_names *names, const struct shuffle_name *note)
 {
     struct shuffle_name entry = {.stage = note->stage, .name = bytes_text("")};
@@ -39,13 +42,13 @@ static struct shuffle_name entry_of(
 const struct shuffle_name *shuffle_unfinished_find(const struct shuffle_names *table,
         const struct shuffle_names *names, const struct shuffle_name *note)
 {
-    return shuffle_names_find(table, note->stage, entry_of(names, note).name);
+    return shuffle_names_find(table, note->stage, shuffle_unfinished_entry(names, note).name);
 }
 
 void shuffle_unfinished_apply(struct shuffle_names *table, const struct shuffle_names *names,
         const struct shuffle_name *note, uint64_t epoch)
 {
-    struct shuffle_name entry = entry_of(names, note);
+    struct shuffle_name entry = shuffle_unfinished_entry(names, note);
 
     entry.began = epoch;
     if (note->ended != 0) {
@@ -60,15 +63,44 @@ void shuffle_unfinished_apply(struct shuffle_names *table, const struct shuffle_
     }
 }
 
-/* Returns the index of the entry that a full table drops. */
-static size_t find_victim(const struct shuffle_names *table)
+static bool is_trace(const struct shuffle_name *entry)
 {
-    uint64_t oldest_epoch = UINT64_MAX;
-    size_t outside_jobs = 0;
-    size_t oldest = 0;
+    return bytes_equal_text(entry->stage, TRACE_STAGE);
+}
+
+static uint64_t traced_epoch(const struct shuffle_names *table, struct bytes stage)
+{
+    const struct shuffle_name *trace = shuffle_names_find(table, bytes_text(TRACE_STAGE), stage);
+
+    return trace != NULL ? trace->began : 0;
+}
+
+uint64_t shuffle_unfinished_dropped_epoch(const struct shuffle_names *table, struct bytes stage)
+{
+    return MAX(traced_epoch(table, stage), traced_epoch(table, bytes_text(TRACE_STAGE)));
+}
+
+static size_t count_traces(const struct shuffle_names *table)
+{
+    size_t count = 0;
 
     for (size_t i = 0; i < table->count; i++) {
-        if (table->items[i].began == 0) {
+        if (is_trace(&table->items[i])) {
+            count++;
+        }
+    }
+    return count;
+}
+
+/* Returns the index of the source that a full table drops. */
+static size_t find_oldest_source(const struct shuffle_names *table)
+{
+    uint64_t oldest_epoch = 0;
+    size_t outside_jobs = 0;
+    size_t oldest = table->count;
+
+    for (size_t i = 0; i < table->count; i++) {
+        if (table->items[i].began == 0 && !is_trace(&table->items[i])) {
             outside_jobs++;
         }
     }
@@ -77,7 +109,7 @@ static size_t find_victim(const struct shuffle_names *table)
         bool is_spared = entry->began != 0 && outside_jobs > SHUFFLE_UNFINISHED_MAX / 2;
         uint64_t epoch = MAX(entry->began, entry->ended);
 
-        if (!is_spared && epoch < oldest_epoch) {
+        if (!is_trace(entry) && !is_spared && (oldest == table->count || epoch < oldest_epoch)) {
             oldest_epoch = epoch;
             oldest = i;
         }
@@ -85,11 +117,44 @@ static size_t find_victim(const struct shuffle_names *table)
     return oldest;
 }
 
+/* Returns the index of the oldest trace that belongs to a single stage. There must be one. */
+static size_t find_oldest_trace(const struct shuffle_names *table)
+{
+    size_t oldest = table->count;
+
+    for (size_t i = 0; i < table->count; i++) {
+        const struct shuffle_name *entry = &table->items[i];
+
+        if (is_trace(entry) && !bytes_equal_text(entry->name, TRACE_STAGE) &&
+                (oldest == table->count || entry->began < table->items[oldest].began)) {
+            oldest = i;
+        }
+    }
+    assert(oldest < table->count);
+    return oldest;
+}
+
+/* Removes an entry, and records its epoch in the trace of its stage. */
+static void drop(struct shuffle_names *table, size_t index)
+{
+    const struct shuffle_name trace = {.stage = bytes_text(TRACE_STAGE),
+            .name = table->items[index].stage,
+            .began = table->items[index].began};
+
+    if (trace.began > traced_epoch(table, trace.name)) {
+        shuffle_names_set(table, &trace);
+    }
+    shuffle_names_remove(table, index);
+}
+
 void shuffle_unfinished_add(struct shuffle_names *table, const struct shuffle_name *entry)
 {
     shuffle_names_set(table, entry);
-    if (table->count > SHUFFLE_UNFINISHED_MAX) {
-        shuffle_names_remove(table, find_victim(table));
+    if (table->count - count_traces(table) > SHUFFLE_UNFINISHED_MAX) {
+        drop(table, find_oldest_source(table));
+    }
+    while (count_traces(table) > SHUFFLE_TRACES_MAX) {
+        drop(table, find_oldest_trace(table));
     }
 }
 

@@ -11,6 +11,11 @@
  * A full table drops its oldest entry. Tombstones with a `began` of 0 can displace at most half of
  * the table, so that forgetting many old names does not affect a running job.
  *
+ * A dropped entry leaves a *trace*: an entry of a reserved stage, whose name is the stage of the
+ * dropped entry, and whose `began` is the latest that was dropped there. If there are too many
+ * traces, the oldest is dropped in the same way, into a trace that stands for every stage. Earlier
+ * releases take traces for the sources of an unused stage.
+ *
  * The decided state has such a table, which changes through *notes*: the nodes of sinks add them to
  * the names of a cut. A note has the form of the removal of a name that does not exist, so releases
  * 0.4 to 0.6 pass it on unchanged and otherwise ignore it. */
@@ -21,6 +26,7 @@
 
 enum {
     SHUFFLE_UNFINISHED_MAX = 512,
+    SHUFFLE_TRACES_MAX = 32, /* A table holds these in addition to its sources. */
     SHUFFLE_NOTE_NAME_BYTES = SHUFFLE_STAGE_MAX + 1,
 };
 
@@ -34,7 +40,12 @@ static inline bool shuffle_unfinished_is_note(const struct shuffle_name *name)
     return name->is_removed && name->node != 0;
 }
 
-/* Returns the entry for the note's source, or NULL. `names` is the table of source names. */
+/* Returns the entry that the note's source would have. `names` is the table of source names. The
+ * entry's name is empty if the source no longer holds its name. */
+struct shuffle_name shuffle_unfinished_entry(
+        const struct shuffle_names *names, const struct shuffle_name *note);
+
+/* Returns the table's entry for the note's source, or NULL. */
 const struct shuffle_name *shuffle_unfinished_find(const struct shuffle_names *table,
         const struct shuffle_names *names, const struct shuffle_name *note);
 
@@ -44,6 +55,9 @@ void shuffle_unfinished_apply(struct shuffle_names *table, const struct shuffle_
 
 /* Stores a copy of the entry. */
 void shuffle_unfinished_add(struct shuffle_names *table, const struct shuffle_name *entry);
+
+/* Returns the latest `began` among the entries of the stage that may have been dropped, or 0. */
+uint64_t shuffle_unfinished_dropped_epoch(const struct shuffle_names *table, struct bytes stage);
 
 /* Records that the name was forgotten in that epoch. */
 void shuffle_unfinished_add_tombstone(

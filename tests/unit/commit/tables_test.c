@@ -365,6 +365,29 @@ TEST_WITH(tombstones_enter_a_full_table_but_displace_only_its_older_half, set_up
             assert_true(has_tombstone(d, text));
         }
     }
-    assert_int_equal(d->unfinished.count, SHUFFLE_UNFINISHED_MAX);
+    assert_int_equal(d->unfinished.count, SHUFFLE_UNFINISHED_MAX + 1);
     assert_int_equal(d->unfinished.items[0].began, SHUFFLE_UNFINISHED_MAX / 2 + 1);
+    assert_int_equal(shuffle_unfinished_dropped_epoch(&d->unfinished, name.stage),
+            SHUFFLE_UNFINISHED_MAX / 2);
+    assert_int_equal(shuffle_unfinished_dropped_epoch(&d->unfinished, bytes_text("other")), 0);
+}
+
+TEST(dropped_source_leaves_a_trace_however_many_stages_there_are)
+{
+    struct shuffle_names table = {.items = NULL};
+    char text[SHUFFLE_NOTE_NAME_BYTES];
+
+    for (unsigned epoch = 1; epoch <= 2 * SHUFFLE_UNFINISHED_MAX; epoch++) {
+        (void)snprintf(text, sizeof(text), "stage-%u", epoch);
+        shuffle_unfinished_add(&table,
+                &(struct shuffle_name){
+                        .stage = bytes_text(text), .name = bytes_text("a"), .began = epoch});
+    }
+    assert_int_equal(table.count, SHUFFLE_UNFINISHED_MAX + SHUFFLE_TRACES_MAX);
+    for (unsigned epoch = 1; epoch <= SHUFFLE_UNFINISHED_MAX; epoch++) {
+        (void)snprintf(text, sizeof(text), "stage-%u", epoch);
+        assert_in_range(shuffle_unfinished_dropped_epoch(&table, bytes_text(text)), epoch,
+                SHUFFLE_UNFINISHED_MAX);
+    }
+    shuffle_names_clear(&table);
 }
