@@ -24,6 +24,7 @@ from support.released import (
     V0_9,
     V0_10,
     V0_11,
+    V0_12,
     released_weft,
 )
 from support.voters import Voters, commits_of, trouble_of, voters_are
@@ -132,6 +133,10 @@ class RollingUpgradeFromV0_11(RollingUpgradeFromV0_4):
     release = V0_11
 
 
+class RollingUpgradeFromV0_12(RollingUpgradeFromV0_4):
+    release = V0_12
+
+
 class RollingUpgradeFromV0_2(RollingUpgrade):
     release = V0_2
 
@@ -144,7 +149,7 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
     """A service with three sinks and two sources, on twelve nodes of which most have no program.
     Its programs stop before their node does, and start again afterwards."""
 
-    release = V0_11
+    release = V0_12
     usual_seconds = 100
     NUMBERS = range(1, 13)
     SINKS, SOURCES = (2, 7, 9), (3, 8)
@@ -263,13 +268,16 @@ class RollingUpgradeOfTwelveFromV0_8(RollingUpgradeOfTwelve):
     release = V0_8
 
 
+class RollingUpgradeOfTwelveFromV0_11(RollingUpgradeOfTwelve):
+    release = V0_11
+
+
 class RollingUpgradeOfTwelveFromV0_10(RollingUpgradeOfTwelve):
     release = V0_10
 
 
 class RollingUpgradeOfTwelveFromV0_9(RollingUpgradeOfTwelve):
     release = V0_9
-    is_release_check = True
 
 
 class Releases(ClusterTest, Stories, Voters):
@@ -383,6 +391,10 @@ class StoredState(Releases):
     def test_state_of_release_0_11_keeps_its_named_sources(self):
         self.resume_named_source_of(V0_11)
 
+    @needs(V0_12)
+    def test_state_of_release_0_12_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_12)
+
 
 class RollbackToV0_5(Releases):
     release = V0_5
@@ -436,6 +448,10 @@ class RollbackToV0_10(RollbackToV0_6):
 
 class RollbackToV0_11(RollbackToV0_6):
     release = V0_11
+
+
+class RollbackToV0_12(RollbackToV0_6):
+    release = V0_12
 
 
 class RoundTrip(Releases):

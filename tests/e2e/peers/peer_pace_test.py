@@ -15,7 +15,7 @@ from support.c_programs import compile_sources
 from support.cluster import LIMIT_S, ClusterTest, agree
 from support.peers import Handles, records
 from support.programs import FAST, Shared
-from support.released import V0_9, V0_10, V0_11, released_python, released_weft
+from support.released import V0_9, V0_10, V0_11, V0_12, released_python, released_weft
 
 ROLES = os.path.join(ROOT, "tests/e2e/peers/peer_roles")
 CLIENTS = "c", "blocking", "asyncio"
@@ -194,7 +194,7 @@ class PreviousRelease(ClusterTest, Handles):
     """Nodes 1 and 2 are new, and nodes 3 and 4 run the earlier release. The senders on nodes 2 and
     4 use its library."""
 
-    release = V0_10
+    release = V0_12
     SENDER = """
         receiver = int(os.environ["RECEIVER"])
         peers.list(4)
@@ -246,6 +246,10 @@ class PreviousRelease(ClusterTest, Handles):
 
 class ReleaseV0_11(PreviousRelease):
     release = V0_11
+
+
+class ReleaseV0_10(PreviousRelease):
+    release = V0_10
 
 
 class ReleaseV0_9(PreviousRelease):

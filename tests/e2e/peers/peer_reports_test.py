@@ -8,7 +8,7 @@ import weft
 from support.c_programs import build
 from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.peers import Handles
-from support.released import V0_11, released_weft
+from support.released import V0_11, V0_12, released_weft
 
 # The name of the stage selects what the program does after it has sent itself a message.
 PEER = """
@@ -140,7 +140,7 @@ class Chains(ClusterTest):
 
 
 class MixedReleases(ClusterTest, Handles):
-    release = V0_11
+    release = V0_12
     usual_seconds = 10
     BLOCKER = """
 import sys, weft
@@ -170,3 +170,7 @@ peers.recv()
                    lambda: all(shown(node, "state") == expected for node in nodes))
         for node in nodes:
             self.assertEqual(shown(node, "crashes")[self.stage()], [1, 1])
+
+
+class MixedWithV0_11(MixedReleases):
+    release = V0_11

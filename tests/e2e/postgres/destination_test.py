@@ -8,7 +8,17 @@ import subprocess
 
 from support.machine import needs, program
 from support.postgres_workers import PROLOGUE, PostgresTest, SharedPostgresTest, Worker
-from support.released import V0_5, V0_6, V0_7, V0_9, V0_10, V0_11, released_python, released_weft
+from support.released import (
+    V0_5,
+    V0_6,
+    V0_7,
+    V0_9,
+    V0_10,
+    V0_11,
+    V0_12,
+    released_python,
+    released_weft,
+)
 
 LINES = [str(number) for number in range(100)]
 READER = """
@@ -152,6 +162,10 @@ class DestinationWithoutWorkers(PostgresTest):
     @needs(V0_11)
     def test_upgrade_from_0_11_and_rollback_keep_the_destination(self):
         self.upgrade_and_roll_back(V0_11)
+
+    @needs(V0_12)
+    def test_upgrade_from_0_12_and_rollback_keep_the_destination(self):
+        self.upgrade_and_roll_back(V0_12)
 
     def upgrade_and_roll_back(self, release):
         current, released = self.nodes[0].weft, released_weft(release)
