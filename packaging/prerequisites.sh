@@ -21,7 +21,7 @@ packages_of() {
     lint) echo "${unit_packages[@]}" "${lint_packages[@]}" ;;
     reference) echo python3 python3-pip ;;
     package) echo "${compile_packages[@]}" build-essential ca-certificates file \
-        python3 python3-venv ;;
+        python3 python3-venv qemu-user ;;
     fuzz) echo "${unit_packages[@]}" "${clang_packages[@]}" python3 ;;
     coverage) echo "${test_packages[@]}" "${clang_packages[@]}" llvm ;;
     mutate) echo "${unit_packages[@]}" python3 git ;;

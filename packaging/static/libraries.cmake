@@ -55,6 +55,28 @@ list(TRANSFORM folders APPEND *.S OUTPUT_VARIABLE assembly)
 library(SODIUM libsodium INCLUDE src/libsodium/include src/libsodium/include/sodium
     SOURCES ${c} ${assembly} DEFINE CONFIGURED=1 NATIVE_LITTLE_ENDIAN=1)
 
+# The target test_libsodium links libsodium's own known-answer tests of the algorithms that Weft
+# uses with the library above, and runs them. Each test compares its output with a file NAME.exp.
+# If this machine cannot run the programs, the target only links them.
+if(EXISTS ${sodium}/src/libsodium/crypto_aead/aegis128l)
+    add_custom_target(test_libsodium)
+    foreach(name aead_aegis128l aead_chacha20poly1305 aead_xchacha20poly1305 auth auth3 codecs
+            generichash hash kdf scalarmult)
+        add_executable(sodium_${name} EXCLUDE_FROM_ALL ${sodium}/test/default/${name}.c)
+        target_include_directories(sodium_${name} PRIVATE ${sodium}/test/quirks)
+        target_compile_definitions(sodium_${name} PRIVATE
+            _GNU_SOURCE TEST_SRCDIR="${sodium}/test/default")
+        target_compile_options(sodium_${name} PRIVATE -w)
+        target_link_libraries(sodium_${name} PRIVATE static_sodium)
+        add_dependencies(test_libsodium sodium_${name})
+        if(WEFT_STATIC_RUNNER)
+            add_custom_command(TARGET test_libsodium POST_BUILD VERBATIM
+                COMMAND ${CMAKE_COMMAND} -E echo "libsodium's test ${name}"
+                COMMAND ${WEFT_STATIC_RUNNER} $<TARGET_FILE:sodium_${name}>)
+        endif()
+    endforeach()
+endif()
+
 set(json ${sources}/json-c)
 file(WRITE ${json}/config.h "")
 file(WRITE ${json}/json_config.h "#define JSON_C_HAVE_INTTYPES_H 1\n")
