@@ -1,9 +1,12 @@
 """Runs the Compose examples through failures, and checks that their results are exact.
 
-docker/faults starts this script, with the Compose command in $COMPOSE. It works in a copy of the
-source tree without docker/secret, as a user with a fresh clone would."""
+usage: compose.py all | smoke | CLASS[.TEST]...
+
+docker/faults starts this script, with the Compose command in $COMPOSE. Each test works in its own
+copy of the source tree without docker/secret, as a user with a fresh clone would."""
 
 import collections
+import concurrent.futures
 import json
 import os
 import re
@@ -25,6 +28,7 @@ sys.path[:0] = [str(ROOT / "clients/python/src"), str(ROOT / "docs/examples/orde
 import producer
 
 TIMEOUT = 120
+PROJECTS_AT_ONCE = 3
 NODES = ("a", "b", "c")
 WORKERS = ("worker-a", "worker-b", "worker-c")
 PRODUCERS = ("producer-a", "producer-b")
@@ -64,9 +68,11 @@ def wait_until(what, condition):
 
 
 class Project(unittest.TestCase):
-    """A Compose project, which is removed after the test."""
+    """A Compose project, which is removed after the test. Its images remain until docker/faults
+    exits, because the build of another project may be using their layers."""
 
     directory = "."
+    runs_alone = False  # True if the test must be quick enough to act before its job ends.
 
     def setUp(self):
         self.variables = {"CONSOLE_PORT": ""}
@@ -260,6 +266,15 @@ class Stack(Project):
             print(self.compose("logs", "--no-color", "--tail", "15"))
             raise
 
+    def smoke_test_totals_are_exact(self):
+        self.compose("build", "producer-a", "postgres")
+        self.compose("up", "--detach")
+        self.await_progress("the first start")
+        self.await_voters()
+        self.check_console(self.token())
+        self.restart_nodes()
+        self.check_totals()
+
     def test_nodes_use_the_settings_file(self):
         settings = self.tree / "docker/weft.ini"
         settings.write_text(settings.read_text().replace("name = demo", "name = shop"))
@@ -295,6 +310,7 @@ class Stack(Project):
 
 class PageRank(Project):
     directory = "docker/pagerank"
+    runs_alone = True
 
     def start(self, count):
         self.variables["MEMBERS"] = str(count)
@@ -307,6 +323,9 @@ class PageRank(Project):
         wait_until("all members have finished", lambda: "exited 0\n" * len(members) == run(
             "docker", "inspect", "--format", "{{.State.Status}} {{.State.ExitCode}}", *members))
         return sorted(line for each in members for line in run("docker", "logs", each).splitlines())
+
+    def smoke_test_members_finish(self):
+        self.assertEqual(len(self.await_scores(self.start(3))), 5000)
 
     def test_any_number_of_members_resumes_after_a_kill(self):
         expected = self.await_scores(self.start(1))
@@ -369,7 +388,6 @@ class Peers(Project):
         (self.tree / self.directory / name).write_text(text.replace(old, new))
 
     def test_update_stops_at_a_broken_container(self) -> None:
-        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
         self.compose("up", "--build", "--detach")
         working = self.container("peer").split()
         self.edit("update", "start_seconds=60", "start_seconds=35")
@@ -386,7 +404,6 @@ class Peers(Project):
         self.assertNotIn("dead", self.execute("console", "weft", "members"))
 
     def test_update_repairs_broken_containers_and_replaces_the_console(self) -> None:
-        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
         self.edit(*self.crash)
         self.compose("up", "--build", "--detach")
         broken, console = self.container("peer").split(), self.container("console")
@@ -403,7 +420,6 @@ class Peers(Project):
             self.assertNotIn("dead", run("docker", "exec", each, "weft", "members"))
 
     def test_update_replaces_programs_that_hang(self) -> None:
-        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
         self.edit(*self.hang_after_opening)
         self.compose("up", "--build", "--detach", "--scale", "peer=2")
         broken = self.container("peer").split()
@@ -414,7 +430,6 @@ class Peers(Project):
         self.await_rounds(repaired)
 
     def test_peers_keep_counting_while_others_join_and_restart(self) -> None:
-        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
         self.compose("up", "--build", "--detach")
         first = self.container("peer").split()
         self.assertEqual(len(first), 3)
@@ -435,7 +450,6 @@ class Peers(Project):
                              "{{.RestartCount}} {{.State.ExitCode}}", *first, *added), "0 0\n" * 6)
 
     def test_updates_lose_no_message_and_the_console_shows_the_peers(self) -> None:
-        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
         self.compose("up", "--build", "--detach")
         for _ in range(int(os.environ.get("UPDATES", "2"))):
             old = self.container("peer").split()
@@ -463,6 +477,7 @@ class Peers(Project):
 
 class Auctions(Project):
     directory = "docs/examples/auctions"
+    runs_alone = True
 
     def read(self, folder: str) -> list[str]:
         return run("docker", "run", "--rm", "--network", "none", "--volume",
@@ -499,8 +514,12 @@ class Auctions(Project):
         print(f"{time.monotonic() - self.started:5.0f} s  {count} copies publish results")
         return set(peers)
 
+    def smoke_test_copies_publish_results(self) -> None:
+        self.variables.update(ROWS="400000", RATE="2000")
+        self.compose("up", "--build", "--detach")
+        self.await_results(2)
+
     def test_results_are_exact_from_2_to_6_to_3_containers(self) -> None:
-        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
         self.variables.update(ROWS="400000", RATE="2000")
         self.compose("up", "--build", "--detach")
         two = self.await_results(2)
@@ -519,6 +538,54 @@ class Auctions(Project):
         print(f"each of {len(results)} results was published once")
 
 
-if __name__ == "__main__":
+# These tests start each Compose file, run the script `update`, and check what depends on how
+# Compose reads the files. How nodes and programs react to failures does not depend on Compose.
+SMOKE_TESTS = [
+    "Stack.smoke_test_totals_are_exact",
+    "Peers.test_update_replaces_programs_that_hang",
+    "Auctions.smoke_test_copies_publish_results",
+    "Stack.test_nodes_use_the_settings_file",
+    "Stack.test_existing_key_and_token_are_used",
+    "Stack.test_each_image_is_built_by_one_service",
+    "Stack.test_database_does_not_rely_on_the_default_directory_of_its_image",
+    "PageRank.smoke_test_members_finish",
+]
+
+
+def all_tests(runs_alone: bool) -> list[str]:
+    return [f"{project.__name__}.{name}" for project in Project.__subclasses__()
+            for name in vars(project)
+            if name.startswith("test_") and project.runs_alone == runs_alone]
+
+
+def passes(name: str) -> bool:
+    """Runs a test in a process of its own, and prints its output in one piece."""
+    result = subprocess.run([sys.executable, "-B", "-u", __file__, name], text=True, check=False,
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    print(f"--- {name}\n{result.stdout}", end="", flush=True)
+    return result.returncode == 0
+
+
+def run_side_by_side(names: list[str], at_once: int) -> list[str]:
+    """Returns the names of the tests that have failed."""
+    with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
+        return [name for name, has_passed in zip(names, pool.map(passes, names), strict=True)
+                if not has_passed]
+
+
+def main() -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    unittest.main()
+    if sys.argv[1:] == ["all"]:
+        failed = run_side_by_side(all_tests(runs_alone=False), PROJECTS_AT_ONCE)
+        failed += run_side_by_side(all_tests(runs_alone=True), 1)
+    elif sys.argv[1:] == ["smoke"]:
+        failed = run_side_by_side(SMOKE_TESTS, PROJECTS_AT_ONCE)
+    else:
+        unittest.main()
+        return
+    if failed:
+        sys.exit(f"compose.py: these tests have failed: {' '.join(failed)}")
+
+
+if __name__ == "__main__":
+    main()
