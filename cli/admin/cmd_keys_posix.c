@@ -56,6 +56,7 @@ static int change(struct change *c, enum request_command command, const char *ke
     char node[ANSWER_TEXT_BYTES];
     char id[ANSWER_TEXT_BYTES];
     char obstacle[ANSWER_TEXT_BYTES];
+    char skipped[ANSWER_TEXT_BYTES];
 
     for (;;) {
         struct client client;
@@ -67,13 +68,15 @@ static int change(struct change *c, enum request_command command, const char *ke
         }
         (void)answer_text(answer.json, 0, "waits_for", node);
         (void)answer_text(answer.json, 0, "fingerprint", id);
+        (void)answer_text(answer.json, 0, "skipped", skipped);
         if (!answer_text(answer.json, 0, "obstacle", obstacle)) {
             (void)snprintf(obstacle, sizeof(obstacle),
                     "node %.20s has not updated its cluster keys yet", node);
         }
         client_close(&client);
         if (node[0] == '\0') {
-            (void)printf("%s key %s\n", done, id);
+            (void)printf("%s key %s%s\n", done, id,
+                    skipped[0] == '\0' ? "" : ", except the nodes that have no cluster key at all");
             return CLI_EXIT_DONE;
         }
         if (!cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle)) {

@@ -567,7 +567,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .summary = "list the fingerprints of the cluster keys",
         .detail =
             "For each cluster key, shows how many nodes encrypt with it, only decrypt with it, or "
-            "lack it.",
+            "lack it. A node that has no cluster key at all counts as lacking each key.",
         .example = "weft keys list",
     },
     [CLI_KEYS_ADD] = {
@@ -594,8 +594,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .section = CLI_SECTION_ENCRYPTION,
         .summary = "make all nodes encrypt with a cluster key",
         .detail =
-            "Every live node must already have the key. Nodes can still decrypt with their other "
-            "keys. To see the fingerprints, run weft keys list.",
+            "Every live node that uses encryption must already have the key. Nodes can still "
+            "decrypt with their other keys. To see the fingerprints, run weft keys list.",
         .example = "weft keys use 3fa9c0de3fa9c0de",
     },
     [CLI_KEYS_REMOVE] = {

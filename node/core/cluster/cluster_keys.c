@@ -126,14 +126,18 @@ uint64_t node_common_key(const struct node *n, const struct gossip_member *m)
     return 0;
 }
 
+bool node_member_has_keys(const struct gossip_member *m)
+{
+    return node_member_value(m, NODE_CLUSTER_KEYS_KEY).size > 0;
+}
+
 const struct gossip_member *node_next_key_holder(const struct node *n, size_t *next)
 {
-    while (*next < n->gossip.members.count) {
-        const struct gossip_member *m = n->gossip.members.list[(*next)++];
-        uint64_t id;
+    const struct gossip_member *m;
+    uint64_t id;
 
-        if ((m->is_self || gossip_member_is_live(m)) && gossip_member_node_id(m, &id) &&
-                node_member(n, id) == m && node_member_value(m, NODE_CLUSTER_KEYS_KEY).size > 0) {
+    while ((m = node_next_live_member(n, next)) != NULL) {
+        if (gossip_member_node_id(m, &id) && node_member_has_keys(m)) {
             return m;
         }
     }

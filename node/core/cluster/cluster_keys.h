@@ -5,7 +5,8 @@
  *
  * One node sends an order to add, use or remove a key to all others, in a CONTROL message and
  * only over encrypted connections. A node publishes the result after it has stored it. Orders
- * are idempotent, and are repeated until all nodes have carried them out.
+ * are idempotent, and are repeated until all nodes have carried them out. A member without any key
+ * cannot receive an order, so it is reported but not awaited.
  *
  * The log reports who ordered a change, and which node is delaying it. A node that cannot store its
  * keys publishes the reason in `weft:keys-obstacle`, and retries every second. */
@@ -37,6 +38,8 @@ bool node_has_removed_key(const struct node *n, uint64_t key);
 /* Returns the fingerprint of the first of this node's cluster keys that the member also has, or
  * 0. */
 uint64_t node_common_key(const struct node *n, const struct gossip_member *m);
+
+bool node_member_has_keys(const struct gossip_member *m);
 
 /* Iterates over the nodes that have cluster keys, among this node and the live members. Start
  * with `*next` at 0. Returns NULL at the end. */

@@ -10,6 +10,19 @@ const struct gossip_member *node_member(const struct node *n, uint64_t id)
     return gossip_members_newest(&n->gossip.members, bytes_text(gossip_node_name(id, name)));
 }
 
+const struct gossip_member *node_next_live_member(const struct node *n, size_t *next)
+{
+    while (*next < n->gossip.members.count) {
+        const struct gossip_member *m = n->gossip.members.list[(*next)++];
+
+        if (gossip_member_is_live(m) &&
+                gossip_members_newest(&n->gossip.members, m->id.node_id) == m) {
+            return m;
+        }
+    }
+    return NULL;
+}
+
 bool node_is_running(const struct node *n, uint64_t id)
 {
     const struct gossip_member *m = node_member(n, id);

@@ -34,6 +34,10 @@ bool node_member_has_left(const struct gossip_member *m);
 /* Returns the newest known generation of a node, or NULL if the node is unknown. */
 const struct gossip_member *node_member(const struct node *n, uint64_t id);
 
+/* Iterates over the members whose newest generation is live, including this node and members that
+ * have no node id. Start with `*next` at 0. Returns NULL at the end. */
+const struct gossip_member *node_next_live_member(const struct node *n, size_t *next);
+
 /* Returns true if the node is live and has not left. */
 bool node_is_running(const struct node *n, uint64_t id);
 

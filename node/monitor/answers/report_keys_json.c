@@ -7,6 +7,7 @@
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/cluster_keys.h"
+#include "node/core/cluster/member_view.h"
 
 static void add_fingerprint(struct json_object *object, uint64_t key)
 {
@@ -15,18 +16,31 @@ static void add_fingerprint(struct json_object *object, uint64_t key)
     json_add_text(object, "fingerprint", keyring_id_text(key, text));
 }
 
-/* Returns the ids of the nodes that use, hold or lack the key, as selected by the relation. */
+/* A chitchat member may have no node id, and is then listed by its gossip id. */
+static void append_member(struct json_object *ids, const struct gossip_member *m)
+{
+    struct bytes name = m->id.node_id;
+    uint64_t id;
+
+    if (gossip_member_node_id(m, &id)) {
+        json_append_id(ids, id);
+    } else {
+        (void)json_object_array_add(
+                ids, json_object_new_string_len((const char *)name.data, (int)name.size));
+    }
+}
+
+/* Returns the ids of the members that use, hold or lack the key, as selected by the relation. */
 static struct json_object *nodes_with(
         const struct node *n, uint64_t key, enum node_key_relation relation)
 {
     struct json_object *ids = json_object_new_array();
     const struct gossip_member *m;
     size_t next = 0;
-    uint64_t id;
 
-    while ((m = node_next_key_holder(n, &next)) != NULL) {
-        if (node_key_relation(m, key) == relation && gossip_member_node_id(m, &id)) {
-            json_append_id(ids, id);
+    while ((m = node_next_live_member(n, &next)) != NULL) {
+        if (node_key_relation(m, key) == relation) {
+            append_member(ids, m);
         }
     }
     return ids;
@@ -61,7 +75,7 @@ char *report_keyring(const struct node *n)
     for (size_t i = 0; i < n->keys.count; i++) {
         add_key(n, rows, n->keys.keys[i].id, listed);
     }
-    while (n->keys.count > 0 && (m = node_next_key_holder(n, &next)) != NULL) {
+    while ((m = node_next_key_holder(n, &next)) != NULL) {
         for (size_t i = 0; !m->is_self && node_key_at(m, i, &key); i++) {
             add_key(n, rows, key, listed);
         }
@@ -73,15 +87,15 @@ char *report_key_order(const struct node *n, const struct node_key_order *order)
 {
     struct json_object *object = json_object_new_object();
     struct json_object *ids = json_object_new_array();
+    struct json_object *skipped = json_object_new_array();
     char obstacle[NODE_OBSTACLE_BYTES] = "";
     const struct gossip_member *m;
     size_t next = 0;
-    uint64_t id;
 
-    while ((m = node_next_key_holder(n, &next)) != NULL) {
-        if (!node_key_order_is_done(m, order->verb, order->key) && gossip_member_node_id(m, &id)) {
-            json_append_id(ids, id);
-            if (obstacle[0] == '\0') {
+    while ((m = node_next_live_member(n, &next)) != NULL) {
+        if (!node_key_order_is_done(m, order->verb, order->key)) {
+            append_member(node_member_has_keys(m) ? ids : skipped, m);
+            if (node_member_has_keys(m) && obstacle[0] == '\0') {
                 node_key_obstacle(n, m, obstacle);
             }
         }
@@ -89,5 +103,6 @@ char *report_key_order(const struct node *n, const struct node_key_order *order)
     add_fingerprint(object, order->key);
     json_add(object, "waits_for", ids);
     json_add_text(object, "obstacle", obstacle);
+    json_add(object, "skipped", skipped);
     return json_finish(object);
 }

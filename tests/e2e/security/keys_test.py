@@ -354,6 +354,40 @@ class Changing(Flowing):
         self.assertEqual(refused.returncode, 1)
         self.assertIn(b"node 3 (n3) has no data directory", refused.stderr)
 
+    def test_node_without_any_key_is_reported_and_does_not_block_a_rotation(self):
+        nodes = self.start_keyed(2, **{"security.insecure": "yes"})
+        nodes.append(self.cluster.node(3).start())
+        agree(nodes, [1, 2, 3])
+        for node in nodes:
+            (key,) = node.json("keys", "list")
+            self.assertEqual((key["used_by"], key["missing"]), (["1", "2"], ["3"]))
+            self.assertEqual(node.run("keys", "list", text=True).stdout.split()[-3:],
+                             ["2", "0", "1"])
+        self.assertEqual(nodes[0].call("keys_use", key=key["fingerprint"])[1]["skipped"], ["3"])
+        done = nodes[0].run("keys", "rotate", timeout=70, text=True)
+        self.assertEqual(done.returncode, DONE, done.stderr)
+        self.assertEqual(done.stdout.count("except the nodes that have no cluster key"), 2)
+        nodes[2].kill()
+        wait_until("the dead node is omitted", lambda: not nodes[0].call("keys")[1][0]["missing"])
+
+    def test_chitchat_member_without_a_node_id_is_listed_as_missing(self):
+        (node,) = self.start_keyed(1, **{"security.insecure": "yes"})
+        cluster = node.info()["cluster"].encode()
+        host, port = node.gossip_addr().rsplit(":", 1)
+        udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        self.addCleanup(udp.close)
+        udp.bind(("127.0.0.1", 0))
+
+        def is_listed_after_heartbeat():
+            """Sends chitchat's Syn, with a digest of one member."""
+            member = struct.pack("<H4sQB4sHQQQ", 4, b"loom", 1, 4, socket.inet_aton("127.0.0.1"),
+                                 udp.getsockname()[1], time.monotonic_ns(), 0, 0)
+            udp.sendto(struct.pack("<HBBH", 45139, 0, 0, 1) + member
+                       + struct.pack("<H", len(cluster)) + cluster, (host, int(port)))
+            return node.call("keys")[1][0]["missing"] == ["loom"]
+
+        wait_until("the member is listed", is_listed_after_heartbeat, 20)
+
     @needs(V0_1)
     def test_a_plain_cluster_moves_without_losing_a_record(self):
         file = self.key_file()
