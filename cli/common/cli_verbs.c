@@ -519,6 +519,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
             "it, because the cluster replaces a lost voter by itself if it has a majority and "
             "three running nodes. If fewer than three remain, the leader becomes the only "
             "voter.\n\n"
+            "The command also stops the metrics from reporting the nodes as dead, even in a "
+            "cluster that has no data directories and therefore no voters.\n\n"
             "If the majority is lost, list every absent voter and add --force. The running nodes "
             "then resume from the latest commit that one of them knows. Later commits are lost, "
             "so records can be missing or duplicated. Force a recovery only if the absent nodes "

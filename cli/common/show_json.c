@@ -389,6 +389,10 @@ void show_forgotten(struct json_object *answer, const struct columns_style *styl
     struct json_object *voters = json_field(answer, "voters");
 
     (void)style;
+    if (json_flag(answer, "is_diskless")) {
+        put_nodes(out, "forgot ", not_voters, "\n");
+        return;
+    }
     put_nodes(out, "removed ", json_field(answer, "removed"), " from the voters\n");
     put_nodes(out, "", not_voters,
             json_count(not_voters) == 1 ? " was not a voter\n" : " were not voters\n");

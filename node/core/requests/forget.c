@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "node/admission/destinations.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/dead_members.h"
@@ -170,18 +171,60 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
 
 static_assert((int)REQUEST_NODES_MAX == (int)CONTROL_VOTERS_MAX, "one request can list all voters");
 
-/* Checks the request, and prepares `forget` for a client that will wait for the result. */
-static int begin_forgetting_voters(
-        struct node *n, struct local_forget *forget, const struct request *r, struct error *err)
+/* Returns false if none of the listed nodes can be a voter, because none had a data directory. */
+static bool may_list_voter(const struct node *n, const struct local_forget *forget)
 {
-    *forget = (struct local_forget){.command = {.count = r->nodes_count, .is_forced = r->force}};
-    for (size_t i = 0; i < r->nodes_count; i++) {
-        forget->command.ids[i] = r->nodes[i];
-        forget->was_voter[i] =
-                commit_roster_find_voter(&n->commit.decided.roster, r->nodes[i]) != NULL;
+    for (size_t i = 0; i < forget->command.count; i++) {
+        if (forget->was_voter[i] || !node_is_known_diskless(n, forget->command.ids[i])) {
+            return true;
+        }
     }
-    schedule_attempt(n);
-    return commit_forget_begin(&n->commit, &forget->command, err);
+    return false;
+}
+
+/* Checks a command that will only dismiss members, and leave the voters as they are. A node without
+ * a data directory refers the operator to a node that can change the voters, if there is one. */
+static int check_dismissal(
+        const struct node *n, const struct local_forget *forget, struct error *err)
+{
+    const struct gossip_member *m;
+    char peer[NODE_PEER_BYTES];
+    size_t next = 0;
+    uint64_t id;
+
+    for (size_t i = 0; i < forget->command.count; i++) {
+        if (node_is_running(n, forget->command.ids[i])) {
+            return error_set(err, ERR_INVALID, "node %" PRIu64 " is running; stop it first",
+                    forget->command.ids[i]);
+        }
+    }
+    if (!may_list_voter(n, forget)) {
+        return 0;
+    }
+    while ((m = node_next_live_member(n, &next)) != NULL) {
+        if (gossip_member_node_id(m, &id) && node_is_running(n, id) &&
+                node_member_value(m, NODE_EPOCHS_KEY).size > 0) {
+            return error_set(err, ERR_INVALID,
+                    "this node has no node.data_dir, so it does not know the voters; run the "
+                    "command on %s",
+                    node_peer_text(n, id, peer));
+        }
+    }
+    if (n->state != NODE_ACTIVE) {
+        return error_set(err, ERR_INVALID,
+                "this node has no node.data_dir, and is still joining the cluster, or is leaving "
+                "it; try again in a few seconds, or on another node");
+    }
+    return 0;
+}
+
+/* Dismisses the listed members on all nodes, and returns the answer to the command. */
+static char *dismiss_members(struct node *n, const struct local_forget *forget)
+{
+    for (size_t i = 0; i < forget->command.count; i++) {
+        node_forget_member(n, forget->command.ids[i]);
+    }
+    return report_forgotten_nodes(n, forget);
 }
 
 /* Repeats the client's request to the leader. Returns false once it has answered the client. */
@@ -196,27 +239,33 @@ static bool continue_forgetting_voters(struct node *n, uint32_t client)
         return false;
     }
     if (is_done) {
-        for (size_t i = 0; i < forget->command.count; i++) {
-            node_forget_member(n, forget->command.ids[i]);
-        }
-        node_end_waiting(n, client, 0, report_forgotten_nodes(n, forget));
+        node_end_waiting(n, client, 0, dismiss_members(n, forget));
     }
     return !is_done;
 }
 
 void node_forget_voters(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    struct local_forget forget;
+    struct local_forget forget = {.command = {.count = r->nodes_count, .is_forced = r->force}};
     struct error err;
+    bool needs_leader;
+    int code;
 
-    if (!n->options.checkpoint.has_disk) {
-        node_refuse_request(n, client, call, 1,
-                "this node has no node.data_dir, so it does not know the voters; use a node that "
-                "has one");
-    } else if (begin_forgetting_voters(n, &forget, r, &err) != 0) {
+    for (size_t i = 0; i < r->nodes_count; i++) {
+        forget.command.ids[i] = r->nodes[i];
+        forget.was_voter[i] =
+                commit_roster_find_voter(&n->commit.decided.roster, r->nodes[i]) != NULL;
+    }
+    needs_leader = n->options.checkpoint.has_disk && (r->force || may_list_voter(n, &forget));
+    code = needs_leader ? commit_forget_begin(&n->commit, &forget.command, &err)
+                        : check_dismissal(n, &forget, &err);
+    if (code != 0) {
         node_answer_error(n, client, call, 1, &err);
+    } else if (!needs_leader) {
+        node_answer_report(n, client, call, 0, dismiss_members(n, &forget));
     } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET_NODE, call)) {
         n->local.clients[client].forget = forget;
+        schedule_attempt(n);
     }
 }
 

@@ -1,7 +1,8 @@
 /* The requests of `weft forget`, and the effects of removing a source name.
  *
  * Forgetting changes the decided state. The client therefore waits while the node repeats the
- * request to the leader, until it is committed or refused. */
+ * request to the leader, until it is committed or refused. The exception is a member without a data
+ * directory, which cannot be a voter, and which any node therefore dismisses at once. */
 #pragma once
 
 #include "node/core/requests/answer.h"

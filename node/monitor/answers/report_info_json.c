@@ -272,6 +272,7 @@ char *report_forgotten_nodes(const struct node *n, const struct local_forget *fo
     json_add_flag(object, "recovered", has_recovered(&n->commit.decided.roster, &forget->command));
     json_add_digits(object, "epoch", commit_head(&n->commit));
     add_voters(object, n);
+    json_add_flag(object, "is_diskless", !n->options.checkpoint.has_disk);
     return json_finish(object);
 }
 

@@ -275,3 +275,18 @@ const struct node_gone *node_next_gone(const struct node *n, size_t *next)
     }
     return NULL;
 }
+
+bool node_is_known_diskless(const struct node *n, uint64_t id)
+{
+    const struct gossip_member *m = node_member(n, id);
+
+    if (m != NULL && node_member_value(m, NODE_STATE_KEY).size > 0) {
+        return node_member_value(m, NODE_EPOCHS_KEY).size == 0;
+    }
+    for (size_t i = 0; i < n->gone.count; i++) {
+        if (n->gone.members[i].id == id) {
+            return n->gone.members[i].cluster_size != SIZE_MAX;
+        }
+    }
+    return false;
+}

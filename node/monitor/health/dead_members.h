@@ -36,3 +36,6 @@ bool node_is_dismissed(const struct node *n, const struct gossip_member *m);
 /* Iterates over the members that died, were removed, and have not returned. Start with `*next`
  * at 0. Returns NULL at the end. */
 const struct node_gone *node_next_gone(const struct node *n, size_t *next);
+
+/* Returns true if this node knows or remembers the member, and the member had no data directory. */
+bool node_is_known_diskless(const struct node *n, uint64_t id);

@@ -66,6 +66,49 @@ class Forget(VotersTest):
             DONE, f"nodes 7, {2**64 - 1} were not voters\nvoters: 1, 2, 3\n", ""))
         self.assert_refused(self.cluster.node(4).start(), ("7",), NO, "has no node.data_dir")
 
+    def wait_until_reported_dead(self, nodes, *ids):
+        def reported(node):
+            return re.findall(r'weft_member_state\{.*id="(\d+)".*state="dead"',
+                              ask(node, "GET", "/metrics").text)
+
+        wait_until(f"the dead members are {ids}",
+                   lambda: all(sorted(map(int, reported(node))) == list(ids) for node in nodes))
+
+    def test_dead_node_is_forgotten_in_a_cluster_without_data_directories(self):
+        nodes = [self.cluster.node(i, **served(self.cluster)).start() for i in (1, 2, 3)]
+        agree(nodes, (1, 2, 3))
+        for _ in range(2):  # A forgotten node may return, and its next death is reported again.
+            for running in ("1", "3"):
+                self.assert_refused(nodes[0], (running,), NO, f"node {running} is running")
+            nodes[2].kill()
+            self.wait_until_reported_dead(nodes[:2], 3)
+            for node in nodes[:2]:
+                self.assertEqual(self.forget(node, "3"), (DONE, "forgot node 3\n", ""))
+                self.wait_until_reported_dead(nodes[:2])
+            nodes[2].start()
+            agree(nodes, (1, 2, 3))
+        self.assertEqual(self.forget(nodes[0], "7"), (DONE, "forgot node 7\n", ""))
+
+    def test_only_a_possible_voter_needs_a_data_directory_and_a_majority(self):
+        nodes = [self.start_node(i, **served(self.cluster), **{"checkpoint.expect": 5})
+                 for i in (1, 2)]
+        nodes += [self.cluster.node(i, **served(self.cluster)).start() for i in (3, 4, 5)]
+        agree(nodes, range(1, 6))
+        with_disk, diskless = survivors = nodes[0], nodes[2]
+        for node in (nodes[1], *nodes[3:]):
+            node.kill()
+        self.wait_until_reported_dead(survivors, 2, 4, 5)
+        self.assert_refused(diskless, ("2", "4"), NO, "run the command on node 1 (n1)")
+        self.assert_refused(with_disk, ("2",), NO, "add --force")
+        self.assert_refused(with_disk, ("3",), NO, "node 3 is running")
+        self.assertEqual(self.forget(diskless, "4")[0], DONE)
+        self.assertEqual(self.forget(with_disk, "5")[0], DONE)
+        self.wait_until_reported_dead(survivors, 2)
+        with_disk.kill()
+        self.wait_until_reported_dead([diskless], 1, 2)
+        self.assertEqual(self.forget(diskless, "1", "2"), (DONE, "forgot nodes 1, 2\n", ""))
+        self.wait_until_reported_dead([diskless])
+
     def test_absent_voter_is_removed_and_repeating_changes_nothing(self):
         nodes = self.start_voters()
         history = commits_of(nodes[1])["history"]

@@ -77,7 +77,6 @@ TEST(requests_that_need_a_data_directory_are_rejected_without_one)
 
     expect_answer(w, 1, KEEP_A, 1, "--keep needs a data directory");
     expect_answer(w, 1, GET_A, 1, "there is no KV entry");
-    expect_answer(w, 1, FORGET_3, 1, "does not know the voters");
     expect_answer(w, 1, "{\"cmd\":\"forget_source\",\"stage\":\"s\",\"name\":\"n\"}", 1,
             "does not know the names of sources");
     story_end(w);
