@@ -280,6 +280,35 @@ class Loops(Batches):
         self.assertEqual(caught.exception.records, len(records))
         self.assertEqual(len(batches.lost), 1)
 
+    def lose_sources_of_service(self, batches, take):
+        """`take` returns the next batch. The sink's node restarts between the two losses."""
+        for count in (1, 2):
+            orders = Orders(self, self.nodes[2])
+            before = take().number
+            wait_until("the source is sending", lambda before=before: take().number > before + 2)
+            orders.process.kill()
+            wait_until("the loss is listed", lambda count=count: len(batches.lost) == count)
+            self.assertIn("was lost", batches.lost[-1])
+            self.send(b"last")
+            wait_until("all batches are read", lambda: b"last" in list(take()))
+            if count == 1:
+                self.nodes[0].restart()
+
+    def test_lost_source_is_listed_while_a_service_runs(self):
+        batches = self.batches(sources=0)
+        self.lose_sources_of_service(batches, batches.__next__)
+
+    def test_lost_source_is_listed_while_an_asyncio_service_runs(self):
+        async def serve():
+            loop = asyncio.get_running_loop()
+            node = await weft.aio.connect(self.nodes[0].socket)
+            async with node.batches("orders", self.directory, 0, sources=0) as batches:
+                await asyncio.to_thread(
+                    self.lose_sources_of_service, batches,
+                    lambda: asyncio.run_coroutine_threadsafe(batches.__anext__(), loop).result(30))
+
+        asyncio.run(serve())
+
     def test_dropped_loop_gives_up_its_directory(self):
         for _ in range(3):
             orders = Orders(self, self.nodes[2])

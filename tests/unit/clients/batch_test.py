@@ -185,6 +185,16 @@ class Readers(unittest.TestCase):
                 self.assertRaises(WeftError, batch.lines)
 
 
+class LostSources(unittest.TestCase):
+    def test_latest_messages_are_kept_and_all_are_counted(self):
+        lost = EncodedSinkStream("s", 0, None, None, is_committing=True).lost
+        for number in range(2500):
+            lost.append(str(number))
+        self.assertEqual(lost, [str(number) for number in range(1500, 2500)])
+        lost.clear()
+        self.assertEqual(lost.summarize(), "0; and 2499 more")
+
+
 class Acknowledgements(unittest.TestCase):
     def test_records_are_acknowledged_by_the_next_frame_or_by_counting(self):
         stream = EncodedSinkStream("s", 1, None, None, is_committing=True)

@@ -35,7 +35,6 @@ from .._protocol import StreamError, WeftError
 from .._protocol.streams import SinkStream
 from .._streams.blocking import deadline_of
 from .._streams.link import left_to_parent
-from .._streams.steps import summarize_losses
 from .batch import Batch
 
 
@@ -181,8 +180,8 @@ class BatchReader:
         shared.release_directory()
         if result.error is not None:
             raise StreamError(str(result.error), result.records) from result.error
-        if shared.lost:
-            raise StreamError(summarize_losses(shared.lost), result.records)
+        if shared.lost.total:
+            raise StreamError(shared.lost.summarize(), result.records)
         self.has_ended = True
 
     def timeout_message(self) -> str:
@@ -228,7 +227,7 @@ class Batches:
     A background thread stores arriving batches and reconnects if the node restarts, so your
     transaction can take as long as it needs. If that thread fails, the loop yields the stored
     batches, and then raises `StreamError`. If a source fails, the loop continues, and raises
-    `StreamError` at the end of the input.
+    `StreamError` at the end of the input. With `sources=0`, the input never ends, so check `lost`.
 
     The command `weft stages` shows your main thread's uncaught exception. It also shows any
     `Exception` that escapes from a `with node.batches(...)` block while you process a batch.
@@ -244,7 +243,8 @@ class Batches:
     @property
     def lost(self) -> list[str]:
         """One message for each source that has failed, and whose records may be missing. The list
-        is complete only once the loop has ended."""
+        grows while the loop runs, and keeps the latest 1,000 messages. You may remove the messages
+        that you have handled."""
         return self._reader.shared.lost
 
     def __iter__(self) -> Batches:

@@ -84,7 +84,7 @@ def _is_disk_full(error: OSError) -> bool:
 
 class _Steps(_steps.SinkSteps):
     def check_lost(self) -> None:
-        """Does nothing, because the program learns of lost sources after its last batch."""
+        """Does nothing, because a loss raises an error only after the program's last batch."""
 
 
 class _HistoryCheck:
@@ -278,7 +278,7 @@ class CommittingSink:
         if runs is None:
             self._disconnect()  # The node is shutting down, so wait for it to return.
             return False
-        runs.complete_run(has_lost_source=bool(lost))
+        runs.complete_run(has_lost_source=lost.total > 0)
         return True
 
     def _ask_node(self) -> dict[str, Any]:
@@ -370,6 +370,7 @@ class CommittingSink:
     def _store_input(self, stream: EncodedSinkStream) -> bool:
         """Returns True at the end of the input, and False if the sink may attach again at once."""
         self._committed_records = 0
+        stream.lost = self._shared.lost
         self._shared.steps = steps = _Steps(self._options.path, stream)
         self._shared.pause(0)  # Notices a call of close() that came too early to see `steps`.
         try:
@@ -395,7 +396,6 @@ class CommittingSink:
             self._wait_for_disk()
             return False
         finally:
-            self._shared.lost += stream.lost
             self._records += stream.acknowledged()
 
     # --- detaching ---

@@ -12,6 +12,7 @@ import time
 from typing import Callable, NamedTuple, Optional
 
 from .._base.threads import Wakeup
+from .._protocol.streams import Losses
 from .._streams.steps import SinkSteps
 from .files import Directory
 
@@ -65,7 +66,7 @@ class Shared:
         self._admitted_max = math.inf  # The lease is used up when `_admitted` reaches this number.
         self.steps: Optional[SinkSteps] = None  # The sink's connection, if it has one.
         self.waits_for = "reading the batch directory"
-        self.lost: list[str] = []
+        self.lost = Losses()  # The streams of all attachments append to this list.
         self.result: Optional[Result] = None  # Once this is set, there will be no more batches.
 
     @property

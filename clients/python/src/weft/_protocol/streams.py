@@ -440,6 +440,24 @@ class SourceStream(Stream):
             raise self.fail(payload[wire.FAIL_FIELDS.size:].decode())
 
 
+class Losses(list[str]):
+    """The latest messages about lost sources. The program may read and remove them while another
+    thread appends, so the outcome of the input depends only on `total`."""
+
+    KEPT_MAX = 1000
+    total = 0
+    _first = ""
+
+    def append(self, text: str) -> None:
+        self._first = self._first or text
+        self.total += 1
+        super().append(text)
+        del self[:-self.KEPT_MAX]
+
+    def summarize(self) -> str:
+        return self._first + (f"; and {self.total - 1} more" if self.total > 1 else "")
+
+
 class SinkStream(Stream):
     """Splits frames into records, and acknowledges records once they have been processed."""
 
@@ -487,7 +505,7 @@ class SinkStream(Stream):
         self._frames = wire.Frames()
         # Frames that have been received but not yet handled.
         self._waiting: deque[tuple[int, bytes]] = deque()
-        self.lost: list[str] = []
+        self.lost = Losses()
         self.sender: Optional[int] = None  # The node that sent the latest DATA frame.
         self._next_sender: Optional[int] = None  # A SENDER frame may also precede a loss.
         self._on_header = on_header

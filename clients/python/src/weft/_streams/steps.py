@@ -392,10 +392,6 @@ def _warn_of_unclosed_sources() -> None:
         source.warn_if_unclosed()
 
 
-def summarize_losses(lost: list[str]) -> str:
-    return lost[0] + (f"; and {len(lost) - 1} more" if len(lost) > 1 else "")
-
-
 class SinkSteps(Attached):
     def __init__(self, path: str, stream: SinkStream) -> None:
         super().__init__(path, stream)
@@ -491,8 +487,8 @@ class SinkSteps(Attached):
 
     def check_lost(self) -> None:
         """Raises StreamError if a source was lost, because the input is then incomplete."""
-        if self.stream.lost:
-            raise self.stream.fail(summarize_losses(self.stream.lost))
+        if self.stream.lost.total:
+            raise self.stream.fail(self.stream.lost.summarize())
 
     def close(self) -> None:
         """Acknowledges the records that the program has processed, and closes the connection."""
