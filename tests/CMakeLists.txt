@@ -75,10 +75,8 @@ endfunction()
 # The unit tests and simulations have the label `quick`, except for these two lists, which are in
 # the extended set. The medium tests need several seconds each, and keep their sanitizers. Only
 # simulations can be listed as slow.
-set(MEDIUM_TESTS checkpoint_outcome_test checkpoint_random_test cli_send_follow_follow_test
-    clients_exactly_once_files_commit_files_test commit_journal_test commit_paxos_test
-    commits_job_end_test commits_listed_jobs_test commits_named_sources_test
-    commits_slow_disks_test commits_whole_jobs_test commits_zones_test control_limits_test
+set(MEDIUM_TESTS cli_send_follow_follow_test clients_exactly_once_files_commit_files_test
+    commit_journal_test commit_paxos_test commits_named_sources_test control_limits_test
     files_spool_test monitor_sink_reports_test monitor_source_reports_test node_destinations_test
     peers_streaming_test world_node_test)
 set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
@@ -91,7 +89,9 @@ set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_te
     scenario_run_test streams_placement_random_test streams_placement_stories_test
     streams_random_test streams_records_test streams_session_stories_test
     streams_shared_plain_sinks_test monitor_network_waits_test peers_flow_test world_faults_test
-    monitor_crashes_test commits_busy_jobs_test)
+    monitor_crashes_test commits_busy_jobs_test checkpoint_outcome_test checkpoint_random_test
+    commits_job_end_test commits_listed_jobs_test commits_slow_disks_test commits_whole_jobs_test
+    commits_zones_test)
 
 # weft_tests(PROGRAM [SLOW] ...): the program gets either the slow tests among SOURCES or the
 # others, so that each build compiles only the tests that it runs.

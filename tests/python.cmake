@@ -103,6 +103,9 @@ script_test(clients_pick_policy_python unit/clients/pick_policy_test.py)
 # ./dev must install only what a command lacks.
 script_test(prerequisites install/prerequisites_test.py)
 
+# The static executable must accept any libsodium that is new enough and passes its own tests.
+script_test(static_libsodium static/libsodium_test.py)
+
 # The benchmarks must fail when a result misses its limit.
 script_test(bench_verdicts bench/run_test.py)
 

@@ -149,6 +149,7 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
     """A service with three sinks and two sources, on twelve nodes of which most have no program.
     Its programs stop before their node does, and start again afterwards."""
 
+    is_release_check = True
     release = V0_12
     usual_seconds = 100
     NUMBERS = range(1, 13)

@@ -104,6 +104,7 @@ class Pods(ClusterTest):
 class WorkerProbe(PostgresTest):
     """The readiness probe of the container `worker`, with the programs of the example."""
 
+    is_release_check = True
     nodes_count = 2
     usual_seconds = 45
 

@@ -74,6 +74,7 @@ class KeysAndLostWorkers(WithKeys, postgres_exact_test.Exactness):
 
 
 class KeysAndLostConnections(WithKeys, postgres_exact_test.Exactness):
+    is_release_check = True
     faults = ["drop_packets", "crash_database", "crash_database_in call", "crash_database_in move",
               "crash_pool", "leave_stray_row", "time_out", "deadlock", "prolong_call",
               "prolong_moves", "break_at pick after", "break_at pick late", "break_at claim late",

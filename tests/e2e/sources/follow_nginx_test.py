@@ -54,6 +54,7 @@ LOGROTATE = """\
 
 @needs("logrotate", "nginx")
 class RotatedAccessLog(PostgresTest):
+    is_release_check = True
     nodes_count = 3
     usual_seconds = 40
     requests = 0

@@ -13,7 +13,7 @@ import time
 from support.cluster import ClusterTest, wait_until
 from support.machine import needs
 from support.process import freeze
-from support.released import LATEST, V0_5, V0_6, released_weft
+from support.released import LATEST, V0_5, V0_6, V0_11, released_weft
 
 
 class Following(ClusterTest):
@@ -294,9 +294,9 @@ class CutLines(Following):
     def test_latest_releases_resume_after_a_joined_line_and_hand_over_before_one(self):
         self.check_joined_lines_with(LATEST)
 
-    @needs(V0_5, V0_6)
+    @needs(V0_5, V0_6, V0_11)
     def test_earlier_releases_resume_after_a_joined_line_and_hand_over_before_one(self):
-        self.check_joined_lines_with((V0_5, V0_6))
+        self.check_joined_lines_with((V0_5, V0_6, V0_11))
 
     def check_joined_lines_with(self, releases):
         self.send_and_stop("a")

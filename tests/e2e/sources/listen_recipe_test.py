@@ -123,6 +123,7 @@ class Programs(Recipe):
 
 
 class Crashes(Recipe):
+    is_release_check = True
     usual_seconds = 30
 
     def setUp(self) -> None:

@@ -3,7 +3,7 @@
 Each line of the output has these fields, separated by "|": the name for ctest, the set, the cost,
 the labels and the arguments for run.py. The tests that basic.txt names form the set `basic`, and
 most others the set `extended`. The set `release`, which only .ci/release runs, has the tests that
-need a release before the latest two, and the classes that set `is_release_check`. A class with
+need a release before the latest, and the classes that set `is_release_check`. A class with
 tests in several sets becomes one ctest test for each.
 
 The cost is the class's `usual_seconds`. Classes that take longer than most set it, so that

@@ -29,7 +29,7 @@ V0_10 = "1a8904a9"  # It added peers that align and leave, shared memory and AEG
 V0_11 = "22a3e360"  # It added the pace, and the reports of peers.
 V0_12 = "143abd84"  # It added full links, and one verdict on peers.
 RELEASES = (V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11, V0_12)
-OLDER, LATEST = RELEASES[:-2], RELEASES[-2:]
+OLDER, LATEST = RELEASES[:-1], RELEASES[-1:]
 # All clones share the programs. Machines with other system libraries may share the home directory.
 FOLDER = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "weft",
                       "-".join(["released", platform.machine(), *platform.libc_ver()]))
