@@ -557,6 +557,18 @@ static void delay_acks(int fd)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &is_quick, sizeof(is_quick));
 }
 
+/* Keeps TCP from doubling its pause after each loss while only a few packets are in flight. With a
+ * deep queue on the path, the second pause would otherwise outlast every timeout. */
+static void shorten_pauses(const struct shuffle_tcp_conn *conn)
+{
+    const int is_linear = 1;
+    uv_os_fd_t fd;
+
+    if (uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0) {
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, &is_linear, sizeof(is_linear));
+    }
+}
+
 static void on_accepted(void *owner, int fd, const struct sockaddr *from)
 {
     struct shuffle_tcp *self = owner;
@@ -570,6 +582,7 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
         return;
     }
     delay_acks(fd);
+    shorten_pauses(conn);
     if (!addr_posix_from_sockaddr(from, &address) || uv_tcp_nodelay(&conn->tcp, 1) != 0) {
         close_conn(conn);
         return;
@@ -694,6 +707,7 @@ static void on_connected(uv_connect_t *request, int status)
         bind_to_link(conn, conn->link);
         conn->is_connected = true;
         set_unsent_limit(conn, SHUFFLE_UNSENT_FIRST_BYTES);
+        shorten_pauses(conn);
         update_reading(conn);
         report_retransmissions(self, conn->scouted);
         shuffle_pool_connected(self->pool, now_ms(self), conn->link);
