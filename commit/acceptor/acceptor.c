@@ -39,9 +39,14 @@ void commit_acceptor_on_elect(
         commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
         return;
     }
-    if (commit_compare_terms(elect->term, c->acceptor.promised) == 0 && c->disk.answer.to == from) {
-        /* Either the promise is waiting, or an answer of a later phase that it must not replace. */
-        return;
+    if (commit_compare_terms(elect->term, c->acceptor.promised) == 0) {
+        /* The leader is probing this node. If this node is slower than the commits, each answer is
+         * overtaken by a decision before it is stored, so a keepalive must answer the probe. */
+        c->acceptor.keepalive_ms = now_ms;
+        if (c->disk.answer.to == from) {
+            /* The promise is waiting, or an answer of a later phase that it must not replace. */
+            return;
+        }
     }
     c->acceptor.promised = elect->term;
     store_and_answer(c, now_ms, from, EPOCH_PROMISE);
