@@ -208,10 +208,9 @@ void commit_on_contact(struct commit *c, uint64_t now_ms, uint64_t id)
     commit_blocked_on_contact(c, now_ms, id);
 }
 
-void commit_on_half_contact(struct commit *c, uint64_t now_ms, uint64_t id)
+void commit_on_pause(struct commit *c, uint64_t pause_ms)
 {
-    commit_probes_excuse(c, id);
-    commit_blocked_on_half_contact(c, now_ms, id);
+    commit_leader_on_pause(c, pause_ms);
 }
 
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)

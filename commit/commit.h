@@ -120,10 +120,8 @@ void commit_on_connection_lost(struct commit *c, uint64_t id);
  * records, so it is neither unreachable nor silent. This affects only timeouts, never a vote. */
 void commit_on_contact(struct commit *c, uint64_t now_ms, uint64_t id);
 
-/* Reports that data has arrived from the member on one of the two connections, during a handshake
- * or under load. Congestion may be delaying the other connection, so this node waits up to three
- * more seconds before it considers the member unreachable or silent. */
-void commit_on_half_contact(struct commit *c, uint64_t now_ms, uint64_t id);
+/* Reports that this process has been paused. Call this before any event that follows the pause. */
+void commit_on_pause(struct commit *c, uint64_t pause_ms);
 
 /* Reports that the member with that id has changed or was removed from the table. */
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);

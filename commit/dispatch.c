@@ -96,6 +96,7 @@ static void dispatch(
         commit_leader_on_promise(c, now_ms, from, &msg->promise);
         break;
     case EPOCH_WRITTEN:
+        commit_blocked_on_any_answer(c, now_ms, from);
         commit_phases_on_written(c, now_ms, from, &msg->written);
         break;
     case EPOCH_ACCEPTED:
@@ -138,6 +139,7 @@ static void dispatch(
         commit_probes_on_probe(c, from);
         break;
     case EPOCH_PROBE_REPLY:
+        commit_blocked_on_any_answer(c, now_ms, from);
         commit_probes_on_reply(c, from);
         break;
     case EPOCH_ASIDE:

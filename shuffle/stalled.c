@@ -160,7 +160,7 @@ static bool find_overdue_commit(const struct shuffle_streams *st,
         return false;
     }
     /* A commit needs the answers of other nodes, so any full connection can delay it. */
-    congested = shuffle_members_find_congested(&st->members, st->now_ms);
+    congested = shuffle_members_find_congested(&st->members, &st->options.conditions);
     if (congested != 0 && st->now_ms < due_ms + SHUFFLE_CONGESTED_ANSWER_MS) {
         return shuffle_network_describe(st, SHUFFLE_PATH_FULL, congested, why);
     }
@@ -329,7 +329,7 @@ static bool find_stuck_alignment(const struct shuffle_streams *st, const struct 
     uint64_t awaited = sink->progress.latest.awaited;
 
     return shuffle_progress_wait(sink, st->now_ms) == SHUFFLE_PEER_WAIT_BARRIER &&
-           shuffle_streams_path_to(st, awaited) == SHUFFLE_PATH_STUCK &&
+           shuffle_streams_condition(st, awaited).outgoing == SHUFFLE_PATH_STUCK &&
            shuffle_network_describe(st, SHUFFLE_PATH_STUCK, awaited, why);
 }
 

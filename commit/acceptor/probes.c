@@ -17,8 +17,6 @@ enum {
     REPLYING_MS = 500,
     /* The number of candidates that a node probes in advance. Any other is probed when it leads. */
     CANDIDATES_MAX = 32,
-    /* The most probes that are excused between two replies. */
-    EXCUSED_MAX = COMMIT_EXCUSED_MAX_MS / ROUND_MS,
 };
 
 /* --- choosing the nodes to probe --- */
@@ -152,13 +150,29 @@ static void drop_unneeded_links(struct commit *c)
 
 /* --- probing --- */
 
+/* The probes for which the measured delay allows follow the first, so that a slow node counts as
+ * replying meanwhile, and does not make this node probe all others. */
+static void count_probe(const struct commit *c, struct commit_link *link)
+{
+    uint64_t extra_ms = commit_links_timeout_ms(c, link->id) - SHUFFLE_ANSWER_MIN_MS;
+
+    if (commit_link_is_broken(link)) {
+        return;
+    }
+    if (link->unanswered > 0 && link->tolerated < extra_ms / ROUND_MS) {
+        link->tolerated++;
+    } else {
+        link->unanswered++;
+    }
+}
+
 static void probe_if_due(struct commit *c, uint64_t now_ms, struct commit_link *link)
 {
     if (commit_participants_include_id(c, link->id) &&
             (link->unanswered > 0 || now_ms >= link->next_probe_ms)) {
         commit_messenger_send(c, link->id, &(struct epoch_message){.kind = EPOCH_PROBE});
         link->next_probe_ms = now_ms + REPLYING_MS;
-        link->unanswered += commit_link_is_broken(link) ? 0 : 1;
+        count_probe(c, link);
     }
 }
 
@@ -201,21 +215,8 @@ void commit_probes_on_reply(struct commit *c, uint64_t from)
 
     if (link != NULL) {
         link->unanswered = 0;
-        link->excused = 0;
+        link->tolerated = 0;
         link->has_replied = true;
         link->is_reported = false;
-    }
-}
-
-void commit_probes_excuse(struct commit *c, uint64_t id)
-{
-    struct commit_link *link = commit_links_find(c, id);
-
-    if (link == NULL || commit_link_is_broken(link)) {
-        return;
-    }
-    while (link->unanswered > 1 && link->excused < EXCUSED_MAX) {
-        link->unanswered--;
-        link->excused++;
     }
 }

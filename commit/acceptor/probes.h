@@ -24,6 +24,3 @@ uint64_t commit_probes_deadline_ms(const struct commit *c);
 
 void commit_probes_on_probe(struct commit *c, uint64_t from);
 void commit_probes_on_reply(struct commit *c, uint64_t from);
-
-/* Disregards a limited number of the probes that the node has missed, unless it is unreachable. */
-void commit_probes_excuse(struct commit *c, uint64_t id);

@@ -91,15 +91,15 @@ static bool explain_link(const struct commit *c, uint64_t node, struct shuffle_r
 static bool explain_congestion(const struct commit *c, uint64_t now_ms, struct commit_wait wait,
         struct shuffle_reason *why)
 {
-    const struct shuffle_member_entry *entry = commit_participants_find_node(c, wait.node);
     uint64_t asked_ms = c->lead.phase_started_ms;
     uint64_t congested = 0;
 
     if (wait.reason == COMMIT_WAIT_LEADER_SILENT) {
         asked_ms = c->unanswered_since_ms;
-        congested = shuffle_members_find_congested(c->members, now_ms);
-    } else if (wait.reason == COMMIT_WAIT_NODE_SILENT && entry != NULL &&
-               now_ms < entry->congested_until_ms) {
+        congested = shuffle_members_find_congested(c->members, &c->options.conditions);
+    } else if (wait.reason == COMMIT_WAIT_NODE_SILENT &&
+               shuffle_condition_of(&c->options.conditions, wait.node).answers ==
+                       SHUFFLE_PATH_FULL) {
         congested = wait.node;
     }
     return congested != 0 && now_ms < asked_ms + SHUFFLE_CONGESTED_ANSWER_MS &&

@@ -26,10 +26,6 @@
 #include "control/compat.h"
 
 enum {
-    /* A tick that is this late shows that the process was paused. */
-    PAUSED_MS = 50,
-    /* The time in which the answers are read that have arrived during a pause. */
-    CATCH_UP_MS = 250,
     /* The leader drops a request that is not repeated for this long. */
     REQUEST_MS = 2000,
 };
@@ -374,14 +370,12 @@ static void begin_next_phase(struct commit *c, uint64_t now_ms)
     }
 }
 
-/* A leader that was paused must not take the others for silent. This applies once in each phase. */
-static void allow_for_pause(struct commit_lead *lead, uint64_t now_ms)
+void commit_leader_on_pause(struct commit *c, uint64_t pause_ms)
 {
-    if (now_ms >= lead->retransmit_ms + PAUSED_MS &&
-            lead->retransmit_ms == lead->phase_started_ms + COMMIT_RETRANSMIT_MS) {
-        lead->retransmit_ms = now_ms + CATCH_UP_MS;
-        lead->deadline_ms = MAX(lead->deadline_ms, lead->retransmit_ms);
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        c->lead.participants[i].heard_ms += pause_ms;
     }
+    c->lead.deadline_ms += pause_ms;
 }
 
 /* Ends this node's term in favour of `leader`. That term may have overtaken the new leader's own,
@@ -418,7 +412,6 @@ void commit_leader_tick(struct commit *c, uint64_t now_ms)
     if (now_ms >= c->forgetting.until_ms) {
         commit_leadership_drop_forget_order(c);
     }
-    allow_for_pause(lead, now_ms);
     switch (lead->phase) {
     case COMMIT_PHASE_ELECTING:
     case COMMIT_PHASE_ACCEPTING:

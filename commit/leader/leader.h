@@ -23,6 +23,9 @@ void commit_leader_on_blocked(
 /* Cancels the running cut if one of its participants is gone. */
 void commit_leader_on_members_changed(struct commit *c, uint64_t now_ms);
 
+/* Keeps a pause of this process from counting as silence of the members. */
+void commit_leader_on_pause(struct commit *c, uint64_t pause_ms);
+
 /* Steps down if another node leads. Otherwise repeats, cancels or begins a phase, if that is
  * due. */
 void commit_leader_tick(struct commit *c, uint64_t now_ms);

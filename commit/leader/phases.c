@@ -36,6 +36,12 @@ static void begin_phase(struct commit *c, uint64_t now_ms, enum commit_leader_ph
     commit_blocked_schedule_check(c, now_ms);
 }
 
+static void schedule_retransmission(struct commit *c, uint64_t now_ms)
+{
+    c->lead.retransmit_ms =
+            MIN(now_ms + COMMIT_RETRANSMIT_MS, commit_blocked_next_silent_ms(c, now_ms));
+}
+
 /* Sends the message to the participants that have not answered. The message, or its answer, may be
  * lost with a connection, so it is repeated. */
 static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct epoch_message *msg)
@@ -47,7 +53,7 @@ static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct e
             commit_messenger_send_encoded(c, c->lead.participants[i].id);
         }
     }
-    c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
+    schedule_retransmission(c, now_ms);
 }
 
 /* --- election --- */
@@ -383,7 +389,7 @@ static void send_accept(struct commit *c, uint64_t now_ms)
             commit_phases_send_accept(c, participant->id);
         }
     }
-    c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
+    schedule_retransmission(c, now_ms);
 }
 
 void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms)
@@ -442,7 +448,11 @@ void commit_phases_retransmit(struct commit *c, uint64_t now_ms)
     commit_participants_rebuild(c, now_ms, COMMIT_ASKS_ALL);
     for (size_t i = 0; i < count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_find_node(c, before[i].id);
+        struct commit_participant *same = commit_participants_find(&c->lead, before[i].id);
 
+        if (same != NULL && same->generation == before[i].generation) {
+            same->heard_ms = before[i].heard_ms;
+        }
         /* A node that has returned with another disk has not answered with that disk yet. */
         if (before[i].has_answered && entry != NULL &&
                 control_epochs_of(&entry->facts)->disk == before[i].disk) {

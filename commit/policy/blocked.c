@@ -15,9 +15,8 @@
 #include "control/compat.h"
 
 enum {
-    /* A member is silent after this time without an answer or a keepalive. */
-    SILENT_MS = 1000,
-    /* A member that is silent for this long loses its sinks and its vote. */
+    /* A member that is silent for this long loses its sinks and its vote. The time that its
+     * measured delay has added to the first second counts towards this. */
     SILENT_LOST_MS = 9000,
     /* How long a member's report of blocked stages is valid. */
     REPORT_MS = 3000,
@@ -58,6 +57,14 @@ void commit_blocked_schedule_check(struct commit *c, uint64_t now_ms)
 
 /* --- silent members --- */
 
+/* A member must become silent before its cut times out, or else each new cut would wait for it. */
+static uint64_t timeout_ms(const struct commit *c, uint64_t id)
+{
+    uint64_t limit_ms = MAX(c->options.align_timeout_ms * 15 / 16, SHUFFLE_ANSWER_MIN_MS);
+
+    return MIN(commit_links_timeout_ms(c, id), limit_ms);
+}
+
 void commit_blocked_clear_silent(struct commit *c)
 {
     c->blocked.silent_count = 0;
@@ -95,23 +102,13 @@ void commit_blocked_on_storing(struct commit *c, uint64_t now_ms, uint64_t from)
     commit_blocked_on_answer(c, now_ms, from);
 }
 
-void commit_blocked_on_half_contact(struct commit *c, uint64_t now_ms, uint64_t id)
-{
-    struct commit_participant *participant = commit_participants_find(&c->lead, id);
-
-    if (participant != NULL) {
-        participant->excused_until_ms =
-                MIN(now_ms, participant->heard_ms + COMMIT_EXCUSED_MAX_MS) + SILENT_MS;
-    }
-}
-
 static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     if (!commit_participants_is_silent(c, id)) {
         c->blocked.silent =
                 array_grow(c->blocked.silent, c->blocked.silent_count, sizeof(*c->blocked.silent));
-        c->blocked.silent[c->blocked.silent_count++] =
-                (struct commit_silent){.id = id, .since_ms = now_ms};
+        c->blocked.silent[c->blocked.silent_count++] = (struct commit_silent){.id = id,
+                .lost_ms = now_ms + SILENT_LOST_MS + SHUFFLE_ANSWER_MIN_MS - timeout_ms(c, id)};
         c->blocked.must_announce_members = true;
         commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
@@ -138,7 +135,7 @@ bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old
 
         if (!participant->has_answered && participant->id != c->options.id && entry != NULL &&
                 (with_old_releases || compat_knows_blocked(&entry->facts)) &&
-                now_ms >= MAX(participant->heard_ms + SILENT_MS, participant->excused_until_ms)) {
+                now_ms >= participant->heard_ms + timeout_ms(c, participant->id)) {
             add_silent(c, now_ms, participant->id);
         }
     }
@@ -149,9 +146,25 @@ bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old
     return c->blocked.silent_count > before;
 }
 
+uint64_t commit_blocked_next_silent_ms(const struct commit *c, uint64_t now_ms)
+{
+    uint64_t earliest_ms = DEADLINE_NEVER;
+
+    for (size_t i = 0; i < c->lead.participants_count; i++) {
+        const struct commit_participant *participant = &c->lead.participants[i];
+        uint64_t due_ms = participant->heard_ms + timeout_ms(c, participant->id);
+
+        if (!participant->has_answered && due_ms > now_ms &&
+                now_ms >= participant->heard_ms + SHUFFLE_ANSWER_MIN_MS) {
+            earliest_ms = MIN(earliest_ms, due_ms);
+        }
+    }
+    return earliest_ms;
+}
+
 static void give_up_if_overdue(struct commit *c, uint64_t now_ms, struct commit_silent *silent)
 {
-    if (!silent->is_given_up && now_ms >= silent->since_ms + SILENT_LOST_MS) {
+    if (!silent->is_given_up && now_ms >= silent->lost_ms) {
         silent->is_given_up = true;
         commit_agenda_add(c, COMMIT_DUE_ROSTER);
     }
@@ -297,10 +310,10 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 }
 
 /* A member that is still writing keeps the cut from timing out. */
-static void prolong_cut(struct commit *c, uint64_t now_ms)
+static void prolong_cut(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     struct commit_lead *lead = &c->lead;
-    uint64_t until_ms = deadline_earlier(now_ms + SILENT_MS,
+    uint64_t until_ms = deadline_earlier(now_ms + timeout_ms(c, id),
             lead->phase_started_ms + c->options.align_timeout_ms + PROLONG_MAX_MS);
 
     lead->deadline_ms = MAX(lead->deadline_ms, until_ms);
@@ -316,7 +329,14 @@ void commit_blocked_on_contact(struct commit *c, uint64_t now_ms, uint64_t id)
     }
     participant->heard_ms = now_ms;
     if (c->lead.phase == COMMIT_PHASE_CUTTING) {
-        prolong_cut(c, now_ms);
+        prolong_cut(c, now_ms, id);
+    }
+}
+
+void commit_blocked_on_any_answer(struct commit *c, uint64_t now_ms, uint64_t id)
+{
+    if (c->lead.phase == COMMIT_PHASE_CUTTING && timeout_ms(c, id) > SHUFFLE_ANSWER_MIN_MS) {
+        commit_blocked_on_contact(c, now_ms, id);
     }
 }
 
@@ -334,7 +354,7 @@ static bool apply_report_to_cut(
     }
     participant->heard_ms = now_ms;
     if (!participant->has_answered) {
-        prolong_cut(c, now_ms);
+        prolong_cut(c, now_ms, from);
     }
     for (size_t i = 0; i < msg->stages_count; i++) {
         if (commit_skips_stage(&c->lead.value.decoded, msg->stages[i].stage)) {

@@ -2,7 +2,8 @@
  * can proceed.
  *
  *   blocked stage   A member reports it, with the reason, and repeats the report every second.
- *   silent member   It has not answered for a second. The stages of its sinks are skipped.
+ *   silent member   It has not answered within its timeout (commit_links_timeout_ms). The stages
+ *                   of its sinks are skipped.
  *   slow stage      Its sinks were late in a cut. They then sync in advance, and report the
  *                   stage as blocked meanwhile (shuffle/exactly_once/pace.h). If they are late
  *                   again, the next cut gives them more time.
@@ -38,14 +39,18 @@ void commit_blocked_on_storing(struct commit *c, uint64_t now_ms, uint64_t from)
 /* Counts contact with a member as its keepalive in the running phase, for up to two minutes. */
 void commit_blocked_on_contact(struct commit *c, uint64_t now_ms, uint64_t id);
 
-/* Postpones marking the member as silent, by at most three seconds in total between two of its
- * keepalives. See commit_on_half_contact. */
-void commit_blocked_on_half_contact(struct commit *c, uint64_t now_ms, uint64_t id);
+/* Counts any answer of a slow member as contact during a cut. The member may still be working
+ * through earlier requests, which have queued up on its link. */
+void commit_blocked_on_any_answer(struct commit *c, uint64_t now_ms, uint64_t id);
 
-/* Marks the participants as silent that have neither answered nor sent a keepalive for a second,
- * and returns whether there were any new ones. Nodes of Weft 0.2 send no keepalives, so they are
- * marked only if `with_old_releases` is set. */
+/* Marks the participants as silent that have neither answered nor sent a keepalive within their
+ * timeouts, and returns whether there were any new ones. Nodes of Weft 0.2 send no keepalives, so
+ * they are marked only if `with_old_releases` is set. */
 bool commit_blocked_mark_silent(struct commit *c, uint64_t now_ms, bool with_old_releases);
+
+/* Returns when the next participant becomes silent for which only its measured delay still speaks,
+ * or DEADLINE_NEVER. */
+uint64_t commit_blocked_next_silent_ms(const struct commit *c, uint64_t now_ms);
 
 /* Marks the nodes as silent that have missed this node's probes, so that a new leader does not wait
  * for them again. */

@@ -15,7 +15,7 @@ static bool is_too_slow(const struct commit *c, const struct shuffle_member *fac
            c->decided.roster.history != 0 && !c->lead.is_forced;
 }
 
-/* Returns whether every participant has answered, has been silent for a second, or is too slow. */
+/* Returns whether every participant has answered, is silent, or is too slow. */
 static bool has_heard_all(const struct commit *c)
 {
     for (size_t i = 0; i < c->lead.participants_count; i++) {

@@ -1,10 +1,30 @@
 #include "commit/state/links.h"
 
 #include "base/array.h"
+#include "base/macros.h"
 #include "commit/state/participants.h"
 #include "control/compat.h"
 
+enum {
+    /* While a node is stopping, these limits apply to connections with and without load. */
+    DRAINING_LOADED_MS = 4000,
+    DRAINING_IDLE_MS = SHUFFLE_ANSWER_MIN_MS,
+};
+
 /* --- this node's links --- */
+
+uint64_t commit_links_timeout_ms(const struct commit *c, uint64_t id)
+{
+    const struct shuffle_condition condition = shuffle_condition_of(&c->options.conditions, id);
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
+    bool is_loaded = condition.is_arriving || condition.outgoing == SHUFFLE_PATH_FULL;
+
+    if ((commit_self(c)->draining || c->links.has_draining_member) && entry != NULL &&
+            !entry->facts.draining) {
+        return MIN(condition.timeout_ms, is_loaded ? DRAINING_LOADED_MS : DRAINING_IDLE_MS);
+    }
+    return condition.timeout_ms;
+}
 
 struct commit_link *commit_links_find(const struct commit *c, uint64_t id)
 {
@@ -121,6 +141,7 @@ void commit_links_on_members_changed(struct commit *c)
     c->links.is_supported = true;
     c->links.has_reports = false;
     c->links.has_isolated_member = false;
+    c->links.has_draining_member = false;
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
         const struct control_epochs *epochs = control_epochs_of(&entry->facts);
@@ -129,6 +150,7 @@ void commit_links_on_members_changed(struct commit *c)
             c->links.is_supported &= compat_knows_probes(&entry->facts);
             c->links.has_reports |= reports_a_participant(c, epochs);
             c->links.has_isolated_member |= !epochs->can_lead && !epochs->is_disk_failing;
+            c->links.has_draining_member |= entry->facts.draining;
         }
     }
 }

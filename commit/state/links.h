@@ -16,10 +16,9 @@
 #include "commit/state/state.h"
 
 enum {
-    /* A node is unreachable when more probes than this have been sent to it without a reply. */
+    /* A node is unreachable when it has missed more probes than this, in addition to those for
+     * which its measured delay allows. */
     COMMIT_PROBES_MISSED_MAX = 4,
-    /* The most time that half contact adds to the wait for a node's answer. */
-    COMMIT_EXCUSED_MAX_MS = 3000,
     /* The maximum number of reports per node. Further unreachable nodes are not published. */
     COMMIT_REPORTS_MAX = 64,
 };
@@ -30,6 +29,10 @@ struct commit_reports {
     /* The part of `total` that comes from nodes that are still in use. */
     size_t in_use;
 };
+
+/* Returns how long to wait for an answer from the node. This follows its measured delay, but leaves
+ * a stopping node the time to commit without it. */
+uint64_t commit_links_timeout_ms(const struct commit *c, uint64_t id);
 
 /* Returns the link to that node, or NULL if the node is not being probed. */
 struct commit_link *commit_links_find(const struct commit *c, uint64_t id);

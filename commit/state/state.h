@@ -67,6 +67,7 @@ struct commit_options {
     size_t journal_room_bytes;
     /* The time after which an idle node steps aside from cuts, or 0 for COMMIT_IDLE_MS. */
     uint64_t idle_ms;
+    struct shuffle_conditions conditions;
     /* The file `commits` that an earlier run has left. Its `data` is NULL if there is none. */
     struct bytes stored;
 };
@@ -96,7 +97,8 @@ struct commit_slow {
 /* A member that has stopped answering the leader. */
 struct commit_silent {
     uint64_t id;
-    uint64_t since_ms;
+    /* When the member is given up. */
+    uint64_t lost_ms;
     /* The member has been silent for so long that no better leader is going to take over. */
     bool is_given_up;
 };
@@ -158,8 +160,6 @@ struct commit_participant {
     uint64_t disk;
     /* When it last sent a keepalive in this phase, or else when it was listed. */
     uint64_t heard_ms;
-    /* The member is not marked as silent before this time (commit_on_half_contact). */
-    uint64_t excused_until_ms;
 };
 
 /* The latest request of a member to step aside from cuts or to return to them. */
@@ -356,8 +356,8 @@ struct commit_link {
     uint64_t id;
     /* The number of probes since the latest reply. Counting stops once the link is broken. */
     unsigned unanswered;
-    /* The number of further probes since that reply, which are not held against the node. */
-    unsigned excused;
+    /* The number of further probes since that reply, for which the measured delay allows. */
+    unsigned tolerated;
     bool has_replied;
     /* The link has been broken ever since a time at which this node was in use. */
     bool is_reported;
@@ -390,6 +390,8 @@ struct commit_links {
     bool has_reports;
     /* Another participant says that it cannot lead, although its disk works. */
     bool has_isolated_member;
+    /* Another participant is shutting down. */
+    bool has_draining_member;
 };
 
 /* The state of a Paxos acceptor. `promised` and `accepted` are stored on disk. */

@@ -263,15 +263,6 @@ void checkpoint_on_connected(struct checkpoint *c, uint64_t now_us, uint64_t pee
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_on_congestion(struct checkpoint *c, uint64_t now_us, uint64_t id)
-{
-    struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
-
-    if (peer != NULL) {
-        peer->congested_us = now_us;
-    }
-}
-
 void checkpoint_on_unreachable(
         struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text)
 {

@@ -132,9 +132,6 @@ void checkpoint_on_unreachable(
 void checkpoint_on_disconnected(struct checkpoint *c, uint64_t peer);
 void checkpoint_on_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer);
 
-/* Reports that the member is running, but that a full connection may delay its answer. */
-void checkpoint_on_congestion(struct checkpoint *c, uint64_t now_us, uint64_t id);
-
 /* Reports the progress of the cut. For SHUFFLE_CUT_FAILED, `text` is the reason, and `peer` is the
  * node that caused the failure, or 0. */
 void checkpoint_report_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,

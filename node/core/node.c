@@ -41,6 +41,7 @@
 enum {
     BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* The most memory in free blocks that is cached. */
     ALONE_AFTER_MS = 10000, /* The node runs alone if no seed has answered in this time. */
+    PAUSED_MS = 50, /* A timer that is this late shows that the process was paused. */
     STOP_MS = 7800, /* The time limit for the whole shutdown. */
     /* The node announces that it has left for this many gossip rounds. */
     LEFT_ROUNDS = 3,
@@ -128,18 +129,11 @@ static bool has_backlog(const void *node, uint32_t program)
     return local_has_backlog(&n->local, node_client_of(program));
 }
 
-static enum shuffle_path path_to(const void *node, uint64_t peer)
+static struct shuffle_condition find_condition(const void *node, uint64_t peer)
 {
     const struct node *n = node;
 
-    return shuffle_congestion_path_to(&n->pool, n->now_ms, peer);
-}
-
-static bool is_arriving_from(const void *node, uint64_t peer)
-{
-    const struct node *n = node;
-
-    return shuffle_congestion_is_arriving_from(&n->pool, n->now_ms, peer);
+    return shuffle_congestion_condition(&n->pool, n->now_ms, peer);
 }
 
 static struct block_pool *admit_record(void *node, uint32_t client, size_t bytes)
@@ -173,9 +167,8 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     streams.unfinished = &n->commit.decided.unfinished;
     streams.find_job_title = node_find_job_title;
     streams.has_backlog = has_backlog;
-    streams.path_to = path_to;
-    streams.is_arriving_from = is_arriving_from;
     streams.owner = n;
+    streams.conditions = (struct shuffle_conditions){find_condition, n};
     shuffle_streams_init(&n->streams, &streams, now_ms);
     shuffle_groups_init(&n->groups, &n->streams, n->options.seed + NODE_SEED_OFFSET_GROUPS);
 }
@@ -292,9 +285,15 @@ void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, str
 /* The cores must learn of a pause of the process before they see any other event. */
 void node_clock(struct node *n, uint64_t now_us)
 {
+    uint64_t before_ms = n->clock_us / 1000;
     struct gossip_action pause_event;
 
     node_set_clock(n, now_us);
+    if (before_ms != 0 && n->now_ms > before_ms + PAUSED_MS &&
+            n->now_ms - PAUSED_MS > node_deadline_ms(n)) {
+        shuffle_congestion_on_pause(&n->pool, n->now_ms);
+        commit_on_pause(&n->commit, n->now_ms - before_ms);
+    }
     gossip_update_clock(&n->gossip, n->now_ms);
     if (n->gossip.pause_ms != 0 && gossip_next(&n->gossip, &pause_event)) {
         node_on_gossip(n, &pause_event);
@@ -392,11 +391,11 @@ static void log_slow_drain(struct node *n)
         uint64_t id = n->streams.members.items[i].facts.id;
         struct shuffle_reason why;
 
-        if (shuffle_network_why_late(&n->streams, n->now_ms, id, &why)) {
+        if (shuffle_network_why_late(&n->streams, id, &why)) {
             node_log(n, NODE_NOTICE, "the time for draining ended while %s", why.text);
             return;
         }
-        if (shuffle_streams_is_arriving_from(&n->streams, id)) {
+        if (shuffle_streams_condition(&n->streams, id).is_arriving) {
             node_log(n, NODE_NOTICE,
                     "the time for draining ended while data from node %" PRIu64
                     " was still crossing the network",

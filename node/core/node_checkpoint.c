@@ -42,6 +42,7 @@ void node_checkpoint_init(struct node *n)
     struct checkpoint_options options = n->options.checkpoint;
 
     options.id = n->options.id;
+    options.conditions = n->streams.options.conditions;
     options.generation = n->options.generation;
     checkpoint_init(&n->checkpoint, &options, node_now_us(n));
     for (size_t i = 0; i < n->options.decisions_count; i++) {

@@ -38,6 +38,7 @@ int node_commit_init(struct node *n, struct error *err)
             .has_disk = n->options.checkpoint.has_disk,
             .journal_room_bytes = n->options.journal_room_bytes,
             .idle_ms = n->options.idle_ms,
+            .conditions = n->streams.options.conditions,
             .stored = n->options.commits};
     int code;
 

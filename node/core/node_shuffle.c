@@ -17,8 +17,6 @@
 #include "node/monitor/programs/runs_json.h"
 #include "shuffle/link/info.h"
 #include "shuffle/sources_sinks/named_source.h"
-#include "shuffle/data_path/network.h"
-#include "shuffle/link/congestion.h"
 
 /* --- from the pool --- */
 
@@ -184,7 +182,6 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
         node_update_member(n, action->peer);
         break;
     case SHUFFLE_POOL_UP:
-        commit_on_half_contact(&n->commit, n->now_ms, action->peer);
         if (!action->outgoing) {
             node_note_connected(n);
         } else if (action->is_first_contact) {
@@ -219,15 +216,8 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
     case SHUFFLE_POOL_REFUSED:
         node_refuse_connection(n, action);
         break;
-    case SHUFFLE_POOL_HALF_CONTACT:
-        commit_on_half_contact(&n->commit, n->now_ms, action->peer);
-        break;
     case SHUFFLE_POOL_CONTACT:
         commit_on_contact(&n->commit, n->now_ms, action->peer);
-        if (shuffle_congestion_delays_answers(&n->pool, n->now_ms, action->peer)) {
-            shuffle_network_on_congestion(&n->streams, n->now_ms, action->peer);
-            checkpoint_on_congestion(&n->checkpoint, node_now_us(n), action->peer);
-        }
         break;
     }
     return true;

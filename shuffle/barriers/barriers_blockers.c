@@ -56,11 +56,11 @@ static void add_blocker(struct description *desc, const char *format, ...)
 /* Notes whether the network explains the wait for a node. */
 static void note_connection(struct description *desc, uint64_t node)
 {
-    enum shuffle_path path = shuffle_network_path_with(desc->st, desc->st->now_ms, node);
+    enum shuffle_path path = shuffle_streams_condition(desc->st, node).answers;
 
     if (path == SHUFFLE_PATH_STUCK) {
         desc->stuck_node = node;
-    } else if (path == SHUFFLE_PATH_FULL || shuffle_streams_is_arriving_from(desc->st, node)) {
+    } else if (path == SHUFFLE_PATH_FULL || shuffle_streams_condition(desc->st, node).is_arriving) {
         desc->congested_node = node;
     } else {
         desc->has_fault = true;
@@ -75,7 +75,7 @@ static void add_network(struct description *desc)
         (void)shuffle_network_describe(desc->st, SHUFFLE_PATH_STUCK, desc->stuck_node, &why);
         add_blocker(desc, "%s", why.text);
     } else if (desc->congested_node != 0 && !desc->has_fault) {
-        if (shuffle_network_why_late(desc->st, desc->st->now_ms, desc->congested_node, &why)) {
+        if (shuffle_network_why_late(desc->st, desc->congested_node, &why)) {
             desc->size = 0; /* The other items are only symptoms. */
             add_blocker(desc, "%s", why.text);
         } else {

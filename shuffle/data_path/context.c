@@ -58,17 +58,3 @@ bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)
     shuffle_streams_arm(st, at_ms);
     return false;
 }
-
-enum shuffle_path shuffle_streams_path_to(const struct shuffle_streams *st, uint64_t node)
-{
-    if (st->options.path_to == NULL) {
-        return SHUFFLE_PATH_CLEAR;
-    }
-    return st->options.path_to(st->options.owner, node);
-}
-
-bool shuffle_streams_is_arriving_from(const struct shuffle_streams *st, uint64_t node)
-{
-    return st->options.is_arriving_from != NULL &&
-           st->options.is_arriving_from(st->options.owner, node);
-}

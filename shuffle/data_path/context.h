@@ -14,6 +14,7 @@
 #include "shuffle/tables/name_list.h"
 #include "shuffle/tables/partition_list.h"
 #include "shuffle/tables/stage_reasons.h"
+#include "shuffle/wire/condition.h"
 
 enum {
     SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
@@ -47,10 +48,8 @@ struct shuffle_streams_options {
     struct bytes (*find_job_title)(const void *owner, const char *stage);
     /* Returns true if the client has not read all frames that were sent to it. May be NULL. */
     bool (*has_backlog)(const void *owner, uint32_t client);
-    /* These report on the connections with a node (shuffle/link/congestion.h). They may be NULL. */
-    enum shuffle_path (*path_to)(const void *owner, uint64_t node);
-    bool (*is_arriving_from)(const void *owner, uint64_t node);
     const void *owner;
+    struct shuffle_conditions conditions;
     /* The node's copies of the cluster's tables of source names and of unfinished sources. Both
      * must outlive the streams. */
     const struct shuffle_names *names;
@@ -192,6 +191,8 @@ bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node);
  * for a stream within this node. */
 void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used);
 
-/* These call the options of the same names. Without those, every connection is clear and idle. */
-enum shuffle_path shuffle_streams_path_to(const struct shuffle_streams *st, uint64_t node);
-bool shuffle_streams_is_arriving_from(const struct shuffle_streams *st, uint64_t node);
+static inline struct shuffle_condition shuffle_streams_condition(
+        const struct shuffle_streams *st, uint64_t node)
+{
+    return shuffle_condition_of(&st->options.conditions, node);
+}

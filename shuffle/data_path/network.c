@@ -11,7 +11,7 @@ enum {
 void shuffle_network_sample(const struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (shuffle_outstream_is_queued(out) && st->now_ms >= out->queued_since_ms + QUEUED_MS &&
-            shuffle_streams_path_to(st, out->sink.node) == SHUFFLE_PATH_FULL) {
+            shuffle_streams_condition(st, out->sink.node).outgoing == SHUFFLE_PATH_FULL) {
         out->congested_until_ms = st->now_ms + FINDING_MS;
     }
 }
@@ -25,33 +25,11 @@ enum shuffle_path shuffle_network_path_of(
     if (out->state == SHUFFLE_OUT_DONE || out->state == SHUFFLE_OUT_LOST) {
         return SHUFFLE_PATH_CLEAR;
     }
-    if (needs_answer && shuffle_streams_path_to(st, out->sink.node) == SHUFFLE_PATH_STUCK) {
+    if (needs_answer &&
+            shuffle_streams_condition(st, out->sink.node).outgoing == SHUFFLE_PATH_STUCK) {
         return SHUFFLE_PATH_STUCK;
     }
     if (out->state == SHUFFLE_OUT_OPEN && st->now_ms < out->congested_until_ms) {
-        return SHUFFLE_PATH_FULL;
-    }
-    return SHUFFLE_PATH_CLEAR;
-}
-
-void shuffle_network_on_congestion(struct shuffle_streams *st, uint64_t now_ms, uint64_t node)
-{
-    struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
-
-    if (entry != NULL) {
-        entry->congested_until_ms = now_ms + FINDING_MS;
-    }
-}
-
-enum shuffle_path shuffle_network_path_with(
-        const struct shuffle_streams *st, uint64_t now_ms, uint64_t node)
-{
-    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
-
-    if (shuffle_streams_path_to(st, node) == SHUFFLE_PATH_STUCK) {
-        return SHUFFLE_PATH_STUCK;
-    }
-    if (entry != NULL && now_ms < entry->congested_until_ms) {
         return SHUFFLE_PATH_FULL;
     }
     return SHUFFLE_PATH_CLEAR;
@@ -71,8 +49,8 @@ bool shuffle_network_describe(const struct shuffle_streams *st, enum shuffle_pat
                    st->options.id, node);
 }
 
-bool shuffle_network_why_late(const struct shuffle_streams *st, uint64_t now_ms, uint64_t node,
-        struct shuffle_reason *why)
+bool shuffle_network_why_late(
+        const struct shuffle_streams *st, uint64_t node, struct shuffle_reason *why)
 {
-    return shuffle_network_describe(st, shuffle_network_path_with(st, now_ms, node), node, why);
+    return shuffle_network_describe(st, shuffle_streams_condition(st, node).answers, node, why);
 }

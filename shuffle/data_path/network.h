@@ -19,17 +19,10 @@ void shuffle_network_sample(const struct shuffle_streams *st, struct shuffle_out
 enum shuffle_path shuffle_network_path_of(
         const struct shuffle_streams *st, const struct shuffle_outstream *out);
 
-/* Reports that the node is running, but that messages to or from it are waiting after records. */
-void shuffle_network_on_congestion(struct shuffle_streams *st, uint64_t now_ms, uint64_t node);
-
-/* Returns the condition that may delay an answer from the node. */
-enum shuffle_path shuffle_network_path_with(
-        const struct shuffle_streams *st, uint64_t now_ms, uint64_t node);
-
 /* Describes a wait for the connection with the node. If `path` is CLEAR, only returns false. */
 bool shuffle_network_describe(const struct shuffle_streams *st, enum shuffle_path path,
         uint64_t node, struct shuffle_reason *why);
 
 /* Describes the connections with the node, and returns true, if they may delay its answer. */
-bool shuffle_network_why_late(const struct shuffle_streams *st, uint64_t now_ms, uint64_t node,
-        struct shuffle_reason *why);
+bool shuffle_network_why_late(
+        const struct shuffle_streams *st, uint64_t node, struct shuffle_reason *why);

@@ -108,7 +108,7 @@ static const struct shuffle_instream *find_arriving(
                              in->received_records < in->mark.records_before;
 
         if (is_incomplete && in->waiting.blocks.head == NULL &&
-                shuffle_streams_is_arriving_from(st, in->source.node)) {
+                shuffle_streams_condition(st, in->source.node).is_arriving) {
             return in;
         }
     }

@@ -404,7 +404,7 @@ static bool check_peers(struct shuffle_groups *all, struct shuffle_group *g, uin
         shuffle_channel_connect(all->streams, &peer->channel);
         shuffle_channel_grant(all->streams, &peer->channel);
         /* A heartbeat cannot overtake a large record that has begun to arrive. */
-        if (shuffle_network_path_with(all->streams, all->streams->now_ms, peer->channel.node) !=
+        if (shuffle_streams_condition(all->streams, peer->channel.node).answers !=
                 SHUFFLE_PATH_FULL) {
             peer->silent_ms += elapsed_ms;
         }
@@ -440,7 +440,7 @@ static void add_network_wait(const struct shuffle_streams *st, struct shuffle_re
     const struct shuffle_reason member = *why;
     struct shuffle_reason network;
 
-    if (shuffle_network_why_late(st, st->now_ms, member.node, &network)) {
+    if (shuffle_network_why_late(st, member.node, &network)) {
         (void)shuffle_reason_set(
                 why, network.code, member.node, "%s; %s", member.text, network.text);
     }

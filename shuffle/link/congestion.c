@@ -18,10 +18,12 @@ enum {
      * nodes may have no records for each other while their other records still fill the link. */
     RECENT_BACKLOG_MS = 4000,
 
-    FULL_MS = 500, /* A connection is full if its queue has not been empty for this long. */
-    SILENT_MS = 1000, /* A connection is stuck if nothing arrives for this long after a PING. */
-    /* The time after which a new connection would itself be found to be stuck. */
-    PROBATION_MS = SHUFFLE_PING_AFTER_MS + 2 * SILENT_MS,
+    /* A connection is full if its queue has not been empty for this long, or if a PONG has taken
+     * this long. */
+    FULL_MS = 500,
+    ARRIVING_MS = 1000, /* A piece of a frame counts as recent for this long. */
+    /* A finding lasts at least this long, which bridges the pause of a stream at a cut. */
+    FINDING_MS = 2500,
 };
 
 /* --- the unsent limit --- */
@@ -47,6 +49,142 @@ size_t shuffle_congestion_adjust_limit(size_t limit, uint64_t waited_ms, bool ha
     return limit;
 }
 
+/* --- delay --- */
+
+/* If two peers are slow, the cause is probably this node's own link, which can pause a connection
+ * that has been lucky so far. Every peer therefore gets the second longest timeout, and a peer that
+ * has not been measured gets the longest. */
+static uint64_t timeout_of(
+        const struct shuffle_pool *pool, const struct shuffle_remote *remote, uint64_t now_ms)
+{
+    uint64_t longest_ms =
+            shuffle_answer_timeout_get(&pool->longest[0], now_ms, SHUFFLE_ANSWER_MIN_MS);
+    uint64_t shared_ms =
+            shuffle_answer_timeout_get(&pool->longest[1], now_ms, SHUFFLE_ANSWER_MIN_MS);
+
+    if (remote == NULL) {
+        return longest_ms;
+    }
+    return MAX(shuffle_answer_timeout_get(&remote->traffic.timeout, now_ms, longest_ms), shared_ms);
+}
+
+static void find_longest_timeouts(struct shuffle_pool *pool)
+{
+    struct shuffle_answer_timeout *longest = pool->longest;
+
+    longest[0] = longest[1] = (struct shuffle_answer_timeout){.ms = SHUFFLE_ANSWER_MIN_MS};
+    for (size_t i = 0; i < pool->peers.count; i++) {
+        const struct shuffle_answer_timeout *timeout = &pool->peers.items[i]->traffic.timeout;
+        uint64_t ms = shuffle_answer_timeout_get(timeout, pool->now_ms, 0);
+
+        if (ms > longest[0].ms) {
+            longest[1] = longest[0];
+            longest[0] = *timeout;
+        } else if (ms > longest[1].ms) {
+            longest[1] = *timeout;
+        }
+    }
+}
+
+uint64_t shuffle_congestion_timeout_ms(
+        const struct shuffle_pool *pool, const struct shuffle_link *link)
+{
+    return timeout_of(pool, shuffle_link_remote(pool, link), pool->now_ms);
+}
+
+void shuffle_congestion_measure(
+        struct shuffle_pool *pool, struct shuffle_link *link, uint64_t interval_ms)
+{
+    if (link != NULL && link->outgoing && link->state == SHUFFLE_LINK_UP &&
+            pool->now_ms >= link->asked_ms + interval_ms) {
+        link->asked_ms = pool->now_ms;
+        (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PING, pool->now_ms);
+    }
+}
+
+void shuffle_congestion_on_answer(
+        struct shuffle_pool *pool, const struct shuffle_link *link, uint64_t asked_ms)
+{
+    struct shuffle_traffic *traffic = &shuffle_link_remote(pool, link)->traffic;
+    uint64_t delay_ms = pool->now_ms - asked_ms;
+
+    if (asked_ms < pool->resumed_ms || asked_ms > pool->now_ms) {
+        return;
+    }
+    shuffle_answer_timeout_measure(&traffic->timeout, pool->now_ms, delay_ms);
+    if (MAX(traffic->timeout.ms, pool->longest[0].ms) > SHUFFLE_ANSWER_MIN_MS) {
+        find_longest_timeouts(pool);
+    }
+    if (delay_ms >= FULL_MS && link->state == SHUFFLE_LINK_UP) {
+        /* The next answer may take twice as long, if its packet is lost. */
+        traffic->delayed_until_ms =
+                pool->now_ms + FINDING_MS + MIN(2 * delay_ms, 2 * (uint64_t)FINDING_MS);
+    }
+}
+
+void shuffle_congestion_on_pause(struct shuffle_pool *pool, uint64_t now_ms)
+{
+    pool->resumed_ms = now_ms;
+}
+
+/* --- diagnosis --- */
+
+/* The silence that has caused the keepalive PING counts towards a long timeout. */
+bool shuffle_congestion_is_stuck(
+        const struct shuffle_link *link, uint64_t now_ms, uint64_t timeout_ms)
+{
+    uint64_t since_ms = MAX(link->ping_ms, link->received_ms);
+    uint64_t due_ms = since_ms + MAX(timeout_ms, SHUFFLE_PING_AFTER_MS + SHUFFLE_ANSWER_MIN_MS) -
+                      SHUFFLE_PING_AFTER_MS;
+
+    return link->ping_ms != 0 && (now_ms >= due_ms || link->outage_ms > since_ms);
+}
+
+/* If only large packets are lost, each new connection works until it carries records. A stuck
+ * connection's replacement therefore counts as stuck until it could have proved otherwise. */
+static enum shuffle_path find_outgoing_path(
+        const struct shuffle_pool *pool, const struct shuffle_remote *remote, uint64_t now_ms)
+{
+    uint64_t timeout_ms = timeout_of(pool, remote, now_ms);
+    const struct shuffle_link *link;
+
+    if (remote->state != SHUFFLE_REMOTE_LINKED) {
+        return remote->traffic.was_stuck ? SHUFFLE_PATH_STUCK : SHUFFLE_PATH_CLEAR;
+    }
+    link = shuffle_link_find(pool, remote->link);
+    if (shuffle_congestion_is_stuck(link, now_ms, timeout_ms)) {
+        return SHUFFLE_PATH_STUCK;
+    }
+    if (remote->traffic.was_stuck &&
+            now_ms < remote->up_ms + SHUFFLE_PING_AFTER_MS + 2 * timeout_ms) {
+        return SHUFFLE_PATH_STUCK;
+    }
+    if (shuffle_link_has_output(link) && now_ms >= link->queued_since_ms + FULL_MS) {
+        return SHUFFLE_PATH_FULL;
+    }
+    return SHUFFLE_PATH_CLEAR;
+}
+
+struct shuffle_condition shuffle_congestion_condition(
+        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer)
+{
+    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, peer);
+    struct shuffle_condition condition = {.timeout_ms = timeout_of(pool, remote, now_ms)};
+
+    if (remote == NULL) {
+        return condition;
+    }
+    condition.outgoing = find_outgoing_path(pool, remote, now_ms);
+    condition.is_arriving = now_ms < remote->traffic.arriving_until_ms;
+    condition.is_saturated = now_ms < remote->traffic.saturated_until_ms;
+    if (condition.outgoing == SHUFFLE_PATH_STUCK) {
+        condition.answers = SHUFFLE_PATH_STUCK;
+    } else if (now_ms < remote->traffic.delayed_until_ms) {
+        condition.answers = SHUFFLE_PATH_FULL;
+    }
+    return condition;
+}
+
 /* --- contact --- */
 
 /* Shows the peer that this node's own connection works. A missing connection is opened only if one
@@ -60,16 +198,21 @@ static void exercise_outgoing_link(struct shuffle_pool *pool, uint64_t peer, boo
             shuffle_pool_want(pool, pool->now_ms, peer);
         }
     } else if (link->dialect == SHUFFLE_WEFT_DIALECT && !shuffle_link_has_output(link)) {
+        link->asked_ms = pool->now_ms;
         (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PING, pool->now_ms);
     }
 }
 
 static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *link)
 {
+    struct shuffle_traffic *traffic = &shuffle_link_remote(pool, link)->traffic;
     bool is_same_frame = link->confirmed_frames == link->count.frames_in;
 
     if (is_same_frame) {
-        shuffle_link_remote(pool, link)->slow_frame_until_ms = pool->now_ms + SILENT_MS;
+        traffic->slow_frame_until_ms = pool->now_ms + ARRIVING_MS;
+    }
+    if (2 * link->delivering_ms >= pool->now_ms - link->confirmed_ms) {
+        traffic->saturated_until_ms = pool->now_ms + FINDING_MS;
     }
     if (!shuffle_link_has_output(link)) {
         (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, CONFIRM_TOKEN);
@@ -77,7 +220,7 @@ static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *lin
     exercise_outgoing_link(pool, link->peer, is_same_frame);
     link->confirmed_frames = link->count.frames_in;
     link->confirmed_ms = pool->now_ms;
-    (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_HALF_CONTACT, NULL);
+    link->delivering_ms = 0;
 }
 
 /* True if an answer to the peer may have to wait. A PONG then reaches the peer one round trip
@@ -92,22 +235,24 @@ static bool has_backlog_for(const struct shuffle_pool *pool, uint64_t peer)
 
 void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    struct shuffle_remote *remote;
+    struct shuffle_traffic *traffic;
 
-    if (link->state == SHUFFLE_LINK_GREETING) {
-        (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_HALF_CONTACT, NULL);
-    }
     if (link->outgoing || link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
         return;
     }
-    remote = shuffle_link_remote(pool, link);
-    remote->heard_until_ms = pool->now_ms + 2 * (uint64_t)CONFIRM_MS;
+    traffic = &shuffle_link_remote(pool, link)->traffic;
+    traffic->heard_until_ms = pool->now_ms + 2 * (uint64_t)CONFIRM_MS;
     if (has_backlog_for(pool, link->peer)) {
-        remote->backlog_until_ms = pool->now_ms + RECENT_BACKLOG_MS;
+        traffic->backlog_until_ms = pool->now_ms + RECENT_BACKLOG_MS;
+    }
+    if (link->piece_ms != 0) {
+        link->delivering_ms += pool->now_ms - link->piece_ms;
+        link->piece_ms = 0;
     }
     if (shuffle_input_held_bytes(link) >= PIECE_MIN_BYTES) {
-        remote->arriving_until_ms = pool->now_ms + SILENT_MS;
-    } else if (pool->now_ms >= remote->backlog_until_ms) {
+        link->piece_ms = pool->now_ms;
+        traffic->arriving_until_ms = pool->now_ms + ARRIVING_MS;
+    } else if (pool->now_ms >= traffic->backlog_until_ms) {
         return;
     }
     if (pool->now_ms >= link->confirmed_ms + CONFIRM_MS) {
@@ -115,88 +260,31 @@ void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link 
     }
 }
 
-/* A PONG has the layout of a PING. */
-static bool is_confirmation(struct bytes pong)
-{
-    uint64_t token;
-
-    return shuffle_wire_decode(SHUFFLE_TAG_PING, pong, &token) && token == CONFIRM_TOKEN;
-}
-
+/* A PONG has the layout of a PING, and repeats the time at which that PING was sent. */
 void shuffle_congestion_on_pong(
         struct shuffle_pool *pool, struct shuffle_link *link, struct bytes payload)
 {
     struct shuffle_remote *remote = shuffle_link_remote(pool, link);
+    uint64_t token;
+    bool is_loaded;
 
-    remote->was_stuck = false;
-    if (pool->now_ms < remote->heard_until_ms) {
-        (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_CONTACT, NULL);
-    } else if (is_confirmation(payload)) {
-        (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_HALF_CONTACT, NULL);
+    remote->traffic.was_stuck = false;
+    if (!shuffle_wire_decode(SHUFFLE_TAG_PING, payload, &token)) {
+        return;
     }
-}
-
-/* The link names its peer only after further round trips, so the peer is guessed from its host. */
-void shuffle_congestion_on_accepted(struct shuffle_pool *pool, const struct addr *from)
-{
-    for (size_t i = 0; i < pool->peers.count; i++) {
-        const struct shuffle_remote *remote = pool->peers.items[i];
-
-        if (remote->state == SHUFFLE_REMOTE_LINKED && remote->accepted_count == 0 &&
-                addr_same_host(&remote->reached, from)) {
-            shuffle_pool_emit(pool, SHUFFLE_POOL_HALF_CONTACT)->action.peer = remote->id;
-            return;
-        }
+    if (token != CONFIRM_TOKEN) {
+        shuffle_congestion_on_answer(pool, link, token);
     }
-}
-
-/* --- diagnosis --- */
-
-bool shuffle_congestion_is_stuck(const struct shuffle_link *link, uint64_t now_ms)
-{
-    uint64_t since_ms = MAX(link->ping_ms, link->received_ms);
-
-    return link->ping_ms != 0 && (now_ms >= since_ms + SILENT_MS || link->outage_ms > since_ms);
-}
-
-/* If only large packets are lost, each new connection works until it carries records. A stuck
- * connection's replacement therefore counts as stuck until it has proved otherwise. */
-enum shuffle_path shuffle_congestion_path_to(
-        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer)
-{
-    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, peer);
-    const struct shuffle_link *link;
-
-    if (remote == NULL) {
-        return SHUFFLE_PATH_CLEAR;
+    is_loaded = token == CONFIRM_TOKEN || pool->now_ms < remote->traffic.arriving_until_ms ||
+                pool->now_ms < remote->traffic.backlog_until_ms;
+    if (!is_loaded || pool->now_ms >= remote->traffic.heard_until_ms) {
+        return;
     }
-    if (remote->state != SHUFFLE_REMOTE_LINKED) {
-        return remote->was_stuck ? SHUFFLE_PATH_STUCK : SHUFFLE_PATH_CLEAR;
+    (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_CONTACT, NULL);
+    /* Heavy traffic on a fast connection delays no answer. */
+    if (pool->now_ms < remote->traffic.slow_frame_until_ms ||
+            find_outgoing_path(pool, remote, pool->now_ms) == SHUFFLE_PATH_FULL) {
+        remote->traffic.delayed_until_ms =
+                MAX(remote->traffic.delayed_until_ms, pool->now_ms + FINDING_MS);
     }
-    link = shuffle_link_find(pool, remote->link);
-    if (shuffle_congestion_is_stuck(link, now_ms) ||
-            (remote->was_stuck && now_ms < remote->up_ms + PROBATION_MS)) {
-        return SHUFFLE_PATH_STUCK;
-    }
-    if (shuffle_link_has_output(link) && now_ms >= link->queued_since_ms + FULL_MS) {
-        return SHUFFLE_PATH_FULL;
-    }
-    return SHUFFLE_PATH_CLEAR;
-}
-
-bool shuffle_congestion_is_arriving_from(
-        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer)
-{
-    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, peer);
-
-    return remote != NULL && now_ms < remote->arriving_until_ms;
-}
-
-bool shuffle_congestion_delays_answers(
-        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer)
-{
-    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, peer);
-
-    return (remote != NULL && now_ms < remote->slow_frame_until_ms) ||
-           shuffle_congestion_path_to(pool, now_ms, peer) == SHUFFLE_PATH_FULL;
 }

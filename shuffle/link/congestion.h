@@ -5,22 +5,16 @@
  * places. The limit follows the connection's rate, so that it holds a few milliseconds of data.
  * Bytes that are in flight do not count, so a long round trip needs no larger limit.
  *
- * Contact. A message can still wait for seconds, in the network's queues or after a large record.
- * While frames arrive in pieces, the receiving node therefore sends a PONG on that connection four
- * times a second, and makes sure that its own connection carries something too. A node has
- * *contact* with a peer when it gets a PONG, and the peer's connection has just brought some bytes.
- * This proves as much as the answer to a message: both connections work, and the peer's process
- * runs. The acknowledgements of TCP would not prove that, because a frozen process has a kernel.
- * A node whose own queue for the peer has had a backlog in the last few seconds also answers small
- * messages with a PONG.
+ * Delay. A node adds an occasional PING to its records and to the messages of commits. The round
+ * trips set the time that it waits for the peer's answers (answer_timeout.h).
  *
- * Half contact. On a full link, one of the two connections may be unusable for seconds: a handshake
- * needs several slow round trips, and TCP pauses after repeated packet loss. A node has *half
- * contact* with a peer whenever a handshake makes progress, and whenever it sends or receives a
- * PONG that no PING has requested. It then waits a few seconds longer for the peer's answers. */
+ * Contact. A large record can hold up an answer for longer than any timeout. While frames arrive in
+ * pieces, both connections therefore carry a PONG four times a second. A node has *contact* with a
+ * peer when it gets a PONG, and the peer's connection has just brought some bytes. This proves as
+ * much as an answer: both connections work, and the peer's process runs. */
 #pragma once
 
-#include "shuffle/wire/reason.h"
+#include "shuffle/wire/condition.h"
 
 struct shuffle_pool;
 
@@ -38,15 +32,8 @@ bool shuffle_congestion_needs_limit(const struct shuffle_pool *pool, uint32_t nu
  * means that the kernel had nothing left to send by then. */
 size_t shuffle_congestion_adjust_limit(size_t limit, uint64_t waited_ms, bool has_run_dry);
 
-/* Returns the condition of the connection on which this node sends to the peer. */
-enum shuffle_path shuffle_congestion_path_to(
-        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
+/* Reports that this process has been paused, so the round trips in progress measure nothing. */
+void shuffle_congestion_on_pause(struct shuffle_pool *pool, uint64_t now_ms);
 
-/* Returns true while the peer's frames keep arriving in pieces, as on a full connection. */
-bool shuffle_congestion_is_arriving_from(
-        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
-
-/* Returns true if the connection to the peer is full, or if one of the peer's frames takes long to
- * arrive. Heavy traffic on a fast connection does not count. */
-bool shuffle_congestion_delays_answers(
+struct shuffle_condition shuffle_congestion_condition(
         const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);

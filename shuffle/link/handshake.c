@@ -97,7 +97,8 @@ void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t
         return;
     }
     shuffle_link_set_state(link, SHUFFLE_LINK_GREETING);
-    (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_HALF_CONTACT, NULL);
+    shuffle_congestion_on_answer(pool, link, link->asked_ms);
+    link->asked_ms = now_ms;
     link->deadline_ms = now_ms + pool->options.connect_timeout_ms;
     shuffle_pool_arm(pool, link->deadline_ms);
     if (!push_greeting(pool, link, SHUFFLE_TAG_GREET)) {
@@ -216,7 +217,6 @@ int shuffle_pool_accepted(
         pool->drops[drop]++;
         return ERR_FULL;
     }
-    shuffle_congestion_on_accepted(pool, from);
     *number = link->number;
     return 0;
 }
@@ -416,6 +416,7 @@ void shuffle_handshake_welcome(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     if (check_greeting(pool, link, frame)) {
+        shuffle_congestion_on_answer(pool, link, link->asked_ms);
         shuffle_handshake_up(pool, link);
     }
 }

@@ -12,6 +12,9 @@ enum {
     SHUFFLE_CLOSE_MS = 1000,
     SHUFFLE_RECONNECT_MS = 1000, /* The retry interval while a link to a peer is needed. */
     SHUFFLE_PING_AFTER_MS = 2000, /* idle time before a keepalive PING */
+    /* The intervals at which a measuring PING joins the messages of commits, and records. */
+    SHUFFLE_MEASURE_COMMITS_MS = 250,
+    SHUFFLE_MEASURE_RECORDS_MS = 1000,
     /* The minimum speed of a partly received frame. Every 10 seconds, at least 16 KiB or 1/64 of
      * the frame must arrive, whichever is more. */
     SHUFFLE_UNFINISHED_MAX_MS = 10000,
@@ -144,10 +147,23 @@ bool shuffle_link_has_output(const struct shuffle_link *link);
 /* Called when all frames of a read have been handled. */
 void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link *link);
 
-void shuffle_congestion_on_accepted(struct shuffle_pool *pool, const struct addr *from);
 void shuffle_congestion_on_pong(
         struct shuffle_pool *pool, struct shuffle_link *link, struct bytes payload);
-bool shuffle_congestion_is_stuck(const struct shuffle_link *link, uint64_t now_ms);
+
+/* Sends a PING on an outgoing link, unless one was sent within the interval. `link` may be NULL. */
+void shuffle_congestion_measure(
+        struct shuffle_pool *pool, struct shuffle_link *link, uint64_t interval_ms);
+
+/* Notes that the link's peer has answered what this node sent at `asked_ms`. */
+void shuffle_congestion_on_answer(
+        struct shuffle_pool *pool, const struct shuffle_link *link, uint64_t asked_ms);
+
+/* Returns how long to wait for an answer on the link, whose peer may still be unknown. */
+uint64_t shuffle_congestion_timeout_ms(
+        const struct shuffle_pool *pool, const struct shuffle_link *link);
+
+bool shuffle_congestion_is_stuck(
+        const struct shuffle_link *link, uint64_t now_ms, uint64_t timeout_ms);
 
 /* --- shuffle/link/handshake.c --- */
 

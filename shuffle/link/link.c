@@ -74,6 +74,7 @@ struct shuffle_link *shuffle_link_open(
     link->received_ms = pool->now_ms;
     link->progress_ms = pool->now_ms;
     link->confirmed_ms = pool->now_ms;
+    link->asked_ms = pool->now_ms;
     link->sample.frames_in = UINT64_MAX;
     link->deadline_ms = pool->now_ms + pool->options.connect_timeout_ms;
     inbox_init(&link->in, &pool->pieces, pool->options.blocks, pool->options.max_frame_bytes);
@@ -158,7 +159,8 @@ static void detach_link(
     }
     stop_input(pool, link);
     if (remote != NULL && link->outgoing && link->is_up_reported) {
-        remote->was_stuck = shuffle_congestion_is_stuck(link, pool->now_ms);
+        remote->traffic.was_stuck = shuffle_congestion_is_stuck(
+                link, pool->now_ms, shuffle_congestion_timeout_ms(pool, link));
     }
     if (link->is_up_reported) {
         shuffle_link_emit(pool, link, SHUFFLE_POOL_DOWN, ending);

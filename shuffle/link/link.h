@@ -81,6 +81,9 @@ struct shuffle_link {
     /* When the latest unsolicited PONG was sent, and how many frames had arrived by then. */
     uint64_t confirmed_ms;
     uint64_t confirmed_frames;
+    uint64_t delivering_ms; /* The time since then during which a frame was incomplete. */
+    uint64_t piece_ms; /* When the latest read ended within a frame, or 0 if it did not. */
+    uint64_t asked_ms; /* When the latest step of the handshake or a measuring PING was sent. */
     uint64_t ping_ms; /* when the unanswered PING was sent, or 0 if there is none */
     /* Usually 0. If this link is a test connection ("Scouts" in timeouts.c), this is the number of
      * the unresponsive link that caused the test. */

@@ -243,6 +243,7 @@ int shuffle_pool_block(
     if (was_empty) {
         shuffle_link_request_write(pool, link);
     }
+    shuffle_congestion_measure(pool, link, SHUFFLE_MEASURE_RECORDS_MS);
     return 0;
 }
 
@@ -474,6 +475,10 @@ int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t pe
     if (kind == SHUFFLE_CONTROL_KEYS && !will_encrypt(pool, weft_remote(pool, peer))) {
         return error_set(
                 err, ERR_DENIED, "the connection to node %" PRIu64 " is not encrypted", peer);
+    }
+    if (kind == SHUFFLE_CONTROL_COMMIT) {
+        shuffle_congestion_measure(pool, shuffle_link_find(pool, shuffle_pool_link_to(pool, peer)),
+                SHUFFLE_MEASURE_COMMITS_MS);
     }
     return shuffle_pool_send(pool, now_ms, peer, &frame, err);
 }

@@ -115,8 +115,6 @@ enum shuffle_pool_action_type {
     SHUFFLE_POOL_REFUSED,
     /* Both connections with `peer` have just proved to work (shuffle/link/congestion.h). */
     SHUFFLE_POOL_CONTACT,
-    /* A handshake with `peer` advances, or at least one of its connections works under load. */
-    SHUFFLE_POOL_HALF_CONTACT,
 };
 
 /* An action for the adaptor or the owner. Only the fields listed next to its type are set.
@@ -360,6 +358,8 @@ struct shuffle_pool {
     bool leaving;
     uint64_t now_ms; /* the time passed to the latest call */
     uint64_t deadline_ms; /* when the next tick is due, or DEADLINE_NEVER */
+    struct shuffle_answer_timeout longest[2]; /* the two longest timeouts among the remotes */
+    uint64_t resumed_ms; /* when the latest pause of this process ended */
     struct shuffle_count count; /* traffic on all links */
     uint64_t drops[SHUFFLE_DROP_COUNT];
     struct actions events; /* pending actions, each a struct shuffle_pool_event */

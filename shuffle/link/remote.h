@@ -22,6 +22,7 @@
 
 #include "base/addr.h"
 #include "base/frames/outbox.h"
+#include "shuffle/link/answer_timeout.h"
 #include "shuffle/wire/close_reason.h"
 #include "shuffle/wire/drop_counters.h"
 
@@ -44,6 +45,20 @@ enum shuffle_remote_state {
 
 enum {
     SHUFFLE_REMOTE_BARRIERS_MAX = 8, /* the most barriers that can be queued in `pending` */
+};
+
+/* What the traffic with a remote has shown (congestion.c). */
+struct shuffle_traffic {
+    struct shuffle_answer_timeout timeout;
+    uint64_t delayed_until_ms; /* Until then, a full link may delay the remote's answers. */
+    /* The remote's latest bytes, and its latest piece of a frame, are recent until these times. */
+    uint64_t heard_until_ms;
+    uint64_t arriving_until_ms;
+    uint64_t saturated_until_ms; /* Until then, the remote's link counts as saturated. */
+    uint64_t
+            slow_frame_until_ms; /* Until then, one frame counts as holding up the remote's link. */
+    uint64_t backlog_until_ms; /* Until then, the latest backlog for the remote counts as recent. */
+    bool was_stuck; /* The previous link ended while it was stuck, and no PONG has come since. */
 };
 
 struct shuffle_remote {
@@ -74,12 +89,7 @@ struct shuffle_remote {
     uint64_t ups; /* how often the outgoing link came up */
     uint64_t ups_at_failure; /* The value of `ups` when a round of attempts last failed. */
 
-    /* The remote's latest bytes, and its latest piece of a frame, are recent until these times. */
-    uint64_t heard_until_ms;
-    uint64_t arriving_until_ms;
-    uint64_t slow_frame_until_ms; /* Until then, one frame counts as holding up the peer's link. */
-    uint64_t backlog_until_ms; /* Until then, the latest backlog for the peer counts as recent. */
-    bool was_stuck; /* The previous link ended while it was stuck, and no PONG has come since. */
+    struct shuffle_traffic traffic;
 
     struct outbox pending; /* frames that wait until the link is up */
     /* The `cut_id` field of each Barrier frame in `pending`. */

@@ -14,9 +14,9 @@
  *
  * TCP doubles its retransmission timeout after each loss. After an outage of ten seconds, a
  * connection can therefore stay silent for another ten. To recover sooner, the pool opens a *scout*
- * every second while an outgoing link is silent. A scout is a test connection to the same address,
- * and is closed as soon as it is established. If one scout fails and a later scout connects, the
- * outage is over, and the silent link is replaced by a new connection.
+ * once in each answer timeout while an outgoing link is silent. A scout is a test connection to the
+ * same address, and is closed as soon as it is established. If one scout fails and a later scout
+ * connects, the outage is over, and the silent link is replaced by a new connection.
  *
  * The link is also replaced if a scout connects while the link's retransmissions remain unanswered.
  * That happens when a firewall or NAT has forgotten the connection.
@@ -25,8 +25,6 @@
  * scout and every retransmission. */
 
 enum {
-    PONG_MS = 500, /* A link is silent if nothing arrives for this long after a PING. */
-    HANDSHAKE_MS = 2000, /* A link is also silent if it is not established within this time. */
     OUTAGE_RETRANSMISSIONS = 3, /* This many unanswered retransmissions indicate an outage. */
 };
 
@@ -37,24 +35,28 @@ static bool has_outage(const struct shuffle_link *link)
     return link->ping_ms != 0 && link->outage_ms > link->ping_ms;
 }
 
-static uint64_t silent_from_ms(const struct shuffle_link *link)
+/* A link is silent if it is not established within two answer timeouts, or if nothing arrives for
+ * half a timeout after a PING. */
+static uint64_t silent_from_ms(const struct shuffle_link *link, uint64_t timeout_ms)
 {
     if (!link->outgoing || link->dialect != SHUFFLE_WEFT_DIALECT) {
         return DEADLINE_NEVER;
     }
     if (link->state == SHUFFLE_LINK_CONNECTING) {
-        return link->received_ms + HANDSHAKE_MS;
+        return link->received_ms + 2 * timeout_ms;
     }
     if (has_outage(link)) {
         return link->outage_ms;
     }
-    return link->ping_ms != 0 ? MAX(link->ping_ms, link->received_ms) + PONG_MS : DEADLINE_NEVER;
+    return link->ping_ms != 0 ? MAX(link->ping_ms, link->received_ms) + timeout_ms / 2
+                              : DEADLINE_NEVER;
 }
 
 /* Opens a scout, or test connection, to the link's peer if the link is silent. */
 static void tick_scout(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    uint64_t due_ms = MAX(silent_from_ms(link), link->next_scout_ms);
+    uint64_t timeout_ms = shuffle_congestion_timeout_ms(pool, link);
+    uint64_t due_ms = MAX(silent_from_ms(link, timeout_ms), link->next_scout_ms);
     struct shuffle_pool_event *event;
     struct shuffle_link *scout;
 
@@ -62,7 +64,7 @@ static void tick_scout(struct shuffle_pool *pool, struct shuffle_link *link)
         shuffle_pool_arm(pool, due_ms);
         return;
     }
-    link->next_scout_ms = pool->now_ms + SHUFFLE_RECONNECT_MS;
+    link->next_scout_ms = pool->now_ms + timeout_ms;
     shuffle_pool_arm(pool, link->next_scout_ms);
     scout = shuffle_link_open(pool, true, &link->address);
     if (scout == NULL) {
@@ -129,10 +131,23 @@ static const struct {
         [SHUFFLE_LINK_FINISHING] = {SHUFFLE_DROP_COUNT, "the connection did not close"},
 };
 
+/* Returns the time that the measured delay adds to the link's step of a handshake. */
+static uint64_t handshake_extra_ms(const struct shuffle_pool *pool, const struct shuffle_link *link)
+{
+    bool is_handshake = link->state == SHUFFLE_LINK_CONNECTING ||
+                        link->state == SHUFFLE_LINK_GREETING || link->state == SHUFFLE_LINK_HELLO;
+
+    if (!is_handshake || link->scouted != 0 || link->deadline_ms == DEADLINE_NEVER) {
+        return 0;
+    }
+    return shuffle_congestion_timeout_ms(pool, link) - SHUFFLE_ANSWER_MIN_MS;
+}
+
 static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    uint64_t timeout_ms =
-            shuffle_link_is_closing(link) ? SHUFFLE_CLOSE_MS : pool->options.connect_timeout_ms;
+    uint64_t timeout_ms = shuffle_link_is_closing(link) ? SHUFFLE_CLOSE_MS
+                                                        : pool->options.connect_timeout_ms +
+                                                                  handshake_extra_ms(pool, link);
 
     if (link->scouted != 0) {
         shuffle_link_end_scout(pool, link, false);
@@ -309,12 +324,14 @@ static void retry_output(struct shuffle_pool *pool, struct shuffle_link *link)
 
 void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link *link)
 {
+    uint64_t deadline_ms = link->deadline_ms + handshake_extra_ms(pool, link);
+
     retry_output(pool, link);
-    if (pool->now_ms >= link->deadline_ms && link->state != SHUFFLE_LINK_HELD) {
+    if (pool->now_ms >= deadline_ms && link->state != SHUFFLE_LINK_HELD) {
         state_timed_out(pool, link);
         return;
     }
-    shuffle_pool_arm(pool, link->deadline_ms);
+    shuffle_pool_arm(pool, deadline_ms);
     if (shuffle_link_is_closing(link) || tick_superseded(pool, link) || tick_stalled(pool, link) ||
             tick_unfinished(pool, link) || tick_after_hello(pool, link) ||
             tick_keepalive(pool, link)) {

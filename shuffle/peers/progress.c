@@ -81,7 +81,7 @@ static void charge_alignment(const struct shuffle_streams *st, struct shuffle_si
         p->charged_ms += waited_ms;
     }
     if (waiting->wait == SHUFFLE_PEER_WAIT_BARRIER && waiting->awaited != st->options.id &&
-            shuffle_streams_path_to(st, waiting->awaited) == SHUFFLE_PATH_CLEAR) {
+            shuffle_streams_condition(st, waiting->awaited).outgoing == SHUFFLE_PATH_CLEAR) {
         shuffle_pair_add_wait(
                 shuffle_pairs_touch(&sink->stage->pairs, waiting->awaited, st->now_ms), st->now_ms,
                 waited_ms);

@@ -202,10 +202,11 @@ bool shuffle_members_was_declared_dead(
     return entry != NULL && entry->dead_generation == generation;
 }
 
-uint64_t shuffle_members_find_congested(const struct shuffle_members *m, uint64_t now_ms)
+uint64_t shuffle_members_find_congested(
+        const struct shuffle_members *m, const struct shuffle_conditions *conditions)
 {
     for (size_t i = 0; i < m->count; i++) {
-        if (now_ms < m->items[i].congested_until_ms) {
+        if (shuffle_condition_of(conditions, m->items[i].facts.id).answers == SHUFFLE_PATH_FULL) {
             return m->items[i].facts.id;
         }
     }

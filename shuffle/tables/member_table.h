@@ -6,6 +6,7 @@
  * as long as a link to it is up. The entries are sorted by id. */
 #pragma once
 
+#include "shuffle/wire/condition.h"
 #include "shuffle/wire/wire.h"
 
 /* A node publishes one protocol level, which rises whenever a release adds an ability that other
@@ -83,7 +84,6 @@ struct shuffle_member_entry {
     uint64_t last_live_generation; /* the latest generation that was seen alive */
     uint64_t dead_generation; /* the latest generation that was declared dead */
     uint64_t received_ms; /* when data last arrived on any of its links */
-    uint64_t congested_until_ms; /* Until then, a full connection may delay its answers. */
     struct shuffle_absence absence;
     uint8_t *memory; /* holds the arrays and texts of `facts` */
 };
@@ -144,4 +144,5 @@ bool shuffle_members_was_declared_dead(
         const struct shuffle_members *m, uint64_t id, uint64_t generation);
 
 /* Returns the id of a member with which this node has a full connection, or 0. */
-uint64_t shuffle_members_find_congested(const struct shuffle_members *m, uint64_t now_ms);
+uint64_t shuffle_members_find_congested(
+        const struct shuffle_members *m, const struct shuffle_conditions *conditions);

@@ -88,13 +88,6 @@ enum {
     SHUFFLE_CONGESTED_ANSWER_MS = 60000,
 };
 
-/* The condition of a connection to another node. */
-enum shuffle_path {
-    SHUFFLE_PATH_CLEAR,
-    SHUFFLE_PATH_FULL, /* It carries data, but more has been waiting for a while. */
-    SHUFFLE_PATH_STUCK, /* It is in use, but nothing moves on it. */
-};
-
 struct shuffle_reason {
     uint8_t code; /* enum shuffle_reason_code */
     uint64_t node; /* The node that the reason concerns, or 0 if it concerns none or several. */

@@ -17,8 +17,6 @@
 enum {
     /* The time that an automatic attempt allows after `left_ms` for refusals to arrive. */
     ANSWER_MS = 500,
-    /* A report of a full connection is valid for this long. */
-    CONGESTED_MS = 2000,
 };
 
 /* --- Prepare --- */
@@ -373,14 +371,6 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
 
 /* --- abort --- */
 
-static bool is_congested(const struct checkpoint *c, uint64_t now_us, uint64_t id)
-{
-    const struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
-
-    return peer != NULL && peer->congested_us != 0 &&
-           now_us < peer->congested_us + checkpoint_us(CONGESTED_MS);
-}
-
 /* Returns whether the abort counts as a failure of the member. A refusal soon after its previous
  * failure does not, because the cause may be temporary. */
 static bool is_failure(const struct checkpoint *c, uint64_t now_us, uint64_t id)
@@ -580,7 +570,7 @@ static void abort_late(struct checkpoint *c, uint64_t now_us)
         if (lead->replies[i] != REPLY_NONE) {
             continue;
         }
-        if (is_congested(c, now_us, id)) {
+        if (shuffle_condition_of(&c->options.conditions, id).answers == SHUFFLE_PATH_FULL) {
             checkpoint_reason_add(lead->reason, SHUFFLE_NETWORK_FULL_FORMAT, c->options.id, id);
         } else {
             ids[count++] = id;

@@ -57,6 +57,7 @@ struct checkpoint_options {
     uint32_t patience;
     /* The expected number of nodes in the cluster, or 0 if no majority is required. */
     uint32_t expect;
+    struct shuffle_conditions conditions;
     /* The highest epoch that earlier generations have reserved, or 0. */
     uint64_t epoch_floor;
     /* The node can store decisions and reservations. */
@@ -138,8 +139,6 @@ struct checkpoint_peer {
     unsigned failures;
     /* When the latest of those checkpoints failed. */
     uint64_t failed_us;
-    /* When a connection with the member was last found to be full and moving, or 0. */
-    uint64_t congested_us;
     /* The epochs of the latest failed checkpoints, oldest first. */
     uint64_t failed[CHECKPOINT_FAILED_MAX];
     size_t failed_count;

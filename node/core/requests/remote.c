@@ -98,7 +98,7 @@ void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)
 
 static const char *explain_silence(const struct node *n, uint64_t peer)
 {
-    if (shuffle_network_path_with(&n->streams, n->now_ms, peer) == SHUFFLE_PATH_FULL) {
+    if (shuffle_streams_condition(&n->streams, peer).answers == SHUFFLE_PATH_FULL) {
         return "the connection with it is full, so the network was too slow";
     }
     return "it is busy or down, or runs an older version of Weft";

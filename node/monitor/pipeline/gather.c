@@ -98,7 +98,7 @@ static void expire_query(const struct node *n, struct node_gathering *g)
 
     remove_query(g, 0);
     member->is_congested =
-            shuffle_network_path_with(&n->streams, n->now_ms, member->id) == SHUFFLE_PATH_FULL;
+            shuffle_streams_condition(&n->streams, member->id).answers == SHUFFLE_PATH_FULL;
     if (member->is_congested && n->now_ms < end_ms) {
         g->queries[g->queries_count++] = (struct query){member->id, end_ms};
     }

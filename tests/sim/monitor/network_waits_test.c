@@ -81,7 +81,7 @@ TEST(stuck_connection_stalls_a_stage_of_either_mode)
         start_flow(w, "bulk", commits);
         world_run(w, 5000);
         world_set_tcp_cut(w, 2, 3, true);
-        world_run(w, 10000);
+        world_run(w, SHUFFLE_ANSWER_MAX_MS + 7000);
         assert_contains(expect_stages(w, "a wrong MTU"), "\"state\":\"stalled\"");
         assert_int_equal(logged(2, "is not reading"), 0);
         story_end(w);

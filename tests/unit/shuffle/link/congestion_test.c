@@ -151,28 +151,25 @@ POOL_TEST(both_nodes_have_contact_only_while_a_long_record_moves)
     struct net *net = begin_long_record();
 
     trickle(net, 5000);
-    assert_int_equal(
-            shuffle_congestion_path_to(pool_of(net, 0), net->now_ms, 2), SHUFFLE_PATH_FULL);
-    assert_true(shuffle_congestion_is_arriving_from(pool_of(net, 1), net->now_ms, 1));
+    assert_int_equal(shuffle_congestion_condition(pool_of(net, 0), net->now_ms, 2).outgoing,
+            SHUFFLE_PATH_FULL);
+    assert_true(shuffle_congestion_condition(pool_of(net, 1), net->now_ms, 1).is_arriving);
     for (int i = 0; i < 2; i++) {
         assert_in_range(net->nodes[i].contacts, 16, 22);
         net->nodes[i].contacts = 0;
     }
     net_advance(net, 4000);
     assert_int_equal(net->nodes[0].contacts + net->nodes[1].contacts, 0);
-    assert_int_equal(
-            shuffle_congestion_path_to(pool_of(net, 0), net->now_ms, 2), SHUFFLE_PATH_STUCK);
-    assert_false(shuffle_congestion_is_arriving_from(pool_of(net, 1), net->now_ms, 1));
+    assert_int_equal(shuffle_congestion_condition(pool_of(net, 0), net->now_ms, 2).outgoing,
+            SHUFFLE_PATH_STUCK);
+    assert_false(shuffle_congestion_condition(pool_of(net, 1), net->now_ms, 1).is_arriving);
 }
 
-POOL_TEST(one_moving_connection_is_only_half_contact_if_the_other_is_cut)
+POOL_TEST(one_moving_connection_is_no_contact_if_the_other_is_cut)
 {
     struct net *net = begin_long_record();
 
     net->nodes[0].is_listening = false;
     trickle(net, 5000);
     assert_int_equal(net->nodes[0].contacts + net->nodes[1].contacts, 0);
-    for (int i = 0; i < 2; i++) {
-        assert_in_range(net->nodes[i].half_contacts, 16, 24);
-    }
 }

@@ -210,9 +210,6 @@ static void net_perform(struct net *net, int index, const struct shuffle_pool_ac
     case SHUFFLE_POOL_BARRIER_SENT:
         net_log(net, index, "barrier:%" PRIu64 ":%d", action->peer, action->code);
         break;
-    case SHUFFLE_POOL_HALF_CONTACT:
-        net->nodes[index].half_contacts++;
-        break;
     case SHUFFLE_POOL_CONTACT:
         net->nodes[index].contacts++;
         break;

@@ -48,7 +48,6 @@ struct net_node {
     char log[NET_LOG_BYTES];
     uint64_t resolves;
     uint64_t contacts;
-    uint64_t half_contacts;
     uint64_t frames; /* FRAME and LAMINAR actions */
     uint64_t payload_bytes;
     size_t used_max; /* peak use of the budget */

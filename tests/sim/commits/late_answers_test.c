@@ -1,0 +1,157 @@
+/* A node waits longer for a member whose answers are late. That must not slow down the detection of
+ * other faults, nor a shutdown. The experiment `delayed-commits` covers the delays themselves. */
+#include "commit/state/links.h"
+#include "commit/state/participants.h"
+#include "shuffle/link/internal.h"
+#include "tests/sim/commits/cluster.h"
+
+enum {
+    NODES = 4,
+    LEADER = 1,
+    SOURCE_NODE = 2,
+    SINK_NODE = 3,
+    LATE_NODE = 4,
+    LIMIT_MS = 60000,
+};
+
+static size_t start_source(struct world *w, uint64_t node, const char *stage)
+{
+    return world_checked_source(
+            w, &(struct world_source_options){.node = node, .stage = stage, .pace_us = 100000});
+}
+
+/* The late node has a stage of its own. Returns the source of the other nodes' stage. */
+static size_t begin(struct cluster *c)
+{
+    size_t source;
+
+    c->settings = commits_settings(NODES, 8000);
+    c->settings.streams.peer_timeout_ms = c->settings.pool.peer_timeout_ms = 30000;
+    cluster_open(c, (struct world_options){.nodes = NODES, .seed = 1});
+    (void)world_recv(c->w, SINK_NODE, "orders");
+    (void)world_recv(c->w, LATE_NODE, "clicks");
+    source = start_source(c->w, SOURCE_NODE, "orders");
+    (void)start_source(c->w, LATE_NODE, "clicks");
+    world_run(c->w, 5000);
+    return source;
+}
+
+static uint64_t timeout_ms(struct world *w, uint64_t member)
+{
+    return commit_links_timeout_ms(commit_at(w, LEADER), member);
+}
+
+static void make_late(struct world *w, uint64_t round_trip_ms)
+{
+    const struct world_link slow = {.delay_us = round_trip_ms * 1000 / 2};
+
+    for (uint64_t node = 1; node < LATE_NODE; node++) {
+        world_set_link(w, node, LATE_NODE, &slow);
+        world_set_link(w, LATE_NODE, node, &slow);
+    }
+    world_run(w, 30000);
+    assert_true(timeout_ms(w, LATE_NODE) > round_trip_ms);
+    assert_false(commit_participants_is_silent(commit_at(w, LEADER), LATE_NODE));
+}
+
+static bool is_silent(struct world *w, uint64_t member)
+{
+    return commit_participants_is_silent(commit_at(w, LEADER), member);
+}
+
+/* The next cut begins within a second, and the member then has another second to answer. */
+static void expect_quick_detection(struct world *w, uint64_t member)
+{
+    world_apply(w, member, WORLD_PAUSE);
+    assert_true(world_within(w, is_silent, member, 2200));
+}
+
+TEST_WITH(second_freeze_is_detected_as_quickly_as_the_first, cluster_set_up, cluster_tear_down)
+{
+    struct cluster *c = *state;
+
+    (void)begin(c);
+    expect_quick_detection(c->w, SINK_NODE);
+    world_run(c->w, 1000);
+    world_apply(c->w, SINK_NODE, WORLD_RESUME);
+    world_run(c->w, 100);
+    assert_true(timeout_ms(c->w, SINK_NODE) > SHUFFLE_ANSWER_MIN_MS);
+    world_run(c->w, 4900);
+    expect_quick_detection(c->w, SINK_NODE);
+}
+
+static uint64_t latest_ping_ms(struct world *w, uint64_t member)
+{
+    const struct shuffle_pool *pool = &world_node(w, LEADER)->pool;
+
+    return shuffle_link_find(pool, shuffle_pool_link_to(pool, member))->asked_ms;
+}
+
+static bool has_just_sent_ping(struct world *w, uint64_t member)
+{
+    return latest_ping_ms(w, member) + 20 > world_node(w, LEADER)->now_ms;
+}
+
+TEST_WITH(pause_of_the_leader_does_not_count_as_a_delay, cluster_set_up, cluster_tear_down)
+{
+    struct cluster *c = *state;
+
+    (void)begin(c);
+    world_set_links(c->w, &(struct world_link){.delay_us = 20000});
+    assert_true(world_within(c->w, has_just_sent_ping, SINK_NODE, LIMIT_MS));
+    world_apply(c->w, LEADER, WORLD_PAUSE);
+    world_run(c->w, 800);
+    world_apply(c->w, LEADER, WORLD_RESUME);
+    world_run(c->w, 10);
+    for (uint64_t member = SOURCE_NODE; member <= NODES; member++) {
+        assert_int_equal(timeout_ms(c->w, member), SHUFFLE_ANSWER_MIN_MS);
+    }
+}
+
+TEST_WITH(late_node_does_not_extend_the_wait_for_others, cluster_set_up, cluster_tear_down)
+{
+    struct cluster *c = *state;
+
+    (void)begin(c);
+    make_late(c->w, 600);
+    assert_int_equal(timeout_ms(c->w, SINK_NODE), SHUFFLE_ANSWER_MIN_MS);
+    expect_quick_detection(c->w, SINK_NODE);
+}
+
+TEST_WITH(other_stage_keeps_committing_beside_a_late_node, cluster_set_up, cluster_tear_down)
+{
+    struct cluster *c = *state;
+    size_t source = begin(c);
+
+    make_late(c->w, 3000);
+    world_end_source(c->w, source);
+    expect_exit(c->w, source, WORLD_DONE, 10000);
+}
+
+TEST_WITH(stopping_node_loses_nothing_beside_a_late_node, cluster_set_up, cluster_tear_down)
+{
+    struct cluster *c = *state;
+    size_t source = begin(c);
+
+    make_late(c->w, 3500);
+    world_end_source(c->w, source);
+    world_apply(c->w, SOURCE_NODE, WORLD_STOP);
+    expect_exit(c->w, source, WORLD_DONE, SHUFFLE_DRAIN_MS);
+}
+
+TEST_WITH(idle_cluster_measures_nothing, cluster_set_up, cluster_tear_down)
+{
+    struct cluster *c = *state;
+    struct world_recv *sink;
+    uint64_t ping_ms;
+
+    c->settings = commits_settings(NODES, 8000);
+    cluster_open(c, (struct world_options){.nodes = NODES, .seed = 1});
+    sink = world_recv(c->w, SINK_NODE, "orders");
+    assert_true(world_within(c->w, commits_have_begun, 0, LIMIT_MS));
+    world_recv_kill(c->w, sink);
+    world_run(c->w, 60000);
+    ping_ms = latest_ping_ms(c->w, SINK_NODE);
+    world_run(c->w, 20000);
+    assert_int_equal(latest_ping_ms(c->w, SINK_NODE), ping_ms);
+}
