@@ -86,7 +86,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"shuffle", "max_frame", CONF_SIZE, AT(shuffle.max_frame_bytes), MIB, GIB, "64MiB", "",
      "The maximum payload size of a message exchanged with LaminarDB. It also limits the size of records in every stage."},
     {"shuffle", "window", CONF_SIZE, AT(shuffle.window_bytes), 256 * KIB, GIB, "2MiB", "",
-     "How much data can be in transit from one source to one sink before the source waits. For a peer that receives quickly, the limit grows to fit at least three records."},
+     "How much data can be in transit from one source to one sink before the source waits. Unless you set it, this limit adapts to the network: it falls to 256KiB on a slow link, and rises to 16MiB on a distant one. For a peer that receives quickly, the limit grows to fit at least three records."},
     {"shuffle", "memory_budget", CONF_SIZE, AT(shuffle.memory_budget_bytes), 17 * MIB, 1024 * GIB, "128MiB", "",
      "The memory for records in transit, at least max_frame plus 16MiB. When it is full, sources slow down."},
     {"shuffle", "shared_memory", CONF_YESNO, AT(shuffle.shared_memory), 0, 0, "yes", "",

@@ -54,7 +54,6 @@ struct shuffle_streams_options shuffle_streams_defaults(void)
 
     return (struct shuffle_streams_options){
             .vnodes = 256,
-            .window_bytes = 2 << 20,
             .max_frame_bytes = 64 << 20,
             .connect_timeout_ms = 3000,
             .peer_timeout_ms = 30000,
@@ -83,7 +82,7 @@ void shuffle_streams_init(
         struct shuffle_streams *st, const struct shuffle_streams_options *options, uint64_t now_ms)
 {
     assert(options->id != 0 && options->vnodes > 0);
-    assert(options->window_bytes >= SHUFFLE_FIRST_WINDOW_BYTES);
+    assert(options->window_bytes == 0 || options->window_bytes >= SHUFFLE_FIRST_WINDOW_BYTES);
     *st = (struct shuffle_streams){.options = *options,
             .now_ms = now_ms,
             .deadline_ms = UINT64_MAX,

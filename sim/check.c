@@ -190,7 +190,7 @@ void world_check_node(struct world *w, struct world_node *n)
             g->options.remote_max_bytes);
     check_bound(w, n, "members", g->members.count, g->options.members_max + 1);
     check_bound(w, n, "bytes of buffered records", shuffle_streams_count_parked_bytes(st),
-            (uint64_t)st->instreams_count * st->options.window_bytes);
+            (uint64_t)st->instreams_count * shuffle_streams_window_max(st));
     if (w->has_forger) {
         return;
     }

@@ -9,6 +9,7 @@
 #include "base/prng.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/window_limit.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/tables/member_table.h"
 #include "shuffle/tables/name_list.h"
@@ -17,7 +18,6 @@
 #include "shuffle/wire/condition.h"
 
 enum {
-    SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
     SHUFFLE_QUIET_WINDOW_BYTES = 8 << 10, /* The window of a stream with little or no traffic. */
     SHUFFLE_WINDOW_RECORDS = 3, /* A peer's window may grow to hold this many large records. */
     SHUFFLE_WINDOW_PERIOD_MS = 1000, /* how often the usage of a window is evaluated */
@@ -32,7 +32,7 @@ struct shuffle_streams_options {
     uint64_t id; /* this node's id, which is not 0 */
     uint64_t generation;
     uint32_t vnodes;
-    size_t window_bytes; /* at least SHUFFLE_FIRST_WINDOW_BYTES */
+    size_t window_bytes; /* the largest window, or 0 to follow the network (window_limit.h) */
     size_t max_frame_bytes;
     uint64_t connect_timeout_ms;
     uint64_t peer_timeout_ms; /* how long a connection may be silent before it is closed */
@@ -195,4 +195,10 @@ static inline struct shuffle_condition shuffle_streams_condition(
         const struct shuffle_streams *st, uint64_t node)
 {
     return shuffle_condition_of(&st->options.conditions, node);
+}
+
+/* Returns the size that no window exceeds, except for large records. */
+static inline size_t shuffle_streams_window_max(const struct shuffle_streams *st)
+{
+    return st->options.window_bytes != 0 ? st->options.window_bytes : SHUFFLE_FAR_WINDOW_BYTES;
 }

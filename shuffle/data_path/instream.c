@@ -118,6 +118,7 @@ struct shuffle_instream *shuffle_instream_new(
     in->is_from_handle = open->placement_id == SHUFFLE_PLACEMENT_HANDLE;
     in->format = open->format;
     in->credit_limit = in->window_bytes;
+    shuffle_window_limit_init(&in->window_limit, st->now_ms);
     in->expires_ms = UINT64_MAX;
     in->park_at = UINT64_MAX;
     memcpy(in->stage, open->stage.data, open->stage.size);
@@ -165,6 +166,7 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
     in->received_records += intake.count;
     in->received_bytes += intake.bytes;
     in->got_data = true;
+    shuffle_window_limit_on_data(&in->window_limit, st->now_ms, in->received_bytes);
     if (in->has_end && in->received_records > in->total_records) {
         in->has_end = false; /* More records arrived than MARK DRAIN announced. */
         shuffle_instream_lose(st, in);
@@ -239,7 +241,10 @@ static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     uint64_t limit = in->acked_bytes + in->window_bytes;
 
-    in->credit_limit = MAX(in->credit_limit, limit);
+    if (limit > in->credit_limit) {
+        shuffle_window_limit_on_grant(&in->window_limit, st->now_ms, in->credit_limit);
+        in->credit_limit = limit;
+    }
     in->is_grant_due = false;
     in->granted_ms = st->now_ms;
     shuffle_instream_report(st, in, in->link);

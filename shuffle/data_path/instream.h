@@ -11,6 +11,7 @@
 #pragma once
 
 #include "base/frames/block.h"
+#include "shuffle/data_path/window_limit.h"
 #include "shuffle/tables/marks.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
@@ -109,6 +110,7 @@ struct shuffle_instream {
     uint64_t returned_bytes;
     uint64_t granted_ms; /* when GRANT last acknowledged records */
     size_t window_bytes;
+    struct shuffle_window_limit window_limit;
     /* For estimating the receiver's speed: the index of the current sampling interval, and the
      * bytes that were acknowledged in the current and the previous interval. */
     uint64_t recent_interval;

@@ -489,7 +489,7 @@ static bool has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
 {
     size_t counted = bytes > SHUFFLE_RECORD_COMMON_MAX ? 0 : bytes;
-    size_t window = st->options.window_bytes;
+    size_t window = shuffle_streams_window_max(st);
 
     if (out->source->is_handle) {
         window = MAX(window, SHUFFLE_WINDOW_RECORDS * bytes);

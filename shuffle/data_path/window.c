@@ -235,11 +235,26 @@ static void shrink_to(struct shuffle_streams *st, struct shuffle_instream *in, s
     }
 }
 
+/* Counts `bytes` as acknowledged, and returns the limit that the user or the network has set. */
+static size_t find_usual_limit(
+        const struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes)
+{
+    if (st->options.window_bytes != 0) {
+        return st->options.window_bytes;
+    }
+    if (shuffle_window_limit_on_ack(&in->window_limit, st->now_ms, bytes)) {
+        shuffle_window_limit_update(&in->window_limit, st->now_ms, in->window_bytes,
+                shuffle_streams_condition(st, in->source.node).is_saturated);
+    }
+    return in->window_limit.bytes;
+}
+
 /* Adds `bytes` to the recently acknowledged bytes, and returns the current maximum window size. */
 static size_t update_limit(
         const struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes)
 {
     uint64_t interval = st->now_ms / RECENT_INTERVAL_MS;
+    size_t usual = find_usual_limit(st, in, bytes);
     uint64_t stretched;
 
     if (interval != in->recent_interval) {
@@ -252,7 +267,7 @@ static size_t update_limit(
     stretched = MIN(SHUFFLE_WINDOW_RECORDS * in->large_record_bytes,
             in->recent_bytes[0] + in->recent_bytes[1]);
     in->recent_bytes[0] += bytes;
-    return MAX(st->options.window_bytes, (size_t)stretched);
+    return MAX(usual, (size_t)stretched);
 }
 
 void shuffle_window_note_use(

@@ -59,7 +59,7 @@ void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream 
 void shuffle_window_drop(struct shuffle_instream *in);
 
 /* Notes that the sink has acknowledged `bytes` more. Doubles the window if at least half of it was
- * used within a second. The option `window_bytes` and the memory budget limit this growth. */
+ * used within a second. The limit of window_limit.h and the memory budget bound this growth. */
 void shuffle_window_note_use(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes);
 

@@ -744,9 +744,10 @@ static uint64_t given_until_unread(struct fixture *f, uint64_t first)
 FIXTURE_TEST(a_peer_with_unlimited_grants_gets_two_windows)
 {
     struct fixture *f = *state;
-    const uint64_t most = 2 * f->st.options.window_bytes / 50000;
+    const uint64_t most = 2 * SHUFFLE_DEFAULT_WINDOW_BYTES / 50000;
     uint64_t sent;
 
+    f->st.options.window_bytes = SHUFFLE_DEFAULT_WINDOW_BYTES;
     begin_out(f);
     assert_true(send_grant(f, 2, UINT64_MAX));
     (void)given_until_unread(f, 2);
