@@ -3,6 +3,7 @@
 #include "base/macros.h"
 #include "commit/state/links.h"
 #include "commit/state/participants.h"
+#include "tests/sim/experiments/delays.h"
 
 enum {
     STRIDE_MS = 20,
@@ -13,12 +14,15 @@ enum {
     BUSY_PERCENT_MIN = 70,
 };
 
-const char *const full_fault_names[FULL_FAULTS] = {
+const char *const full_fault_names[FULL_FAULTS + DELAY_KINDS] = {
         [FULL_KILL] = "killed nodes",
         [FULL_LOSE] = "lost hosts",
         [FULL_PAUSE] = "paused nodes",
         [FULL_CUT] = "links cut in one direction",
         [FULL_TCP_CUT] = "links cut in one direction for TCP alone",
+        [FULL_FAULTS + DELAY_SUDDEN] = "sudden foreign loads",
+        [FULL_FAULTS + DELAY_GRADUAL] = "gradual foreign loads",
+        [FULL_FAULTS + DELAY_PART_TIME] = "part-time nodes",
 };
 
 static uint64_t below(const struct full_links *f, uint64_t limit)
@@ -47,7 +51,9 @@ void full_links_open(struct full_links *f, struct trial *t, bool has_large_recor
 
     *f = (struct full_links){
             .t = t, .nodes = trial_row(t)->nodes, .settings = *harness_settings(500, NULL)};
-    f->settings.streams.window_bytes = WINDOW_BYTES;
+    if (below(f, 2) == 0) {
+        f->settings.streams.window_bytes = WINDOW_BYTES;
+    }
     f->settings.checkpoint.expect = (uint32_t)f->nodes;
     if (below(f, 4) == 0) {
         f->settings.keys = harness_keys();
@@ -103,7 +109,7 @@ void full_links_run(struct full_links *f, uint64_t ms)
             f->on_step(f);
         }
         world_run(f->w, STRIDE_MS);
-        if (f->victim == 0) {
+        if (f->victim == 0 && !f->allows_suspicion) {
             check_no_suspicion(f);
         }
     }
@@ -178,7 +184,7 @@ void full_links_run_calm(struct full_links *f, full_condition *holds, const char
 
 /* --- faults --- */
 
-static void choose_victim(struct full_links *f)
+void full_links_begin_fault(struct full_links *f)
 {
     const struct world_endpoint *end;
 
@@ -189,16 +195,16 @@ static void choose_victim(struct full_links *f)
     if (below(f, 2) == 0) {
         end = world_peer_endpoint(end);
     }
-    f->victim = end->node;
-    f->witness = world_peer_endpoint(end)->node;
+    full_links_strike(f, end->node, world_peer_endpoint(end)->node);
 }
 
-void full_links_begin_fault(struct full_links *f)
+void full_links_strike(struct full_links *f, uint64_t victim, uint64_t witness)
 {
     static const enum world_fault of_node[] = {
             [FULL_KILL] = WORLD_KILL, [FULL_LOSE] = WORLD_LOSE, [FULL_PAUSE] = WORLD_PAUSE};
 
-    choose_victim(f);
+    f->victim = victim;
+    f->witness = witness;
     f->fault = (enum full_fault)below(f, FULL_FAULTS);
     trial_count(f->t, f->fault, 1);
     if (f->fault == FULL_CUT) {

@@ -22,7 +22,8 @@ enum full_fault {
     FULL_FAULTS,
 };
 
-extern const char *const full_fault_names[FULL_FAULTS];
+/* The names of the faults, followed by those of the delays in delays.h. */
+extern const char *const full_fault_names[];
 
 struct full_links {
     struct trial *t;
@@ -34,6 +35,8 @@ struct full_links {
     size_t record_bytes;
     /* The experiment may set this to drive or check its programs while time passes. */
     void (*on_step)(struct full_links *f);
+
+    bool allows_suspicion; /* The experiment sets this while nodes may misjudge each other. */
 
     enum full_fault fault;
     uint64_t victim; /* This is 0 until the fault. */
@@ -57,7 +60,10 @@ void full_links_settle(struct full_links *f);
 /* Runs for the row's duration and until the condition holds. Checks that the uplinks were full. */
 void full_links_run_calm(struct full_links *f, full_condition *holds, const char *what);
 
+/* Strikes a connection that has a backlog. */
 void full_links_begin_fault(struct full_links *f);
+/* Strikes the victim, or its link to the witness. */
+void full_links_strike(struct full_links *f, uint64_t victim, uint64_t witness);
 /* Repairs the network, and resumes or restarts the victim. */
 void full_links_end_fault(struct full_links *f);
 

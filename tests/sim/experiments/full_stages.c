@@ -1,15 +1,19 @@
-/* Commits (P14) and checkpoints (P9) on full links. See full_links.h. */
+/* Commits (P14) and checkpoints (P9) on full links (full_links.h), and commits beside delays that
+ * Weft does not cause (delays.h). */
 #include "commit/state/links.h"
 #include "tests/sim/commits/progress.h"
-#include "tests/sim/experiments/full_links.h"
+#include "tests/sim/experiments/delays.h"
 
 enum {
     KEYS = 1000,
     PLACEMENT_MS = 4000, /* The sinks are placed and the voters are chosen within this time. */
     DETECTION_MS = 10000,
+    DELAYED_DETECTION_MS = 15000,
     CUT_MAX_MS = 12000,
     RESEND_MS = 300000, /* After a rollback, a source may have to resend nearly all its records. */
     ASK_AGAIN_MS = 500,
+    LIGHT_PACE_US = 100000,
+    MEASURING_MS = 25000, /* The nodes have recovered from a sudden delay after this time. */
 };
 
 static const char bulk[] = "bulk";
@@ -21,6 +25,7 @@ struct stage_trial {
     size_t sources_count;
     uint64_t epoch; /* The trial waits for records in a later epoch than this. */
     size_t call; /* The latest request for a checkpoint. */
+    struct delay delay;
 };
 
 static struct stage_trial *stage_trial_of(struct full_links *f)
@@ -28,12 +33,15 @@ static struct stage_trial *stage_trial_of(struct full_links *f)
     return (struct stage_trial *)f;
 }
 
-/* Each source offers three times what its uplink carries. Without a limit, a source that is left
- * with only its local sink would produce more records than it could resend in minutes. */
-static void start_sources(struct stage_trial *s)
+/* At this pace, a source offers three times what its uplink carries. Without a limit, a source that
+ * is left with only its local sink would produce more records than it could resend in minutes. */
+static uint64_t heavy_pace_us(const struct full_links *f)
 {
-    uint64_t pace_us = s->f.record_bytes * 1000000 / (3 * s->f.w->options.uplink.bytes_per_s);
+    return f->record_bytes * 1000000 / (3 * f->w->options.uplink.bytes_per_s);
+}
 
+static void start_sources(struct stage_trial *s, uint64_t pace_us)
+{
     for (size_t i = 0; i < s->f.senders_count; i++) {
         const struct world_source_options options = {.node = s->f.senders[i],
                 .stage = bulk,
@@ -146,7 +154,7 @@ static bool are_files_settled(struct full_links *f)
 }
 
 /* Half of the trials have a second stage, beside which the leader grants less time for a cut. */
-static void start_commits(struct stage_trial *s)
+static void start_commits(struct stage_trial *s, uint64_t pace_us)
 {
     struct full_links *f = &s->f;
     const struct world_source_options neighbour = {
@@ -161,32 +169,56 @@ static void start_commits(struct stage_trial *s)
         s->sources[s->sources_count++] = world_checked_source(f->w, &neighbour);
     }
     full_links_run(f, PLACEMENT_MS);
-    start_sources(s);
+    start_sources(s, pace_us);
     for (size_t i = 0; i < s->sources_count; i++) {
         world_recv_check_source(f->w, s->sources[i]);
     }
 }
 
-static void disturb_commits(struct stage_trial *s)
+/* Follows the fault until it has been detected, and the nodes that can still commit have done so. */
+static void outlast_fault(struct stage_trial *s)
 {
     struct full_links *f = &s->f;
+    uint64_t detected_ms =
+            full_links_await(f, is_fault_detected, FULL_LIMIT_MS, "the fault is detected");
 
-    full_links_begin_fault(f);
-    trial_measure(f->t,
-            (double)full_links_await(f, is_fault_detected, FULL_LIMIT_MS, "the fault is detected"));
+    /* A node counts only the time in which it runs, so a part-time node detects faults later. */
+    (void)trial_claim(f->t, s->delay.kind == DELAY_PART_TIME || detected_ms <= DELAYED_DETECTION_MS,
+            "the fault was detected only after %" PRIu64 " ms", detected_ms);
+    trial_measure(f->t, (double)detected_ms);
     if (full_links_is_cut(f)) {
         full_links_run(f, prng_below(trial_chance(f->t), CUT_MAX_MS));
     } else {
         s->epoch = recvs_of(f->w)->agreement.epoch;
         (void)full_links_await(f, have_sources_committed, FULL_LIMIT_MS, "the survivors commit");
     }
-    full_links_end_fault(f);
 }
 
 /* The others may commit without such a node, which makes its sources fail. */
 static bool is_struck(const struct full_links *f, uint64_t node)
 {
     return node == f->victim || (full_links_is_cut(f) && node == f->witness);
+}
+
+/* Ends the fault and the sources, checks the files, and frees the world. */
+static void finish_commits(struct stage_trial *s)
+{
+    struct full_links *f = &s->f;
+    struct recvs *all = recvs_of(f->w);
+
+    full_links_end_fault(f);
+    f->on_step = restart_sinks;
+    end_sources(s);
+    for (size_t i = 0; i < s->sources_count; i++) {
+        const struct world_program *c = world_program(f->w, s->sources[i]);
+
+        (void)trial_claim(f->t, c->state == WORLD_DONE || is_struck(f, c->node),
+                "a source has failed: %s", c->text);
+    }
+    (void)full_links_await(f, are_files_settled, FULL_LIMIT_MS, "all files are published");
+    recvs_check_end(all);
+    world_free(f->w);
+    recvs_close(all);
 }
 
 static void run_commits(struct trial *t, bool has_large_records)
@@ -198,23 +230,13 @@ static void run_commits(struct trial *t, bool has_large_records)
     full_links_open(f, t, has_large_records);
     recvs_open(&all, f->w);
     full_links_settle(f);
-    start_commits(&s);
+    start_commits(&s, heavy_pace_us(f));
     s.epoch = all.agreement.epoch;
     f->on_step = check_no_rollback;
     full_links_run_calm(f, have_sources_committed, "every source commits");
-    disturb_commits(&s);
-    f->on_step = restart_sinks;
-    end_sources(&s);
-    for (size_t i = 0; i < s.sources_count; i++) {
-        const struct world_program *c = world_program(f->w, s.sources[i]);
-
-        (void)trial_claim(t, c->state == WORLD_DONE || is_struck(f, c->node),
-                "a source has failed: %s", c->text);
-    }
-    (void)full_links_await(f, are_files_settled, FULL_LIMIT_MS, "all files are published");
-    recvs_check_end(&all);
-    world_free(f->w);
-    recvs_close(&all);
+    full_links_begin_fault(f);
+    outlast_fault(&s);
+    finish_commits(&s);
 }
 
 static void run_small_records(struct trial *t)
@@ -225,6 +247,65 @@ static void run_small_records(struct trial *t)
 static void run_large_records(struct trial *t)
 {
     run_commits(t, true);
+}
+
+/* --- commits beside delays --- */
+
+static void continue_delay(struct full_links *f)
+{
+    delay_step(&stage_trial_of(f)->delay, f);
+}
+
+/* Each rollback makes a sink attach again under a new number. */
+static uint64_t count_attachments(const struct full_links *f)
+{
+    uint64_t count = 0;
+
+    for (uint64_t node = 1; node <= f->nodes; node++) {
+        count += world_node(f->w, node)->streams.last_sink_number;
+    }
+    return count;
+}
+
+static void run_delayed_commits(struct trial *t)
+{
+    struct stage_trial s = {.sources_count = 0};
+    struct full_links *f = &s.f;
+    uint64_t attachments;
+    uint64_t other;
+    struct recvs all;
+
+    full_links_open(f, t, false);
+    f->record_bytes = 100;
+    recvs_open(&all, f->w);
+    full_links_settle(f);
+    start_commits(&s, LIGHT_PACE_US);
+    full_links_run(f, 2000 + prng_below(trial_chance(t), 2000));
+
+    attachments = count_attachments(f);
+    delay_begin(&s.delay, f);
+    f->on_step = continue_delay;
+    if (s.delay.kind != DELAY_GRADUAL) {
+        f->allows_suspicion = true;
+        full_links_run(f, MEASURING_MS);
+        f->allows_suspicion = false;
+        attachments = count_attachments(f);
+    }
+    full_links_run(f, trial_row(t)->ms);
+    s.epoch = all.agreement.epoch;
+    (void)full_links_await(f, have_sources_committed, FULL_LIMIT_MS, "every source commits");
+    (void)trial_claim(t, count_attachments(f) == attachments, "a lasting delay caused a rollback");
+
+    other = 1 + (f->senders[0] + prng_below(trial_chance(t), f->nodes - 1)) % f->nodes;
+    if (prng_below(trial_chance(t), 2) == 0) {
+        full_links_strike(f, f->senders[0], other);
+    } else {
+        full_links_strike(f, other, f->senders[0]);
+    }
+    outlast_fault(&s);
+    f->on_step = NULL;
+    delay_end(&s.delay, f);
+    finish_commits(&s);
 }
 
 /* --- checkpoints --- */
@@ -274,7 +355,7 @@ static void run_checkpoints(struct trial *t)
         (void)world_sink(f->w, &(struct world_sink_options){.node = node, .stage = bulk});
     }
     full_links_run(f, PLACEMENT_MS);
-    start_sources(&s);
+    start_sources(&s, heavy_pace_us(f));
     full_links_run(f, 1000);
     s.epoch = world_committed_epoch(f->w);
     s.call = world_barrier(f->w, 1);
@@ -303,6 +384,12 @@ static const struct experiment_row large_rows[] = {
         {"full links, 1 fault", 6, 0.02, 10000, DETECTION_MS, 2, true},
 };
 
+static const struct experiment_row delayed_rows[] = {
+        {"a delay, 1 fault", 3, 0, 15000, 0, 20, false},
+        {"a delay, 1 fault", 6, 0.02, 15000, 0, 5, false},
+        {"a delay, 1 fault", 30, 0, 15000, 0, 3, true},
+};
+
 static const struct experiment_row checkpoint_rows[] = {
         {"full links, 1 fault", 3, 0, 8000, 0, 10, false},
         {"full links, 1 fault", 6, 0.02, 8000, 0, 2, false},
@@ -328,6 +415,15 @@ const struct experiment full_stage_experiments[] = {
                 .events = full_fault_names,
                 .events_count = FULL_FAULTS,
                 EXPERIMENT_ROWS(large_rows)},
+        {.name = "delayed-commits",
+                .promise = "P14",
+                .claim = "a lasting delay causes no rollback, and a fault is still detected",
+                .unit = "ms",
+                .share = 1,
+                .run = run_delayed_commits,
+                .events = full_fault_names,
+                .events_count = FULL_FAULTS + DELAY_KINDS,
+                EXPERIMENT_ROWS(delayed_rows)},
         {.name = "full-checkpoints",
                 .promise = "P9",
                 .claim = "checkpoints commit on full links, and suspend no healthy member",
