@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Three hosts with links of a limited rate, which an all-to-all load fills.
+"""Hosts with links of a limited rate, which an all-to-all load fills.
 
     tests/bench/links_bench.py --weft build/release/weft [--rounds 9] [--json] [GROUP...]
 
@@ -16,6 +16,8 @@ import pathlib
 import secrets
 import socket
 import statistics
+import subprocess
+import sys
 import threading
 import time
 
@@ -32,7 +34,7 @@ THREADS = concurrent.futures.ThreadPoolExecutor(32)
 class Network(contextlib.ExitStack):
     """The hosts, each with a node."""
 
-    def __init__(self, cluster, mbit, is_encrypted=False, **settings):
+    def __init__(self, cluster, mbit, is_encrypted=False, count=3, queue_ms=20, **settings):
         import weft
         from support.cluster import agree
         from support.hosts import Hosts
@@ -40,18 +42,32 @@ class Network(contextlib.ExitStack):
         super().__init__()
         self.dir = pathlib.Path(cluster.dir)
         self.bytes_per_s = mbit * 125_000
-        self.hosts = self.enter_context(contextlib.closing(Hosts(len(HOSTS))))
-        self.hosts.limit(mbit)
+        self.hosts = self.enter_context(contextlib.closing(Hosts(count)))
+        self.hosts.limit(mbit, queue_ms)
         key = self.dir / "key"
         key.touch(0o600)
         key.write_text(secrets.token_hex(32))
         settings |= {"security.key_file": key} if is_encrypted else {"security.insecure": "yes"}
         self.nodes = {i: cluster.node(i, launcher=self.hosts.launcher(i), **settings, **{
             "gossip.bind": f"{self.hosts.address(i)}:7741", "gossip.interval": "500ms",
-            "shuffle.bind": f"{self.hosts.address(i)}:7742", "checkpoint.expect": len(HOSTS),
-            "node.data_dir": self.dir / f"data{i}"}).start() for i in HOSTS}
-        agree(self.nodes.values(), HOSTS)
+            "shuffle.bind": f"{self.hosts.address(i)}:7742", "checkpoint.expect": count,
+            "node.data_dir": self.dir / f"data{i}"}).start() for i in self.hosts.names}
+        agree(self.nodes.values(), list(self.nodes))
         self.clients = {i: weft.connect(node.socket) for i, node in self.nodes.items()}
+
+    def lengthen(self, host, round_trip_ms):
+        """Puts a delay between the host and the hub."""
+        from support.hosts import ip_batch
+
+        ip_batch(self.hosts.hub, "link add far type bridge", "link set far up",
+                 f"link set port{host} master far",
+                 *(line for tap, bridge in (("near-end", "bridge"), ("far-end", "far"))
+                   for line in (f"tuntap add {tap} mode tap",
+                                f"link set {tap} master {bridge} txqueuelen 10000 up")))
+        self.enter_context(subprocess.Popen(
+            ["ip", "netns", "exec", self.hosts.hub, sys.executable,
+             pathlib.Path(__file__).with_name("long_cable.py"), "near-end", "far-end",
+             str(round_trip_ms / 2)], stdin=subprocess.PIPE))
 
     def spawn(self, host, *arguments):
         process = self.nodes[host].spawn(*map(str, arguments), stderr=None)
@@ -78,22 +94,23 @@ class Network(contextlib.ExitStack):
 
 
 class Load:
-    """Every host sends to every other one during a `with` block. Afterwards, `share` is the payload
-    that has arrived after the warm-up, as a percentage of the links' rate."""
+    """In each pair, the first host sends to the second during a `with` block. Afterwards, `share`
+    is the payload that has arrived after the warm-up, as a percentage of the senders' links."""
 
-    def __init__(self, network):
-        self.network = network
+    def __init__(self, network, pairs=PAIRS, warm_up_s=WARM_UP_S):
+        self.network, self.pairs, self.warm_up_s = network, pairs, warm_up_s
         self.ending = threading.Event()
         self.sent, self.received = [], []
 
     def __enter__(self):
         self.threads = self.start()
-        time.sleep(WARM_UP_S)
+        time.sleep(self.warm_up_s)
         self.began = time.monotonic(), sum(self.received)
         return self
 
     def __exit__(self, *error):
-        capacity = (time.monotonic() - self.began[0]) * self.network.bytes_per_s * len(HOSTS)
+        senders = {sender for sender, _ in self.pairs}
+        capacity = (time.monotonic() - self.began[0]) * self.network.bytes_per_s * len(senders)
         self.share = 100 * (sum(self.received) - self.began[1]) / capacity
         self.ending.set()
         for thread in self.threads:
@@ -104,7 +121,7 @@ class Load:
 class TcpLoad(Load):
     def start(self):
         threads = []
-        for sender, receiver in PAIRS:
+        for sender, receiver in self.pairs:
             client, listener = map(self.network.open_socket, (sender, receiver))
             listener.bind((self.network.hosts.address(receiver), 0))
             listener.listen()
@@ -130,7 +147,7 @@ class PeerLoad(Load):
     def start(self):
         self.barriers_s = []
         peers = self.network.open_peers("bulk-" + secrets.token_hex(4))
-        return [*(THREADS.submit(self.send, peers[sender], receiver) for sender, receiver in PAIRS),
+        return [*(THREADS.submit(self.send, peers[sender], to) for sender, to in self.pairs),
                 *(THREADS.submit(self.receive, handle) for handle in peers.values())]
 
     def send(self, handle, receiver):
@@ -140,7 +157,7 @@ class PeerLoad(Load):
         handle.fan_out_barrier([receiver], checkpoint=time.monotonic_ns())
 
     def receive(self, handle):
-        for _ in HOSTS[1:]:
+        for _ in (pair for pair in self.pairs if pair[1] == handle.id):
             while (message := handle.recv()).kind != "barrier":
                 self.received.append(len(message.record))
             self.barriers_s.append((time.monotonic_ns() - message.barrier.checkpoint) / 1e9)
@@ -208,18 +225,18 @@ def bench_neighbours(cluster, rounds, is_encrypted):
 def send_files(network, stage):
     """Sends a file from each host exactly once. Returns the percentage of the links' rate."""
     file = network.dir / "input"
-    # A third of the lines stays on its host.
-    count = FILE_S * network.bytes_per_s * 3 // 2 // 1000
+    hosts = len(network.nodes)
+    count = FILE_S * network.bytes_per_s * hosts // (hosts - 1) // 1000  # Some lines stay local.
     file.write_bytes(b"".join(b"%0999d\n" % i for i in range(count)))
-    sinks = [network.spawn(i, "recv", stage, "-q", "--sources", len(HOSTS),
-                           "--commit-to", network.dir / f"{stage}.{i}") for i in HOSTS]
+    sinks = [network.spawn(i, "recv", stage, "-q", "--sources", hosts,
+                           "--commit-to", network.dir / f"{stage}.{i}") for i in network.nodes]
     time.sleep(WARM_UP_S)
     began = time.monotonic()
-    sources = [network.spawn(i, "send", stage, file, "-q", "--sinks", len(HOSTS)) for i in HOSTS]
+    sources = [network.spawn(i, "send", stage, file, "-q", "--sinks", hosts) for i in network.nodes]
     assert all(program.wait(LIMIT_S) == 0 for program in sources + sinks)
     seconds = time.monotonic() - began
     committed = sum(map(os.path.getsize, network.dir.glob(f"{stage}.*/{stage}-*")))
-    assert committed == len(HOSTS) * os.path.getsize(file)
+    assert committed == hosts * os.path.getsize(file)
     return 100 * FILE_S / seconds
 
 
@@ -237,20 +254,54 @@ def bench_files(cluster, rounds):
 
 
 def bench_window(cluster, rounds, window):
-    with Network(cluster, 20, **{"shuffle.window": window}) as network:
+    with Network(cluster, 20, **({"shuffle.window": window} if window else {})) as network:
         loads = [run_alone(PeerLoad(network)) for _ in range(rounds)]
-    rows.tell(f"a barrier with a window of {window}",
+    name = f"a window of {window}" if window else "the default window"
+    rows.tell(f"a barrier with {name}",
               statistics.median(s for load in loads for s in load.barriers_s), "s")
-    rows.tell(f"the load with a window of {window}",
-              statistics.median(load.share for load in loads), "%")
+    rows.tell(f"the load with {name}", statistics.median(load.share for load in loads), "%")
+
+
+# --- shared links, many nodes and long distances ---
+
+
+def bench_foreign(cluster, rounds):
+    """Bare TCP fills deep queues. The baseline is a request, which needs one round trip."""
+    times = []
+    with Network(cluster, 5, queue_ms=500) as network:
+        work = prepare_light_work(network)
+        work = work["a commit"], work["a request"]
+        for operation in work:
+            operation()
+        for _ in range(rounds):
+            with TcpLoad(network, 2 * PAIRS):
+                times.append(list(THREADS.map(median_ms, work)))
+    rows.compare("a commit beside foreign traffic", "ms", "a request", *zip(*times))
+
+
+def bench_thirty(cluster, rounds):
+    with Network(cluster, 5, count=30, queue_ms=100) as network:
+        shares = [send_files(network, f"files{i}") for i in range(rounds)]
+    rows.tell("files sent exactly once among 30 nodes", statistics.median(shares), "%")
+
+
+def bench_far(cluster, rounds):
+    with Network(cluster, 100, queue_ms=100) as network:
+        network.lengthen(2, 200)
+        shares = [[run_alone(kind(network, [(1, 2)], warm_up_s=6)).share
+                   for kind in (PeerLoad, TcpLoad)] for _ in range(rounds)]
+    rows.compare("a stream with a round trip of 200 ms", "%", "TCP load", *zip(*shares))
 
 
 def main():
     groups = {"neighbours": [lambda c: bench_neighbours(c, rounds, is_encrypted=False)],
               "encrypted": [lambda c: bench_neighbours(c, rounds, is_encrypted=True)],
               "files": [lambda c: bench_files(c, rounds)],
-              "windows": [lambda c: bench_window(c, rounds, "2MiB"),
-                          lambda c: bench_window(c, rounds, "256KiB")]}
+              "windows": [lambda c: bench_window(c, rounds, None),
+                          lambda c: bench_window(c, rounds, "2MiB")],
+              "foreign": [lambda c: bench_foreign(c, rounds)],
+              "thirty": [lambda c: bench_thirty(c, rounds)],
+              "far": [lambda c: bench_far(c, rounds)]}
     arguments = rows.begin(__doc__.splitlines()[0], tuple(groups))
     rounds = arguments.rounds
     if os.geteuid() != 0:

@@ -94,14 +94,14 @@ class Hosts:
     def plug(self, i):
         ip("link", "set", f"port{i}", "up", where=self.hub)
 
-    def limit(self, mbit):
-        """Limits both directions of every cable to that rate, with a queue of 20 ms. Without the
+    def limit(self, mbit, queue_ms=20):
+        """Limits both directions of every cable to that rate, and gives them a queue. Without the
         limit on segments, the kernel would pass bursts of 64 KiB as single packets."""
         for i, name in self.names.items():
             ip("link", "set", "eth0", "gso_max_segs", "8", where=name)
             for where, device in (name, "eth0"), (self.hub, f"port{i}"):
                 subprocess.run(["tc", "-n", where, "qdisc", "replace", "dev", device, "root", "tbf",
-                                "rate", f"{mbit}mbit", "burst", "24k", "latency", "20ms"],
+                                "rate", f"{mbit}mbit", "burst", "24k", "latency", f"{queue_ms}ms"],
                                check=True, timeout=LIMIT_S)
 
     def count_delayed(self, i):
