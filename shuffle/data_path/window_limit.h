@@ -2,8 +2,8 @@
  *
  * A window that is too small for the round trip wastes the link, and one that is too large for the
  * rate makes barriers wait after seconds of records. The limit is therefore the traffic of two
- * round trips, or the traffic of a quarter of a second if that is more. The second amount is at most
- * the default window, and applies only while the link is the bottleneck. Otherwise the default
+ * round trips, or the traffic of a quarter of a second if that is more. The second amount is at
+ * most the default window, and applies only while the link is the bottleneck. Otherwise the default
  * window remains, because programs rely on its buffering when a receiver is slow.
  *
  * The round trip is the shortest time between a grant of credit and the first byte that needs that
@@ -27,7 +27,7 @@ struct shuffle_window_limit {
     /* The period over which the rate is being measured. */
     uint64_t period_ms;
     uint64_t period_bytes;
-    /* While `is_timing`, the bytes after `granted_at` need a grant that was sent at `granted_ms`. */
+    /* While `is_timing`, the bytes after `granted_at` need the grant sent at `granted_ms`. */
     bool is_timing;
     uint64_t granted_at;
     uint64_t granted_ms;

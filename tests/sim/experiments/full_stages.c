@@ -175,7 +175,7 @@ static void start_commits(struct stage_trial *s, uint64_t pace_us)
     }
 }
 
-/* Follows the fault until it has been detected, and the nodes that can still commit have done so. */
+/* Follows the fault until it is detected, and the nodes that can still commit have done so. */
 static void outlast_fault(struct stage_trial *s)
 {
     struct full_links *f = &s->f;
