@@ -397,6 +397,7 @@ class Django(EitherOrm, SharedPostgresTest):
 
 
 class SqlAlchemyWithKey(SqlAlchemy):
+    is_release_check = True
     key = KEY
 
 
