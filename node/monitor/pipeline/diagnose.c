@@ -135,7 +135,7 @@ static struct finding find_fault(const struct pipeline_stage *stage)
             NULL};
     bool has_sink = has_running_sink(stage);
 
-    if (stage->verdict.is_crash_loop) {
+    if (stage->verdict.is_failing) {
         found.fault = FAULT_CRASH_LOOP;
     }
     for (size_t i = 0; i < stage->sinks_count; i++) {

@@ -296,7 +296,7 @@ static struct pipeline_verdict judge(const struct pipeline_stage *stage)
         const struct pipeline_peer *peer = &stage->peers[i];
 
         if (peer->is_crash_loop) {
-            return (struct pipeline_verdict){.named = peer, .is_crash_loop = true};
+            return (struct pipeline_verdict){.named = peer, .is_failing = true};
         }
         if (peer->state == PEER_UNRESPONSIVE && peer->silent_ms >= verdict.stuck_ms) {
             verdict.named = peer;

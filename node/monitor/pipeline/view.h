@@ -135,7 +135,7 @@ struct pipeline_wait {
 /* The verdict on the peers of a stage (peer_states.h). A stall is also the stage's `wait`. */
 struct pipeline_verdict {
     const struct pipeline_peer *named; /* The peer that an operator should look at, or NULL. */
-    bool is_crash_loop;
+    bool is_failing; /* The named peer has crashed, and that crash is open or part of a loop. */
     uint64_t stuck_ms; /* How long the stall, or the silence of the named peer, has lasted. */
 };
 
