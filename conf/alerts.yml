@@ -40,14 +40,18 @@ groups:
             {{ $labels.state }}; run `weft stages` to see why
       # A container returns with a new id, and its node cannot be scraped in the meantime. The
       # range is twice Kubernetes' longest back-off. Nodes of release 0.11 report only the count.
+      # The last clause finds a loop in which each replacement has a new name.
       - alert: WeftPeerCrashLoop
         expr: >-
           max by (job, cluster, stage, name) (max_over_time(weft_stage_peer_crashes[10m])) >= 3
           unless max by (job, cluster, stage, name) (max_over_time(weft_crash_loop[10m])) == 0
+          or on (job, cluster, stage)
+          max by (job, cluster, stage) (max_over_time(weft_crash_loop[10m])) == 1
         annotations:
           summary: >-
-            The {{ with $labels.stage }}peer of {{ . }}{{ else }}program{{ end }} on
-            {{ $labels.name }} has crashed {{ $value }} times; check its log
+            The program{{ with $labels.stage }} of {{ . }}{{ end }}
+            {{ with $labels.name }}on {{ . }} has crashed {{ $value }} times{{ else }}keeps
+            crashing{{ end }}; check its log
       - alert: WeftNodeDown
         expr: up{job="weft"} == 0
         for: 2m
@@ -178,8 +182,14 @@ groups:
           summary: >-
             {{ $labels.instance }} has used over 80% of its memory for records; either the sinks
             are too slow, or shuffle.memory_budget is too small
+      # A node under a processor quota spends its time waiting rather than working. Nodes of release
+      # 0.12 or earlier do not report that wait.
       - alert: WeftLoopBusy
-        expr: rate(weft_loop_busy_seconds_total[5m]) > 0.9
+        expr: >-
+          (rate(weft_loop_busy_seconds_total[5m]) + rate(weft_processor_pressure_seconds_total[5m])
+          or rate(weft_loop_busy_seconds_total[5m])) > 0.9
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} has been using over 90% of its processor core"
+          summary: >-
+            {{ $labels.instance }} has been working or waiting for a processor over 90% of the
+            time; raise its processor quota, or add nodes

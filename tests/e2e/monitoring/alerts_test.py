@@ -243,6 +243,24 @@ class AlertRules(unittest.TestCase):
             self.check({**count, 'weft_crash_loop{name="b"}': (4 * is_loop).strip()},
                        WeftPeerCrashLoop=range(24))
 
+    def test_crash_loop_under_new_names_fires_one_alert(self):
+        series = {}
+        for name in "abc":
+            series[f'weft_stage_peer_crashes{{stage="s",name="{name}"}}'] = "1 1 1"
+            series[f'weft_crash_loop{{stage="s",name="{name}"}}'] = "0 1 1"
+        self.check(series, WeftPeerCrashLoop=(1, 2))
+
+    def test_wait_for_a_processor_counts_as_busy_time(self):
+        def counter(share):
+            return " ".join(str(60 * share * minute) for minute in range(13))
+
+        for busy, waiting, minutes in ((0.1, 0.85, range(10, 13)), (0.1, 0.5, ()),
+                                       (0.95, None, range(10, 13))):
+            series = {"weft_loop_busy_seconds_total": counter(busy)}
+            if waiting is not None:
+                series["weft_processor_pressure_seconds_total"] = counter(waiting)
+            self.check(series, WeftLoopBusy=minutes)
+
     def test_crashes_that_are_no_loop_fire_nothing(self):
         self.check({'weft_stage_peer_crashes{name="b"}': "3 3 3",
                     'weft_crash_loop{name="b"}': "0 0 0"})
