@@ -31,7 +31,7 @@
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/programs/incidents_json.h"
-#include "node/monitor/programs/runs_json.h"
+#include "node/monitor/programs/crash_detector_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/sampling.h"

@@ -14,7 +14,7 @@
 #include "node/local/area_transfer.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/health.h"
-#include "node/monitor/programs/runs_json.h"
+#include "node/monitor/programs/crash_detector_json.h"
 #include "shuffle/link/info.h"
 #include "shuffle/sources_sinks/named_source.h"
 

@@ -37,7 +37,7 @@ struct shuffle_stage_demand {
     uint64_t overlapped_cut; /* The latest cut during which the next cut was already requested. */
 };
 
-/* The latest run of the stage's local peer. Written by node/monitor/programs/runs_json.c.
+/* The latest run of the stage's local peer. Written by the crash detector of node/monitor.
  *
  *   NONE ──► OPEN ─┬─► CLOSED ──the program ends well──► NONE
  *                  └─► CRASHED

@@ -341,7 +341,7 @@ struct node_incidents {
     node_crash_listener *on_crash;
 };
 
-/* The runs of programs (node/monitor/programs/runs_json.c). */
+/* The runs of programs (node/monitor/programs/crash_detector_json.c). */
 struct node_runs {
     bool is_launched; /* A launcher's program is running, and its end will be reported. */
     uint64_t launched_ms;

@@ -5,7 +5,7 @@
  * that it uses in NODE_INCIDENTS_KEY. The later version of a row wins, and versions with the same
  * time are merged. A row expires NODE_INCIDENT_MS after its latest change, and a full table drops
  * its oldest row. Times are Unix times, so clocks that differ show an incident for longer or
- * shorter. runs_json.h decides what is a crash. */
+ * shorter. crash_detector_json.h decides what is a crash. */
 #pragma once
 
 #include "node/core/state/state.h"

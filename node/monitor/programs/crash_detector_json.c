@@ -1,4 +1,4 @@
-#include "node/monitor/programs/runs_json.h"
+#include "node/monitor/programs/crash_detector_json.h"
 
 #include <stdlib.h>
 #include <string.h>
