@@ -62,6 +62,7 @@
 #define NODE_DATABASES_KEY "load:databases"
 #define NODE_SOURCES_KEY "load:sources"
 #define NODE_INCIDENTS_KEY "load:incidents"
+#define NODE_PRESSURE_KEY "load:pressure" /* Present while the node lacks processor time. */
 #define NODE_RUNS_KEY "load:runs"
 #define NODE_FORGET_REPORTS_PREFIX "load:forget:" /* Followed by STAGE or STAGE/INDEX. */
 #define NODE_SAMPLING_KEY "weft:sampling"

@@ -2,7 +2,9 @@
 
 #include <malloc.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -11,6 +13,7 @@
 
 enum {
     TRIM_INTERVAL_MS = 1000,
+    PRESSURE_INTERVAL_MS = 500,
     /* Time allowed for handles and threads to finish, after which the process exits anyway. */
     CLOSE_MS = 150,
     /* The time allowed if the file `commits` is rewritten, which may have to wait for four syncs. */
@@ -196,6 +199,27 @@ static void count_processor_time(struct node_loop_stats *loop)
     }
 }
 
+/* The second field of this file is the time that the thread has waited for a processor, which
+ * includes the time for which a quota has throttled it. Some sandboxes lack the file. */
+static void count_processor_pressure(struct process *p)
+{
+    char line[96];
+    FILE *file;
+
+    if (uv_now(&p->loop) < p->pressure_ms) {
+        return;
+    }
+    p->pressure_ms = uv_now(&p->loop) + PRESSURE_INTERVAL_MS;
+    file = fopen("/proc/thread-self/schedstat", "re");
+    if (file == NULL) {
+        return;
+    }
+    if (fgets(line, sizeof(line), file) != NULL && strchr(line, ' ') != NULL) {
+        p->node.loop.pressure_us = strtoull(strchr(line, ' '), NULL, 10) / 1000;
+    }
+    (void)fclose(file);
+}
+
 /* Returns the memory of a busy period to the system. glibc would keep what the pools free. */
 static void trim_caches(struct process *p)
 {
@@ -220,6 +244,7 @@ static void on_deadline(uv_timer_t *timer)
 
     update_clock(p);
     count_processor_time(&p->node.loop);
+    count_processor_pressure(p);
     trim_caches(p);
     local_uv_read_before_timeout(&p->local_uv);
     if (p->phase == RUNNING) {

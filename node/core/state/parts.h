@@ -77,6 +77,7 @@ struct node_loop_stats {
     uint64_t turns;
     uint64_t busy_us; /* The total of all turns. */
     uint64_t longest_turn_us;
+    uint64_t pressure_us; /* How long the thread has waited for a processor, or 0 if unknown. */
     uint64_t udp_receive; /* Failed receives. */
     uint64_t udp_refused; /* Datagrams from an unusable address. */
     uint64_t udp_send; /* Failed sends. */
@@ -160,6 +161,11 @@ struct node_health {
     uint64_t probe_ms; /* When to send the next probe. */
     uint64_t unreached_logged_ms;
     uint64_t limit_logged_ms[GOSSIP_LIMIT_COUNT];
+    /* The start of the period for which processor pressure is being measured (pressure.c). */
+    struct node_pressure {
+        uint64_t begun_ms;
+        uint64_t pressure_us;
+    } pressure;
 };
 
 /* The latest order from a local program to change the cluster keys. */

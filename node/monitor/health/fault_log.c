@@ -7,6 +7,7 @@
 #include "base/text/format.h"
 #include "node/core/cluster/named_text.h"
 #include "node/core/state/output.h"
+#include "node/monitor/health/pressure.h"
 #include "shuffle/data_path/stage.h"
 
 enum {
@@ -190,8 +191,16 @@ static void log_congestion(struct node *n, uint64_t checked_ms)
     for (size_t i = 0; i < n->streams.congested.count; i++) {
         const struct stage_reason *wait = &n->streams.congested.items[i];
         uint64_t due_ms = wait->since_ms + SHUFFLE_STALLED_REPORT_MS;
+        uint64_t suspect = node_is_starved(n, wait->node) ? wait->node : n->options.id;
 
-        if (checked_ms < due_ms && due_ms <= n->now_ms) {
+        if (checked_ms >= due_ms || due_ms > n->now_ms) {
+            continue;
+        }
+        if (node_is_starved(n, suspect)) {
+            node_log(n, NODE_NOTICE, "stage %.*s is waiting, because node %" PRIu64 " %s",
+                    (int)wait->stage.size, (const char *)wait->stage.data, suspect,
+                    NODE_STARVED_TEXT);
+        } else {
             node_log(n, NODE_NOTICE, "stage %.*s is %.*s", (int)wait->stage.size,
                     (const char *)wait->stage.data, (int)wait->text.size,
                     (const char *)wait->text.data);
@@ -208,6 +217,7 @@ void node_check_waits(struct node *n)
         return;
     }
     check_losses(n);
+    node_check_pressure(n);
     shuffle_stalled_update(&n->streams, n->now_ms);
     log_congestion(n, MAX(n->waits.check_ms, WAITS_CHECK_MS) - WAITS_CHECK_MS);
     n->waits.check_ms = n->now_ms + WAITS_CHECK_MS;

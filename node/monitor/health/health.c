@@ -10,6 +10,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/dead_members.h"
+#include "node/monitor/health/pressure.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/link/info.h"
@@ -426,8 +427,8 @@ static bool find_slow_sink(const struct node *n, struct shuffle_stage_info *stag
     return false;
 }
 
-/* Appends clauses about slow disks and a slow local sink to the reason of a healthy node. `reason`
- * may be NULL. */
+/* Appends clauses about slow disks and a slow local sink to the reason of a healthy node, unless a
+ * lack of processor time explains them. `reason` may be NULL. */
 static void mention_slow_disks(const struct node *n, struct error *reason)
 {
     struct shuffle_stage_info stage = {.stage = NULL};
@@ -435,6 +436,12 @@ static void mention_slow_disks(const struct node *n, struct error *reason)
     size_t size;
 
     if (reason == NULL) {
+        return;
+    }
+    if (node_is_starved(n, n->options.id)) {
+        size = strlen(reason->text);
+        (void)snprintf(
+                reason->text + size, sizeof(reason->text) - size, "; this node " NODE_STARVED_TEXT);
         return;
     }
     if (node_describe_slow_disks(n, disks) != 0) {

@@ -46,6 +46,8 @@ struct counter counters_read(const struct node *n, enum counter_id id)
                     n->options.gossip.remote_max_bytes, 1},
             [COUNTER_LOOP_BUSY] = {NULL, "loop_busy_seconds_total",
                     "Time that the event loop spent on events.", n->loop.busy_us, 1e6},
+            [COUNTER_PROCESSOR_PRESSURE] = {NULL, "processor_pressure_seconds_total",
+                    "Time that the event loop waited for a processor.", n->loop.pressure_us, 1e6},
             [COUNTER_LOOP_TURNS] = {NULL, "loop_turns_total", "Iterations of the event loop.",
                     n->loop.turns, 1},
             [COUNTER_LOOP_LONGEST_TURN] = {"longest_turn_us", "loop_turn_seconds_max",
