@@ -198,7 +198,7 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
     uint64_t left_out = stage->rows_left_out;
 
     pipeline_diagnose(n, view, stage, &diagnosis);
-    pipeline_faults_add(faults, n, view, stage, &diagnosis);
+    pipeline_faults_add(faults, n, view, stage);
     json_add_text(object, "name", stage->name);
     json_add_text(object, "mode", stage->is_exactly_once ? "exactly-once" : "at-most-once");
     json_add_number_or_null(object, "partitions", stage->partitions > 0, stage->partitions);

@@ -1,31 +1,21 @@
 #include "node/monitor/pipeline/diagnose.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "base/macros.h"
 #include "base/text/format.h"
 #include "commit/state/detours.h"
 #include "commit/state/participants.h"
 #include "commit/state/stages.h"
-#include "node/core/cluster/member_view.h"
 #include "node/monitor/health/health.h"
+#include "node/monitor/health/pressure.h"
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/peers_json.h"
-#include "shuffle/wire/legacy_texts.h"
+#include "node/monitor/pipeline/sink_findings.h"
 
 enum {
-    /* Shorter waits are normal: workers start and finish one after another, and a sink takes time
-     * to sync its files. */
-    EXPLAINED_WAIT_MS = 2000, /* for a wait whose cause is known to be a fault */
     RECENT_COMMIT_MS = 10000, /* An exactly-once stage without a more recent commit is idle. */
-};
-
-struct finding {
-    enum pipeline_fault fault;
-    const struct pipeline_sink *sink; /* NULL if no particular sink is at fault. */
 };
 
 const char *pipeline_state_name(enum pipeline_state state)
@@ -44,453 +34,278 @@ bool pipeline_state_is_fault(enum pipeline_state state)
     return state >= PIPELINE_BEHIND;
 }
 
-/* --- finding the fault --- */
+/* --- waits --- */
 
-static bool has_waited(const struct pipeline_stage *stage, uint64_t duration_ms)
+/* If the node lacks processor time, adds that finding and returns true. */
+static bool add_starved(struct findings *f, uint64_t node)
 {
-    return stage->wait.node != 0 && stage->wait.duration_ms >= duration_ms;
-}
-
-/* Returns true if the stage would have to wait even if all of its sinks worked. */
-static bool waits_for_cluster(const struct pipeline_stage *stage)
-{
-    return stage->wait.reason.code == SHUFFLE_WAIT_CLUSTER ||
-           pipeline_is_broken_link(stage->wait.reason);
-}
-
-static bool is_gone(enum pipeline_presence presence)
-{
-    return presence == PIPELINE_DEAD || presence == PIPELINE_LEFT;
-}
-
-static bool has_running_sink(const struct pipeline_stage *stage)
-{
-    /* Sinks of other kinds also report while they wait for such a stage. */
-    if (stage->has_database) {
-        return stage->has_database_worker || stage->total.sinks > 0;
+    if (node == 0 || !node_is_starved(f->n, node)) {
+        return false;
     }
-    for (size_t i = 0; i < stage->sinks_count; i++) {
-        if (!stage->sinks[i].is_stale && !stage->sinks[i].is_standby) {
+    finding_say_node(f, "", node);
+    finding_say(f, " " NODE_STARVED_TEXT);
+    finding_summarize(f, "a node " NODE_STARVED_TEXT);
+    finding_advise(f, "Raise its quota, or start the programs that share that quota with nice.");
+    finding_end(f, node);
+    return true;
+}
+
+/* Like add_starved, for the first such node that has a program of the stage. */
+static bool add_any_starved(struct findings *f)
+{
+    for (size_t i = 0; i < f->stage->nodes_count; i++) {
+        if (add_starved(f, f->stage->nodes[i].id)) {
             return true;
         }
     }
-    return stage->total.sinks > 0;
-}
-
-enum pipeline_fault pipeline_fault_of(
-        const struct pipeline_stage *stage, const struct pipeline_sink *sink, bool has_sink)
-{
-    bool has_error = sink->report.error.size > 0;
-    bool has_partition = sink->report.progress.partition != ROW_UNKNOWN;
-    uint64_t delay_ms = row_known_or_zero(stage->reported.progress.failing_keys) > 0
-                                ? stage->reported.progress.delay_ms
-                                : ROW_UNKNOWN;
-    bool is_waiting = has_waited(stage, EXPLAINED_WAIT_MS);
-
-    if (has_error && request_report_has_disk_error(&sink->report) && !sink->is_stale) {
-        return FAULT_DISK;
-    }
-    if (sink->report.progress.batches > 0 && is_gone(sink->presence)) {
-        return FAULT_STRANDED;
-    }
-    if (sink->report.progress.batches > 0 && sink->is_stale &&
-            sink->presence == PIPELINE_ANSWERED) {
-        /* The error of a running worker explains better why a database's backlog remains. */
-        return sink->is_database && stage->has_database_worker ? FAULT_LEFT_BEHIND
-                                                               : FAULT_ABANDONED;
-    }
-    if (has_error && (sink->is_stale || sink->is_database) && is_waiting) {
-        return FAULT_DETACHED;
-    }
-    if (sink->is_missing && is_waiting) {
-        return FAULT_MISSING;
-    }
-    if (has_error) {
-        return FAULT_ERROR;
-    }
-    if (!has_sink && sink->is_database && !sink->has_backlog) {
-        return FAULT_LAST_SINK;
-    }
-    /* A free partition may belong to a finished job, but any other row shows that a sink was still
-     * attached when its node died. */
-    if (!has_sink && sink->presence == PIPELINE_DEAD && !has_partition) {
-        return FAULT_LAST_SINK;
-    }
-    if (sink->presence == PIPELINE_DEAD && has_partition && !sink->has_backlog) {
-        return FAULT_UNKNOWN_BACKLOG;
-    }
-    return MIN(sink->report.progress.oldest_ms, delay_ms) > PIPELINE_BEHIND_MS ? FAULT_BEHIND
-                                                                               : FAULT_NONE;
-}
-
-/* Of several sinks with the same fault, the one with the oldest batch is chosen. */
-static struct finding find_fault(const struct pipeline_stage *stage)
-{
-    bool awaits_commit = stage->is_exactly_once && stage->total.sources > 0;
-    bool is_urgent = awaits_commit || stage->wait.reason.code == SHUFFLE_WAIT_UNFINISHED_SOURCE;
-    struct finding found = {
-            has_waited(stage, is_urgent ? PIPELINE_COMMIT_WAIT_MS : PIPELINE_LONG_WAIT_MS)
-                    ? FAULT_WAIT
-                    : FAULT_NONE,
-            NULL};
-    bool has_sink = has_running_sink(stage);
-
-    if (stage->verdict.is_failing) {
-        found.fault = FAULT_CRASH_LOOP;
-    }
-    for (size_t i = 0; i < stage->sinks_count; i++) {
-        const struct pipeline_sink *sink = &stage->sinks[i];
-        enum pipeline_fault fault = pipeline_fault_of(stage, sink, has_sink);
-
-        if (fault > found.fault ||
-                (fault == found.fault && found.sink != NULL &&
-                        sink->report.progress.oldest_ms > found.sink->report.progress.oldest_ms)) {
-            found = (struct finding){fault, sink};
-        }
-    }
-    if (found.fault == FAULT_WAIT && stage->full_node != 0 && !waits_for_cluster(stage)) {
-        found.fault = FAULT_FULL;
-    }
-    if (found.fault < FAULT_NO_WORKER && stage->lacks_workers && stage->has_unknown_backlog &&
-            !has_sink && found.fault != FAULT_ERROR) {
-        found = (struct finding){FAULT_NO_WORKER, NULL};
-    }
-    if (found.fault < FAULT_SOURCE && pipeline_find_faulty_source(stage) != NULL) {
-        found = (struct finding){FAULT_SOURCE, NULL};
-    }
-    return found;
-}
-
-bool pipeline_is_stalled(const struct pipeline_stage *stage)
-{
-    return find_fault(stage).fault >= FAULT_NO_WORKER;
-}
-
-/* --- describing it --- */
-
-static void say(struct pipeline_diagnosis *d, const char *format, ...)
-        __attribute__((format(printf, 2, 3)));
-
-/* Appends to the cause. */
-static void say(struct pipeline_diagnosis *d, const char *format, ...)
-{
-    size_t size = strlen(d->cause);
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)vsnprintf(d->cause + size, sizeof(d->cause) - size, format, arguments);
-    va_end(arguments);
-}
-
-static void say_text(struct pipeline_diagnosis *d, const char *before, struct bytes text)
-{
-    if (text.size > 0) {
-        say(d, "%s%.*s", before, (int)text.size, (const char *)text.data);
-    }
-}
-
-/* Appends `before` and, for example, "node 3 (weft-2)". */
-static void say_node(
-        struct pipeline_diagnosis *d, const struct node *n, const char *before, uint64_t id)
-{
-    char text[NODE_PEER_BYTES];
-
-    say(d, "%s%s", before, node_peer_text(n, id, text));
-}
-
-/* Appends, for example, "41 batches (88 MiB) are". */
-static void say_batches(struct pipeline_diagnosis *d, const struct request_progress *backlog)
-{
-    char count[FORMAT_TEXT_BYTES];
-    char size[FORMAT_TEXT_BYTES];
-
-    say(d, backlog->batches == 1 ? "%s batch (%s) is" : "%s batches (%s) are",
-            format_count(backlog->batches, count), format_bytes(backlog->bytes, size));
-}
-
-/* Appends, for example, "the worker in /data/w1 on node 3". */
-static void say_program(
-        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
-{
-    say(d, "the %s",
-            bytes_equal_text(sink->report.kind, "pipe")   ? "pipe"
-            : bytes_equal_text(sink->report.kind, "recv") ? "sink"
-                                                          : "worker");
-    say_text(d, sink->is_database ? " of " : " in ", sink->report.directory);
-    say_node(d, n, " on ", sink->node);
-}
-
-static const char *presence_text(enum pipeline_presence presence)
-{
-    return presence == PIPELINE_DEAD   ? "is dead"
-           : presence == PIPELINE_LEFT ? "has left the cluster"
-                                       : "is not answering";
-}
-
-static void describe_disk(
-        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
-{
-    say(d, "the disk");
-    say_text(d, " of ", sink->report.directory);
-    say_node(d, n, " on ", sink->node);
-    if (shuffle_legacy_is_disk_full(sink->report.error)) {
-        say(d, " is full");
-    } else {
-        say(d, " cannot be written");
-        say_text(d, ": ", sink->report.error);
-    }
-    say(d, "%s", sink->is_stale ? "; its program has stopped, and must be started again" : "");
-}
-
-static void describe_missing(struct pipeline_diagnosis *d, const struct node *n,
-        const struct pipeline_stage *stage, const struct pipeline_sink *sink)
-{
-    size_t missing = 0;
-
-    for (size_t i = 0; i < stage->sinks_count; i++) {
-        missing += stage->sinks[i].is_missing ? 1 : 0;
-    }
-    say(d, "partition %" PRIu64 "/%" PRIu32 " has no worker", sink->report.progress.partition,
-            stage->partitions);
-    if (sink->node == 0) {
-        say(d, ", and no node has held it yet");
-    } else {
-        say_node(d, n, "; it was last held by ", sink->node);
-    }
-    if (sink->presence != PIPELINE_ANSWERED) {
-        say(d, ", which %s", presence_text(sink->presence));
-    }
-    if (missing > 1) {
-        say(d, " (%zu partitions are missing in all)", missing);
-    }
-}
-
-/* The sentence of a stage's wait begins with "waiting", unless its code is unknown. It mentions a
- * node only by its id, so the name of that node is added. */
-static void describe_wait(struct pipeline_diagnosis *d, const struct node *n,
-        const struct pipeline_view *view, const struct pipeline_wait *wait)
-{
-    uint64_t mentioned = wait->reason.node;
-    enum pipeline_presence presence = pipeline_presence_of(n, view, mentioned);
-
-    d->node = mentioned != 0 ? mentioned : wait->node;
-    if (presence != PIPELINE_ANSWERED) {
-        say_node(d, n, "", mentioned);
-        say(d, " %s, and ", presence_text(presence));
-    }
-    say_node(d, n, "", wait->node);
-    say(d, " %s %s", wait->reason.code == SHUFFLE_REASON_UNKNOWN ? "reports:" : "is", wait->text);
-    if (presence == PIPELINE_ANSWERED && d->node != wait->node) {
-        say_node(d, n, "; check ", mentioned);
-    }
-}
-
-static void describe_error(
-        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
-{
-    char duration[FORMAT_TEXT_BYTES];
-
-    if (request_report_has_disk_error(&sink->report)) {
-        describe_disk(d, n, sink);
-        return;
-    }
-    say_program(d, n, sink);
-    if (sink->is_stale) {
-        say(d, " has stopped after an error");
-    } else {
-        say(d, " has been failing for %s", format_ms(sink->report.progress.error_ms, duration));
-    }
-    say_text(d, ": ", sink->report.error);
-}
-
-/* A pipe falls behind through no fault of its own if its second stage does not accept records. */
-static void describe_behind(struct pipeline_diagnosis *d, const struct node *n,
-        const struct pipeline_view *view, const struct pipeline_sink *sink)
-{
-    const struct pipeline_stage *next = pipeline_view_find(view, sink->report.to);
-    char age[FORMAT_TEXT_BYTES];
-
-    if (sink->is_database) {
-        d->node = 0; /* Any of the workers may be the cause. */
-        say_text(d, "the workers of ", sink->report.directory);
-        say(d, " are not keeping up, or one of them is stuck in its transaction: ");
-    } else if (next != NULL && pipeline_is_stalled(next)) {
-        say_program(d, n, sink);
-        say(d, " is held up by the stalled stage %s: ", next->name);
-    } else {
-        say_program(d, n, sink);
-        say(d, " is not keeping up: ");
-    }
-    say_batches(d, &sink->report.progress);
-    say(d, " waiting, the oldest for %s", format_ms(sink->report.progress.oldest_ms, age));
-}
-
-static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
-        const struct pipeline_view *view, const struct pipeline_stage *stage, struct finding found)
-{
-    const struct pipeline_sink *sink = found.sink;
-
-    d->node = sink->node;
-    switch (found.fault) {
-    case FAULT_STRANDED:
-        say_node(d, n, "", sink->node);
-        say(d, " %s, and ", presence_text(sink->presence));
-        say_batches(d, &sink->report.progress);
-        say(d, " stranded on it");
-        break;
-    case FAULT_LEFT_BEHIND:
-    case FAULT_ABANDONED:
-        say_program(d, n, sink);
-        say(d, " has stopped, and ");
-        say_batches(d, &sink->report.progress);
-        say(d, sink->is_database ? " waiting in its database" : " stranded in its directory");
-        if (bytes_equal_text(sink->report.kind, "batches")) {
-            say(d, "; the last batch that it read may already be processed");
-        }
-        say_text(d, "; its last error was: ", sink->report.error);
-        break;
-    case FAULT_LAST_SINK:
-        say_node(d, n, "", sink->node);
-        say(d, stage->has_database
-                        ? " has lost the last worker, and batches may be waiting in the database"
-                        : " is dead and may hold unprocessed batches, and no other node has a "
-                          "sink");
-        break;
-    case FAULT_UNKNOWN_BACKLOG:
-        say_node(d, n, "", sink->node);
-        say(d, " is dead, and the backlog of its partition %" PRIu64 "/%" PRIu32 " is unknown",
-                sink->report.progress.partition, stage->partitions);
-        break;
-    case FAULT_MISSING:
-        describe_missing(d, n, stage, sink);
-        break;
-    case FAULT_DISK:
-    case FAULT_DETACHED:
-    case FAULT_ERROR:
-        describe_error(d, n, sink);
-        break;
-    case FAULT_BEHIND:
-        describe_behind(d, n, view, sink);
-        break;
-    case FAULT_CRASH_LOOP:
-    case FAULT_NO_WORKER:
-    case FAULT_WAIT:
-    case FAULT_FULL:
-    case FAULT_SOURCE:
-    case FAULT_NONE:
-        break;
-    }
-}
-
-static void describe_source(struct pipeline_diagnosis *d, const struct node *n,
-        const struct pipeline_view *view, const struct pipeline_stage *stage)
-{
-    const struct pipeline_source *source = pipeline_find_faulty_source(stage);
-    enum pipeline_presence presence = pipeline_presence_of(n, view, source->row.node);
-    char duration[FORMAT_TEXT_BYTES];
-
-    d->node = source->row.node;
-    say(d, source->row.name.size == 0 ? "a source" : "the source");
-    say_text(d, " ", source->row.name);
-    say_node(d, n, " on ", source->row.node);
-    if (is_gone(presence)) {
-        say(d, ", which %s,", presence_text(presence));
-    }
-    if (source->state == NODE_SOURCE_RUNNING) {
-        say(d, " has been failing for %s",
-                format_ms(row_known_or_zero(source->row.error_ms), duration));
-    } else if (source->row.error.size > 0) {
-        say(d, " has stopped after an error");
-    } else {
-        say(d, " has crashed before the end of its input");
-    }
-    say_text(d, ": ", source->row.error);
-    if (source->state == NODE_SOURCE_CRASHED) {
-        say(d, "; start it again, or if it is no longer needed, run: weft forget source %s",
-                stage->name);
-        say_text(d, " ", source->row.name);
-    }
-}
-
-static void describe_peer(
-        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_peer *peer)
-{
-    struct error note;
-
-    pipeline_peer_note(n, peer, &note);
-    d->node = peer->node;
-    say(d, "%s", note.text);
-}
-
-/* A slow disk is not a fault of the stage, but it explains why commits are rare. */
-static void describe_slow_disks(
-        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_stage *stage)
-{
-    char disks[NODE_SLOW_DISKS_BYTES];
-    uint64_t node = node_describe_slow_disks(n, disks);
-
-    if (stage->slow_sink_node != 0) {
-        say_node(d, n, d->cause[0] == '\0' ? "the sink on " : "; the sink on ",
-                stage->slow_sink_node);
-        say(d, " is slow to write to its disk");
-    }
-    if (node != 0) {
-        say(d, "%s%s", d->cause[0] == '\0' ? "" : "; ", disks);
-    }
-    if (d->node == 0) {
-        d->node = stage->slow_sink_node != 0 ? stage->slow_sink_node : node;
-    }
-}
-
-/* Records that were set aside do not hold the stage up, but someone must deal with them. */
-static void describe_failed_records(
-        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_stage *stage)
-{
-    uint64_t total = stage->reported.progress.failed_records;
-    const struct pipeline_sink *most = NULL;
-    uint64_t highest = 0;
-    char count[FORMAT_TEXT_BYTES];
-
-    for (size_t i = 0; i < stage->sinks_count; i++) {
-        uint64_t records = row_known_or_zero(stage->sinks[i].report.progress.failed_records);
-
-        if (records > highest) {
-            highest = records;
-            most = &stage->sinks[i];
-        }
-    }
-    say(d, "%s%s %s", d->cause[0] == '\0' ? "" : "; ", format_count(total, count),
-            total == 1 ? "record is" : "records are");
-    if (most == NULL) {
-        say(d, " set aside");
-    } else if (most->is_database) {
-        say(d, " in the table weft_failed");
-    } else {
-        say(d, " set aside%s", highest < total ? ", for example" : "");
-        say_text(d, " in ", most->report.directory);
-        say_node(d, n, "/failed on ", most->node);
-        d->node = d->node != 0 ? d->node : most->node;
-    }
-}
-
-bool pipeline_describe_failing_keys(
-        const struct pipeline_stage *stage, char text[static PIPELINE_CAUSE_BYTES])
-{
-    uint64_t keys = row_known_or_zero(stage->reported.progress.failing_keys);
-    char count[FORMAT_TEXT_BYTES];
-
-    for (size_t i = 0; keys > 0 && i < stage->sinks_count; i++) {
-        struct bytes example = stage->sinks[i].report.failing_key;
-
-        if (example.size > 0 && !stage->sinks[i].is_stale) {
-            (void)snprintf(text, PIPELINE_CAUSE_BYTES, "%s %s %.*s", format_count(keys, count),
-                    keys == 1 ? "key is failing:" : "keys are failing, for example",
-                    (int)example.size, (const char *)example.data);
+    for (size_t i = 0; i < f->stage->sinks_count; i++) {
+        if (add_starved(f, f->stage->sinks[i].node)) {
             return true;
         }
     }
     return false;
 }
+
+static bool blames_network_or_disk(const struct pipeline_wait *wait)
+{
+    return pipeline_is_broken_link(wait->reason) ||
+           wait->reason.code == SHUFFLE_WAIT_NETWORK_FULL ||
+           wait->reason.code == SHUFFLE_WAIT_SINK_SYNCING;
+}
+
+/* The text of a wait contains its own advice, if there is any. */
+static const char *remedy_for_wait(const struct findings *f, uint64_t node)
+{
+    const struct pipeline_stage *stage = f->stage;
+
+    if (pipeline_presence_of(f->n, f->view, node) != PIPELINE_ANSWERED) {
+        return "That node is down or does not answer. Start it, or repair its network.";
+    }
+    if (pipeline_is_broken_link(stage->wait.reason)) {
+        return "Check both nodes, and look for a firewall or a wrong MTU between them.";
+    }
+    if (stage->wait.reason.code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
+        return "The job ends only after that source has finished.";
+    }
+    if (stage->total.sinks == 0 && stage->kept_out_node == 0 && stage->peers_count == 0) {
+        return "Check that a worker or another sink of the stage is running.";
+    }
+    return "";
+}
+
+/* The sentence of a stage's wait begins with "waiting", unless its code is unknown. It mentions a
+ * node only by its id, so the name of that node is added. */
+static void add_wait(struct findings *f)
+{
+    const struct pipeline_wait *wait = &f->stage->wait;
+    uint64_t mentioned = wait->reason.node;
+    uint64_t blamed = mentioned != 0 ? mentioned : wait->node;
+    enum pipeline_presence presence = pipeline_presence_of(f->n, f->view, mentioned);
+
+    if (blames_network_or_disk(wait) && (add_starved(f, mentioned) || add_starved(f, wait->node))) {
+        return;
+    }
+    if (presence != PIPELINE_ANSWERED) {
+        finding_say_node(f, "", mentioned);
+        finding_say(f, " %s, and ", finding_presence_text(presence));
+    }
+    finding_say_node(f, "", wait->node);
+    finding_say(f, " %s %s", wait->reason.code == SHUFFLE_REASON_UNKNOWN ? "reports:" : "is",
+            wait->text);
+    if (presence == PIPELINE_ANSWERED && blamed != wait->node) {
+        finding_say_node(f, "; check ", mentioned);
+    }
+    finding_summarize(f, "%s", wait->text);
+    finding_advise(f, "%s", remedy_for_wait(f, blamed));
+    finding_end(f, blamed);
+    (void)add_starved(f, blamed);
+}
+
+static void add_full_sink(struct findings *f)
+{
+    finding_say_node(f, "a sink on ", f->stage->full_node);
+    finding_say(f, " is full: %s", f->stage->full_status);
+    finding_summarize(f, "%s", f->stage->full_status);
+    finding_advise(f,
+            "It attaches again once half of its batches are processed. If they cannot "
+            "be, as when pipes form a circle, restart it with a higher --max-bytes or max_bytes.");
+    finding_end(f, f->stage->full_node);
+}
+
+/* --- programs --- */
+
+static void add_peer(struct findings *f, bool has_crashed)
+{
+    const struct pipeline_peer *peer = f->stage->verdict.named;
+    struct error note;
+
+    pipeline_peer_note(f->n, peer, &note);
+    finding_say(f, "%s", note.text);
+    if (has_crashed) {
+        finding_advise(f, PIPELINE_CRASH_REMEDY);
+    }
+    finding_end_plain(f, peer->node);
+}
+
+static void say_source(struct findings *f, const struct pipeline_source *source)
+{
+    enum pipeline_presence presence = pipeline_presence_of(f->n, f->view, source->row.node);
+    char duration[FORMAT_TEXT_BYTES];
+
+    finding_say(f, source->row.name.size == 0 ? "a source" : "the source");
+    finding_say_text(f, " ", source->row.name);
+    finding_say_node(f, " on ", source->row.node);
+    if (presence == PIPELINE_DEAD || presence == PIPELINE_LEFT) {
+        finding_say(f, ", which %s,", finding_presence_text(presence));
+    }
+    if (source->state == NODE_SOURCE_RUNNING) {
+        finding_say(f, " has been failing for %s",
+                format_ms(row_known_or_zero(source->row.error_ms), duration));
+    } else if (source->row.error.size > 0) {
+        finding_say(f, " has stopped after an error");
+    } else {
+        finding_say(f, " has crashed before the end of its input");
+    }
+    finding_say_text(f, ": ", source->row.error);
+    if (source->state == NODE_SOURCE_CRASHED) {
+        finding_say(f, "; start it again, or if it is no longer needed, run: weft forget source %s",
+                f->stage->name);
+        finding_say_text(f, " ", source->row.name);
+    }
+}
+
+static void add_source(struct findings *f, const struct pipeline_source *source, bool is_main_fault)
+{
+    const struct source_row *row = &source->row;
+
+    if (is_main_fault) {
+        say_source(f, source);
+    }
+    if (row->error.size > 0) {
+        finding_summarize(f, "%.*s", FINDING_TEXT(row->error));
+    } else if (source->state == NODE_SOURCE_CRASHED) {
+        finding_summarize(f, "the source %.*s has crashed before the end of its input",
+                FINDING_TEXT(row->name));
+    }
+    if (source->state == NODE_SOURCE_CRASHED) {
+        finding_advise(f,
+                "Start the source again, or if it is no longer needed, run: weft forget source %s "
+                "%.*s",
+                f->stage->name, FINDING_TEXT(row->name));
+    } else {
+        finding_advise(f, "Check the input and the log of the source%s%.*s.",
+                row->name.size > 0 ? " " : "", FINDING_TEXT(row->name));
+    }
+    finding_end(f, row->node);
+}
+
+/* Adds the main fault unless it belongs to a sink or a source, or else the main remark. */
+static void add_main_finding(struct findings *f, struct stage_fault fault)
+{
+    const struct pipeline_stage *stage = f->stage;
+
+    if (fault.kind == FAULT_FULL) {
+        add_full_sink(f);
+    } else if (fault.kind == FAULT_WAIT) {
+        add_wait(f);
+    } else if (stage->verdict.named != NULL) {
+        add_peer(f, fault.kind == FAULT_CRASH);
+    } else if (stage->has_database && stage->has_unknown_backlog && !fault.has_sink) {
+        finding_say(f, "no worker is running, so the backlog in the database is unknown");
+        if (fault.kind == FAULT_NO_WORKER) {
+            finding_advise(f,
+                    "Start a worker, or use weft forget stage if the stage is no longer needed.");
+        }
+        finding_end_plain(f, 0);
+    } else if (stage->congestion[0] != '\0' && !add_any_starved(f)) {
+        finding_say(f, "%s", stage->congestion);
+        finding_end_plain(f, 0);
+    }
+}
+
+/* --- remarks --- */
+
+/* A slow disk is not a fault of the stage, but it explains why commits are rare. */
+static void add_slow_disks(struct findings *f)
+{
+    static const char remedy[] =
+            "Commits continue, but take longer. Find out what else uses the disk.";
+    uint64_t sink_node = f->stage->slow_sink_node;
+    char disks[NODE_SLOW_DISKS_BYTES];
+    uint64_t node = node_describe_slow_disks(f->n, disks);
+
+    if (sink_node != 0 && !add_starved(f, sink_node)) {
+        finding_say_node(f, "the sink on ", sink_node);
+        finding_say(f, " is slow to write to its disk");
+        finding_summarize(f, "a sink is slow to write to its disk");
+        finding_advise(f, remedy);
+        finding_end(f, sink_node);
+    }
+    if (node != 0 && !add_starved(f, node)) {
+        finding_say(f, "%s", disks);
+        finding_advise(f, remedy);
+        finding_end_plain(f, node);
+    }
+}
+
+/* This node cannot query the sources that wait for its sink across a severed link. Returns true if
+ * there are such sources. */
+static bool add_cut_off_sources(struct findings *f)
+{
+    const struct commit *c = &f->n->commit;
+    struct bytes stage = bytes_text(f->stage->name);
+    const struct shuffle_sink_id sink = {
+            c->options.id, c->options.generation, commit_stages_sink_number(commit_self(c), stage)};
+    uint64_t other = commit_detours_find_avoider(c, stage, sink.node);
+
+    if (!commit_is_placed(c, stage, &sink) || !commit_detours_is_severed(c, stage, other)) {
+        return false;
+    }
+    finding_say_node(f, "sources on ", other);
+    finding_say(f, " must wait, because nodes %" PRIu64 " and %" PRIu64 " cannot reach each other",
+            sink.node, other);
+    finding_end_plain(f, 0);
+    return true;
+}
+
+/* Names a link because of which a sink of the stage has no keys. */
+static void add_detour(struct findings *f)
+{
+    const struct commit *c = &f->n->commit;
+    struct bytes stage = bytes_text(f->stage->name);
+
+    for (size_t i = 0; i <= c->members->count; i++) {
+        const struct shuffle_member *m = &commit_participants_node_at(c, i)->facts;
+        const struct shuffle_sink_id sink = {
+                m->id, m->generation, commit_stages_sink_number(m, stage)};
+        uint64_t other = sink.number == 0 ? 0 : commit_detours_find_avoider(c, stage, m->id);
+
+        if (other != 0 && !commit_is_placed(c, stage, &sink)) {
+            finding_say_node(f, "keys have moved to other sinks until the link between ", m->id);
+            finding_say_node(f, " and ", other);
+            finding_say(f, " works reliably");
+            finding_end_plain(f, 0);
+            return;
+        }
+    }
+}
+
+static void add_kept_out(struct findings *f)
+{
+    static const char text[] =
+            "is kept out, because the stage belongs to other tables in PostgreSQL";
+
+    finding_say_node(f, "a sink on ", f->stage->kept_out_node);
+    finding_say(f, " %s", text);
+    finding_summarize(f, "a sink %s", text);
+    finding_advise(f,
+            "Stop that sink. To give it the stage instead, stop the workers of those tables, and "
+            "run: weft forget stage %s",
+            f->stage->name);
+    finding_end(f, f->stage->kept_out_node);
+}
+
+/* --- the list --- */
 
 /* Where the time of the last commit is unknown, an attached source counts as activity. */
 static bool is_active(const struct pipeline_stage *stage)
@@ -502,96 +317,77 @@ static bool is_active(const struct pipeline_stage *stage)
                                          : stage->total.sources > 0 && stage->total.records_in > 0;
 }
 
-/* Names a link because of which a sink of the stage has no keys. */
-static void describe_detour(struct pipeline_diagnosis *d, const struct node *n, struct bytes stage)
+static enum pipeline_state state_of(const struct pipeline_stage *stage, struct stage_fault fault)
 {
-    const struct commit *c = &n->commit;
-
-    for (size_t i = 0; i <= c->members->count; i++) {
-        const struct shuffle_member *m = &commit_participants_node_at(c, i)->facts;
-        const struct shuffle_sink_id sink = {
-                m->id, m->generation, commit_stages_sink_number(m, stage)};
-        uint64_t other = sink.number == 0 ? 0 : commit_detours_find_avoider(c, stage, m->id);
-
-        if (other != 0 && !commit_is_placed(c, stage, &sink)) {
-            say(d, "%skeys have moved to other sinks", d->cause[0] == '\0' ? "" : "; ");
-            say_node(d, n, " until the link between ", m->id);
-            say_node(d, n, " and ", other);
-            say(d, " works reliably");
-            return;
-        }
+    if (stage_fault_stalls(fault)) {
+        return PIPELINE_STALLED;
     }
+    if (fault.kind >= FAULT_SOURCE ||
+            row_known_or_zero(stage->reported.progress.failed_records) > 0) {
+        return PIPELINE_FAILING;
+    }
+    if (fault.kind == FAULT_BEHIND) {
+        return PIPELINE_BEHIND;
+    }
+    return is_active(stage) ? PIPELINE_OK : PIPELINE_IDLE;
 }
 
-/* This node cannot query the sources that wait for its sink across a severed link. */
-static void describe_cut_off_sources(
-        struct pipeline_diagnosis *d, const struct node *n, struct bytes stage)
+enum pipeline_state pipeline_list_findings(struct findings *f)
 {
-    const struct commit *c = &n->commit;
-    const struct shuffle_sink_id sink = {
-            c->options.id, c->options.generation, commit_stages_sink_number(commit_self(c), stage)};
-    uint64_t other = commit_detours_find_avoider(c, stage, sink.node);
+    const struct pipeline_stage *stage = f->stage;
+    const struct stage_fault fault = stage_fault_find(stage);
+    const struct pipeline_source *main_source =
+            fault.kind == FAULT_SOURCE ? pipeline_find_faulty_source(stage) : NULL;
+    bool blames_program = fault.sink != NULL || main_source != NULL;
+    bool is_cut_off;
 
-    if (commit_is_placed(c, stage, &sink) && commit_detours_is_severed(c, stage, other)) {
-        d->state = PIPELINE_STALLED;
-        say_node(d, n, d->cause[0] == '\0' ? "sources on " : "; sources on ", other);
-        say(d, " must wait, because nodes %" PRIu64 " and %" PRIu64 " cannot reach each other",
-                sink.node, other);
+    if (!blames_program) {
+        add_main_finding(f, fault);
+    }
+    sink_findings_add_faults(f, fault);
+    for (size_t i = 0; i < stage->sources_count; i++) {
+        add_source(f, &stage->sources[i], &stage->sources[i] == main_source);
+    }
+    if (!blames_program && stage->is_exactly_once &&
+            stage->total.sources + stage->total.sinks > 0) {
+        add_slow_disks(f);
+    }
+    is_cut_off = add_cut_off_sources(f);
+    add_detour(f);
+    if (stage->kept_out_node != 0) {
+        add_kept_out(f);
+    }
+    if (stage->job[0] != '\0') {
+        finding_say(f, "the job is %s", stage->job);
+        finding_end_plain(f, 0);
+    }
+    sink_findings_add_records(f);
+    return is_cut_off ? PIPELINE_STALLED : state_of(stage, fault);
+}
+
+/* Appends the finding's cause to the diagnosis. The first cause that blames a node decides. */
+static void append_cause(void *context, const struct finding *finding)
+{
+    struct pipeline_diagnosis *d = context;
+    size_t size = strlen(d->cause);
+
+    if (finding->cause[0] == '\0' || strstr(d->cause, finding->cause) != NULL) {
+        return;
+    }
+    (void)snprintf(d->cause + size, sizeof(d->cause) - size, "%s%.*s", size > 0 ? "; " : "",
+            (int)(sizeof(d->cause) - size - 1), finding->cause);
+    if (d->node == 0) {
+        d->node = finding->node;
     }
 }
 
 void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         const struct pipeline_stage *stage, struct pipeline_diagnosis *result)
 {
-    struct finding found = find_fault(stage);
-    bool has_failed_records = row_known_or_zero(stage->reported.progress.failed_records) > 0;
-    bool is_failing = found.fault >= FAULT_SOURCE || has_failed_records;
-    char keys[PIPELINE_CAUSE_BYTES];
+    struct findings f = {
+            .n = n, .view = view, .stage = stage, .render = append_cause, .context = result};
 
-    result->fault = found.fault;
-    result->has_sink = has_running_sink(stage);
     result->node = 0;
     result->cause[0] = '\0';
-    result->state = found.fault >= FAULT_NO_WORKER ? PIPELINE_STALLED
-                    : is_failing                   ? PIPELINE_FAILING
-                    : found.fault == FAULT_BEHIND  ? PIPELINE_BEHIND
-                    : is_active(stage)             ? PIPELINE_OK
-                                                   : PIPELINE_IDLE;
-    if (found.sink != NULL) {
-        describe_sink(result, n, view, stage, found);
-    } else if (found.fault == FAULT_SOURCE) {
-        describe_source(result, n, view, stage);
-    } else if (found.fault == FAULT_FULL) {
-        result->node = stage->full_node;
-        say_node(result, n, "a sink on ", stage->full_node);
-        say(result, " is full: %s", stage->full_status);
-    } else if (found.fault == FAULT_WAIT) {
-        describe_wait(result, n, view, &stage->wait);
-    } else if (stage->verdict.named != NULL) {
-        describe_peer(result, n, stage->verdict.named);
-    } else if (stage->has_database && stage->has_unknown_backlog && !result->has_sink) {
-        say(result, "no worker is running, so the backlog in the database is unknown");
-    } else {
-        say(result, "%s", stage->congestion);
-    }
-    if (found.sink == NULL && found.fault != FAULT_SOURCE && stage->is_exactly_once &&
-            stage->total.sources + stage->total.sinks > 0) {
-        describe_slow_disks(result, n, stage);
-    }
-    describe_cut_off_sources(result, n, bytes_text(stage->name));
-    describe_detour(result, n, bytes_text(stage->name));
-    if (stage->kept_out_node != 0) {
-        say_node(result, n, result->cause[0] == '\0' ? "a sink on " : "; a sink on ",
-                stage->kept_out_node);
-        say(result, " " PIPELINE_KEPT_OUT);
-    }
-    if (stage->job[0] != '\0') {
-        say(result, "%sthe job is %s", result->cause[0] == '\0' ? "" : "; ", stage->job);
-    }
-    if (pipeline_describe_failing_keys(stage, keys)) {
-        say(result, "%s%s", result->cause[0] == '\0' ? "" : "; ", keys);
-    }
-    if (has_failed_records) {
-        describe_failed_records(result, n, stage);
-    }
+    result->state = pipeline_list_findings(&f);
 }

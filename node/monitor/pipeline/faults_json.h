@@ -1,10 +1,8 @@
 /* The list of distinct faults, which the console and `weft stages` show to people.
  *
- * A fault is a cause and a remedy. Neither mentions a duration or the node that reports it, so an
- * error that affects many workers or stages is one entry, with the names of those nodes and stages.
- *
- * A stage contributes the fault that its diagnosis has chosen, and then the errors of its programs.
- * Its first fault is always listed, and further ones while the list is short. */
+ * A fault is the summary and the remedy of a finding (finding.h). An error that affects many
+ * workers or stages is one entry, with the names of those nodes and stages. A stage's first fault
+ * is always listed, and further ones while the list is short. */
 #pragma once
 
 #include "node/monitor/pipeline/diagnose.h"
@@ -13,5 +11,7 @@ struct json_object;
 
 /* Merges the faults of one stage into the array `faults`. */
 void pipeline_faults_add(struct json_object *faults, const struct node *n,
-        const struct pipeline_view *view, const struct pipeline_stage *stage,
-        const struct pipeline_diagnosis *diagnosis);
+        const struct pipeline_view *view, const struct pipeline_stage *stage);
+
+/* Adds the fault of a failing group. */
+void pipeline_faults_add_group(struct json_object *faults, const char *name, const char *cause);

@@ -89,7 +89,7 @@ static struct json_object *write_stage(const struct node *n, const struct pipeli
     if (pipeline_state_is_fault(diagnosis->state)) {
         struct json_object *faults = json_object_new_array();
 
-        pipeline_faults_add(faults, n, view, stage, diagnosis);
+        pipeline_faults_add(faults, n, view, stage);
         json_add_bytes(row, "summary", cut_cause(json_text(json_item(faults, 0), "cause")));
         json_close(faults);
     }

@@ -1,0 +1,12 @@
+/* The findings about a stage's sinks and workers (finding.h). */
+#pragma once
+
+#include "node/monitor/pipeline/finding.h"
+#include "node/monitor/pipeline/stage_fault.h"
+
+/* Adds a finding for each sink that has the stage's main fault, and then for each error. Only the
+ * fault's own sink gets a cause. */
+void sink_findings_add_faults(struct findings *f, struct stage_fault fault);
+
+/* Adds the keys that are failing and the records that were set aside. */
+void sink_findings_add_records(struct findings *f);
