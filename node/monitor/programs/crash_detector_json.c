@@ -140,7 +140,6 @@ static void count_failure(struct node *n, const struct request_end *end)
 
 void node_note_program_end(struct node *n, const struct request_end *end)
 {
-    node_merge_incidents(n); /* A short run can end before the node has read the earlier crashes. */
     node_update_runs(n);
     if (end->exit_code == 0 && end->signal == 0) {
         node_note_later_run(n, "", n->runs.launched_ms, true);
@@ -225,6 +224,8 @@ void node_runs_read_entry(
         read_runs(n, m, id);
     } else if (bytes_equal_text(key, NODE_NAME_KEY) && gossip_member_node_id(m, &id)) {
         note_newcomer(n, m, id);
+    } else if (bytes_equal_text(key, NODE_INCIDENTS_KEY)) {
+        node_merge_incidents(n, m);
     }
 }
 
@@ -257,7 +258,7 @@ void node_check_runs(struct node *n)
         return;
     }
     n->runs.check_ms = n->now_ms + CHECK_MS;
-    node_merge_incidents(n);
+    node_expire_incidents(n);
     for (size_t i = n->runs.remote_count; i > 0; i--) {
         if (!check_remote_run(n, &n->runs.remote[i - 1])) {
             forget_remote_run(&n->runs, i - 1);

@@ -345,26 +345,22 @@ static void merge_row(struct node *n, struct json_object *object)
     }
 }
 
-/* Most members publish the same text, which is parsed only once. */
-static void merge_members(struct node *n)
+/* Most members publish the same table as this node, which contains nothing new. */
+void node_merge_incidents(struct node *n, const struct gossip_member *m)
 {
-    struct bytes previous = bytes_text("");
+    struct bytes text = node_member_value(m, NODE_INCIDENTS_KEY);
+    struct json_object *rows;
 
-    for (size_t i = 0; i < n->gossip.members.count; i++) {
-        struct bytes text = node_member_value(n->gossip.members.list[i], NODE_INCIDENTS_KEY);
-        struct json_object *rows;
-
-        if (text.size == 0 || text.size > NODE_INCIDENTS_ENTRY_BYTES ||
-                bytes_equal(text, previous)) {
-            continue;
-        }
-        previous = text;
-        rows = json_parse(text);
-        for (size_t k = 0; k < json_count(rows); k++) {
-            merge_row(n, json_item(rows, k));
-        }
-        json_close(rows);
+    if (text.size > NODE_INCIDENTS_ENTRY_BYTES ||
+            bytes_equal(text, node_member_value(n->gossip.self, NODE_INCIDENTS_KEY))) {
+        return;
     }
+    rows = json_parse(text);
+    for (size_t i = 0; i < json_count(rows); i++) {
+        merge_row(n, json_item(rows, i));
+    }
+    json_close(rows);
+    node_expire_incidents(n);
 }
 
 void node_publish_incidents(struct node *n)
@@ -401,11 +397,10 @@ static bool has_expired(const struct node *n, const struct node_incident *row)
            latest->unix_ms - row->unix_ms >= NODE_INCIDENT_MS;
 }
 
-void node_merge_incidents(struct node *n)
+void node_expire_incidents(struct node *n)
 {
     struct node_incidents *table = &n->incidents;
 
-    merge_members(n);
     for (size_t i = table->count; i > 0; i--) {
         if (has_expired(n, &table->items[i - 1])) {
             array_remove(table->items, &table->count, i - 1, 1, sizeof(*table->items));

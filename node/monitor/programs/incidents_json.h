@@ -39,8 +39,10 @@ struct node_incident {
 /* `on_crash` is called for each new crash, and again when its code or signal becomes known. */
 void node_incidents_init(struct node *n, node_crash_listener *on_crash);
 
-/* Merges the rows of the other nodes, and removes the rows that have expired. */
-void node_merge_incidents(struct node *n);
+/* Merges the table of another node. Call this whenever its NODE_INCIDENTS_KEY changes. */
+void node_merge_incidents(struct node *n, const struct gossip_member *m);
+
+void node_expire_incidents(struct node *n);
 
 /* Adds the new local losses, and updates NODE_INCIDENTS_KEY. */
 void node_publish_incidents(struct node *n);

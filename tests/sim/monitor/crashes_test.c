@@ -292,7 +292,7 @@ TEST(loss_is_blamed_on_the_crash_of_its_sender_only_if_they_coincide)
                 "{\"origin\":\"9\",\"run\":\"1\",\"stage\":\"mesh\",\"node\":\"8\","
                 "\"lost\":7,\"unix_ms\":%" PRIu64 "}]",
                 now_ms, now_ms - delay_ms);
-        world_set(w, 1, NODE_INCIDENTS_KEY, rows);
+        world_set(w, 2, NODE_INCIDENTS_KEY, rows);
         world_run(w, 2000);
         expect_pipeline(w, delay_ms == 0 ? "from the crashed peer on node 9" : "has lost 7");
         story_end(w);
