@@ -402,6 +402,9 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
     case SHUFFLE_STREAMS_GROUP_FAILED:
         log_group_failure(n, action->text);
         break;
+    case SHUFFLE_STREAMS_GROUP_ENDED:
+        node_note_group_end(n, action->stage, action->duration_ms, action->has_failed);
+        break;
     case SHUFFLE_STREAMS_PLACE:
         placement_request(&n->placement, n->now_ms, action->stage, action->count);
         break;

@@ -53,6 +53,7 @@ struct shuffle_peer_run {
     } state;
     uint64_t sink_number;
     uint64_t opened_ms;
+    uint64_t closed_ms; /* When the peer stopped on purpose, or 0. */
 };
 
 /* The rest of a message that begins with "the peer on node N". */

@@ -197,14 +197,15 @@ static void pass_barrier(struct shuffle_groups *all, struct shuffle_group *g)
     g->is_at_barrier = false;
     if (g->meet.kind == SHUFFLE_MEET_FINAL) {
         shuffle_notify_close(all->streams, g->client);
-        shuffle_exchange_linger(g);
+        shuffle_exchange_linger(all, g);
     }
 }
 
 /* ---- turns ---- */
 
-void shuffle_exchange_linger(struct shuffle_group *g)
+void shuffle_exchange_linger(struct shuffle_groups *all, struct shuffle_group *g)
 {
+    shuffle_group_report_end(all, g, false);
     g->state = SHUFFLE_GROUP_LINGERING;
     g->client = 0;
     g->is_due = true;

@@ -19,7 +19,7 @@ const char *shuffle_exchange_on_member_frame(
 bool shuffle_exchange_resume_output(struct shuffle_group *g);
 
 /* Lets the group linger without its member, which has reached the final barrier. */
-void shuffle_exchange_linger(struct shuffle_group *g);
+void shuffle_exchange_linger(struct shuffle_groups *all, struct shuffle_group *g);
 
 /* Sends and delivers as much as possible. This may free the group. */
 void shuffle_exchange_flush(struct shuffle_groups *all, struct shuffle_group *g);

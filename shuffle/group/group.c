@@ -73,6 +73,7 @@ void shuffle_group_start(struct shuffle_groups *all, struct shuffle_group *g)
     }
     g->state = SHUFFLE_GROUP_RUNNING;
     g->has_started = true;
+    g->started_ms = all->streams->now_ms;
     g->wait.text[0] = '\0';
     g->is_due = true;
     publish(all, g, false);
@@ -162,6 +163,17 @@ static void announce_failure(struct shuffle_groups *all, struct shuffle_group *g
     }
 }
 
+void shuffle_group_report_end(
+        struct shuffle_groups *all, const struct shuffle_group *g, bool has_failed)
+{
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_GROUP_ENDED,
+            .stage = bytes_text(g->name),
+            .duration_ms = (uint32_t)MIN(all->streams->now_ms - g->started_ms, UINT32_MAX),
+            .has_failed = has_failed};
+
+    shuffle_actions_push(&all->streams->actions, &action, action.stage);
+}
+
 /* The records that are held back are dropped, so the member gets its error ahead of them. */
 void shuffle_group_fail_member(struct shuffle_groups *all, struct shuffle_group *g,
         enum shuffle_fail_code code, const char *text)
@@ -170,6 +182,7 @@ void shuffle_group_fail_member(struct shuffle_groups *all, struct shuffle_group 
         publish(all, g, false);
     } else {
         all->failures++;
+        shuffle_group_report_end(all, g, true);
         shuffle_actions_push(&all->streams->actions,
                 &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_GROUP_FAILED},
                 bytes_of(text, strlen(text) + 1));

@@ -66,6 +66,7 @@ struct shuffle_group {
     uint32_t rank;
     struct shuffle_group_peer *peers;
 
+    uint64_t started_ms; /* When the state became RUNNING. */
     /* The member's latest barrier, and whether it is waiting there. */
     struct shuffle_wire_meet meet;
     bool is_at_barrier;
@@ -124,6 +125,10 @@ const struct shuffle_failed_run *shuffle_group_note_failure(
 /* Sends GROUP_FAIL, unless `link` is 0. */
 void shuffle_group_send_failure(
         struct shuffle_groups *all, uint32_t link, const struct shuffle_failed_run *failed);
+
+/* Tells the node that the run of its member has ended. */
+void shuffle_group_report_end(
+        struct shuffle_groups *all, const struct shuffle_group *g, bool has_failed);
 
 /* Fails this node's member with that message, and frees the group. No other node is told. */
 void shuffle_group_fail_member(struct shuffle_groups *all, struct shuffle_group *g,

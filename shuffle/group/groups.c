@@ -192,7 +192,7 @@ void shuffle_groups_on_client_closed(struct shuffle_groups *all, uint64_t now_ms
     }
     g->client = 0;
     if (g->meet.kind == SHUFFLE_MEET_FINAL) {
-        shuffle_exchange_linger(g);
+        shuffle_exchange_linger(all, g);
     } else {
         shuffle_group_fail_own(all, g, "was lost, because its program ended without finishing");
     }

@@ -8,6 +8,7 @@ enum {
     USUAL_START_MS = 3000, /* A wait for peers is reported only once it lasts this long. */
     REPORT_INTERVAL_MS = 1000,
     WAIT_EXPIRY_MS = 4000,
+    STANDSTILL_MS = 3000, /* A program that has moved within this time is not blocked. */
     RATE_PERIOD_MS = 5000, /* A rate covers between one and two of these periods. */
 };
 
@@ -178,6 +179,17 @@ uint64_t shuffle_progress_read_ms(const struct shuffle_sink *sink)
         return MAX(sink->attached_ms, sink->output.progress_ms);
     }
     return MAX(sink->attached_ms, sink->progress.taken_ms);
+}
+
+static uint64_t moved_ms(const struct shuffle_sink *sink)
+{
+    return MAX(shuffle_progress_read_ms(sink), sink->stage->peer_sent_ms);
+}
+
+bool shuffle_progress_is_blocked(const struct shuffle_sink *sink, uint64_t now_ms)
+{
+    return now_ms >= moved_ms(sink) + STANDSTILL_MS &&
+           (!has_read_all(sink) || shuffle_progress_wait(sink, now_ms) != SHUFFLE_PEER_WAIT_NONE);
 }
 
 static bool waits_for_others(

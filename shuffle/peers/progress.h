@@ -35,6 +35,10 @@ uint8_t shuffle_progress_wait(const struct shuffle_sink *sink, uint64_t now_ms);
 /* Returns the time at which the program last read a message of this stage, or else opened it. */
 uint64_t shuffle_progress_read_ms(const struct shuffle_sink *sink);
 
+/* True if the program has neither read nor sent a message of this stage for some seconds, although
+ * it has unread messages or is waiting for other peers. */
+bool shuffle_progress_is_blocked(const struct shuffle_sink *sink, uint64_t now_ms);
+
 struct shuffle_process_progress {
     uint64_t moved_ms; /* When the process last opened a stage, or read or sent a message. */
     const struct shuffle_stage *waits_in; /* Another stage in which it waits for peers, or NULL. */

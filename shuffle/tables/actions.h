@@ -33,6 +33,8 @@ enum shuffle_streams_action_type {
      * empty. */
     SHUFFLE_STREAMS_PUBLISH_GROUP,
     SHUFFLE_STREAMS_GROUP_FAILED, /* Log `text`, which says why the run of a group has failed. */
+    /* The run of the group `stage` has ended after `duration_ms`, and `has_failed` says how. */
+    SHUFFLE_STREAMS_GROUP_ENDED,
     /* Find a placement of `stage` for a source that waits for `count` sinks, and answer with
      * shuffle_streams_on_placement_chosen. */
     SHUFFLE_STREAMS_PLACE,
@@ -92,9 +94,11 @@ struct shuffle_streams_action {
         uint32_t count; /* a number of sinks, partitions or records */
         uint32_t number; /* the number of a source or of a stream */
         uint32_t interval_ms; /* a stage's commit interval, or 0 for the default */
+        uint32_t duration_ms;
     };
     uint8_t tag;
     union {
+        bool has_failed; /* GROUP_ENDED */
         bool is_used; /* LINK_USED */
         bool should_read; /* CLIENT_READ */
         bool is_paused; /* LAMINAR_PAUSE and LINK_HOLD */

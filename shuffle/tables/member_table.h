@@ -17,7 +17,8 @@ enum {
     SHUFFLE_LEVEL_0_10 = 10,
     SHUFFLE_LEVEL_0_11 = 11,
     SHUFFLE_LEVEL_0_12 = 12,
-    SHUFFLE_LEVEL = SHUFFLE_LEVEL_0_12, /* The level of this release. */
+    SHUFFLE_LEVEL_0_13 = 13,
+    SHUFFLE_LEVEL = SHUFFLE_LEVEL_0_13, /* The level of this release. */
 };
 
 /* This bit is set in the number of a sink that belongs to the handle of a peer. */

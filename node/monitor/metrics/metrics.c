@@ -439,20 +439,35 @@ static void put_backlogs(struct writer *w, const struct node *n)
     free(sums);
 }
 
-/* An expired sample is not exported, because its states may have ended long ago. */
+static void put_stage_state(
+        struct writer *w, const struct node *n, const char *stage, enum pipeline_state state)
+{
+    char cluster[LABEL_BYTES];
+
+    for (enum pipeline_state s = PIPELINE_IDLE; s <= PIPELINE_STALLED; s++) {
+        put(w, "weft_stage_state{cluster=\"%s\",stage=\"%s\",state=\"%s\"} %d\n",
+                label(bytes_text(n->options.cluster), cluster), stage, pipeline_state_name(s),
+                state == s);
+    }
+}
+
+/* A failing group is exported like a stage, unless a stage has its name. An expired sample is not exported, because its states may have ended long ago. */
 static void put_stage_states(struct writer *w, const struct node *n)
 {
     const struct sample *sample = n->sampling.latest;
     size_t count = sample_count_current(sample, n->now_ms);
-    char cluster[LABEL_BYTES];
 
     put_family(w, "stage_state",
             "1 for the state that weft stages shows for the stage. All nodes report the same one.");
     for (size_t i = 0; i < count; i++) {
-        for (enum pipeline_state s = PIPELINE_IDLE; s <= PIPELINE_STALLED; s++) {
-            put(w, "weft_stage_state{cluster=\"%s\",stage=\"%s\",state=\"%s\"} %d\n",
-                    label(bytes_text(n->options.cluster), cluster), sample->stages[i].name,
-                    pipeline_state_name(s), sample->stages[i].state == s);
+        put_stage_state(w, n, sample->stages[i].name, sample->stages[i].state);
+    }
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        const struct node_incident *row = &n->incidents.items[i];
+
+        if (node_is_failing_group(n, row) &&
+                (count == 0 || sample_find(sample, row->stage) == NULL)) {
+            put_stage_state(w, n, row->stage, PIPELINE_FAILING);
         }
     }
 }

@@ -354,6 +354,6 @@ char *pipeline_answer(const struct node *n, const struct pipeline_view *view, st
                 PIPELINE_ANSWER_ROWS_MAX / view->stages_count);
     }
     add_crashed_programs(json_add_array(object, "crashed_programs"), n);
-    pipeline_groups_answer(json_add_array(object, "groups"), n, view, name);
+    pipeline_groups_answer(json_add_array(object, "groups"), faults, n, view, name);
     return json_finish(object);
 }

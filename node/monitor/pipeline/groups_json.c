@@ -6,6 +6,7 @@
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/named_text.h"
+#include "node/monitor/pipeline/faults_json.h"
 
 static void write_member(
         struct json_object *row, const struct node *n, const struct shuffle_group *g)
@@ -42,6 +43,21 @@ size_t pipeline_groups_find(const struct pipeline_view *view, struct bytes name)
         at++;
     }
     return at;
+}
+
+struct pipeline_group *pipeline_group_of(struct pipeline_view *view, struct bytes name)
+{
+    size_t at = pipeline_groups_find(view, name);
+
+    if (!shuffle_wire_is_stage(name) || at == PIPELINE_GROUPS_MAX) {
+        view->is_truncated = true;
+        return NULL;
+    }
+    if (at == view->groups_count) {
+        view->groups[view->groups_count++] = (struct pipeline_group){.size = 0};
+        memcpy(view->groups[at].name, name.data, name.size);
+    }
+    return &view->groups[at];
 }
 
 static void insert_member(struct pipeline_group *group, const struct pipeline_group_member *member)
@@ -93,18 +109,12 @@ static void read_member(struct pipeline_group *group, uint64_t node, struct json
 void pipeline_groups_read(struct pipeline_view *view, uint64_t node, struct json_object *rows)
 {
     for (size_t i = 0; i < json_count(rows); i++) {
-        struct bytes name = json_text(json_item(rows, i), "name");
-        size_t at = pipeline_groups_find(view, name);
+        struct json_object *row = json_item(rows, i);
+        struct pipeline_group *group = pipeline_group_of(view, json_text(row, "name"));
 
-        if (!shuffle_wire_is_stage(name) || at == PIPELINE_GROUPS_MAX) {
-            view->is_truncated = true;
-            continue;
+        if (group != NULL) {
+            read_member(group, node, row);
         }
-        if (at == view->groups_count) {
-            view->groups[view->groups_count++] = (struct pipeline_group){.size = 0};
-            memcpy(view->groups[at].name, name.data, name.size);
-        }
-        read_member(&view->groups[at], node, json_item(rows, i));
     }
 }
 
@@ -128,8 +138,8 @@ static void answer_members(
     }
 }
 
-void pipeline_groups_answer(struct json_object *rows, const struct node *n,
-        const struct pipeline_view *view, struct bytes name)
+void pipeline_groups_answer(struct json_object *rows, struct json_object *faults,
+        const struct node *n, const struct pipeline_view *view, struct bytes name)
 {
     for (size_t i = 0; i < view->groups_count; i++) {
         const struct pipeline_group *group = &view->groups[i];
@@ -145,6 +155,13 @@ void pipeline_groups_answer(struct json_object *rows, const struct node *n,
         json_add_number(row, "joining", group->joining_count);
         json_add_text_or_null(row, "wait", group->wait);
         json_add_number_or_null(row, "wait_ms", group->wait_ms != 0, group->wait_ms);
+        json_add_number(row, "crashes", group->crashes);
+        json_add_number_or_null(row, "crashed_ms", group->crashes > 0, group->crashed_ms);
+        if (group->cause != NULL) {
+            json_add_text(row, "state", "failing");
+            json_add_text(row, "cause", group->cause);
+            pipeline_faults_add_group(faults, group->name, group->cause);
+        }
         answer_members(json_add_array(row, "members"), n, group);
     }
 }

@@ -16,6 +16,10 @@ void pipeline_groups_read(struct pipeline_view *view, uint64_t node, struct json
 /* Returns the index of the group with that name, or `groups_count`. */
 size_t pipeline_groups_find(const struct pipeline_view *view, struct bytes name);
 
-/* Appends the group with that name to the array of an answer, or all groups if `name` is empty. */
-void pipeline_groups_answer(struct json_object *rows, const struct node *n,
-        const struct pipeline_view *view, struct bytes name);
+/* Finds or adds the group. Returns NULL if the name is invalid or the view is full. */
+struct pipeline_group *pipeline_group_of(struct pipeline_view *view, struct bytes name);
+
+/* Appends the group with that name to the array of an answer, or all groups if `name` is empty. A
+ * failing group is also added to `faults`. */
+void pipeline_groups_answer(struct json_object *rows, struct json_object *faults,
+        const struct node *n, const struct pipeline_view *view, struct bytes name);

@@ -2,6 +2,7 @@
 
 #include "base/macros.h"
 #include "node/core/cluster/member_view.h"
+#include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/programs/incidents_json.h"
 
 enum {
@@ -71,9 +72,27 @@ static void add_incident(
         peer->exit_code = incident->exit_code;
         peer->signal = incident->signal;
         peer->has_crashed_last = !peer->is_attached && incident->successor == 0;
+        peer->has_open_crash = peer->has_crashed_last && node_is_open_crash(n, incident);
     }
     peer->crashes += incident->count;
     peer->is_crash_loop |= node_is_crash_loop(n, incident);
+}
+
+static void add_failed_runs(
+        struct pipeline_view *view, const struct node *n, const struct node_incident *incident)
+{
+    struct pipeline_group *group = pipeline_group_of(view, bytes_text(incident->stage));
+
+    if (group == NULL) {
+        return;
+    }
+    group->crashes = incident->count;
+    group->crashed_ms = node_incident_age_ms(n, incident);
+    if (node_is_crash_loop(n, incident)) {
+        group->cause = "the runs of the group keep failing";
+    } else if (node_is_open_crash(n, incident)) {
+        group->cause = "a run of the group has failed, and no other has started";
+    }
 }
 
 void pipeline_add_incidents(struct pipeline_view *view, const struct node *n)
@@ -81,7 +100,9 @@ void pipeline_add_incidents(struct pipeline_view *view, const struct node *n)
     for (size_t i = 0; i < n->incidents.count; i++) {
         const struct node_incident *incident = &n->incidents.items[i];
 
-        if (incident->count > 0 && incident->stage[0] != '\0') {
+        if (incident->is_group) {
+            add_failed_runs(view, n, incident);
+        } else if (incident->count > 0 && incident->stage[0] != '\0') {
             add_incident(view, n, incident);
         }
     }

@@ -7,5 +7,5 @@
 /* Returns true if gossip knows the node, and it has not left. It may be dead. */
 bool pipeline_is_present(const struct node *n, uint64_t node);
 
-/* Adds each incident to the row of its peer, and creates the stages and rows that are missing. */
+/* Adds each incident to the row of its peer or group, and creates the rows that are missing. */
 void pipeline_add_incidents(struct pipeline_view *view, const struct node *n);

@@ -282,29 +282,69 @@ static void set_states(
     }
 }
 
-static struct pipeline_verdict judge(const struct pipeline_stage *stage)
+/* Returns the peer that makes the stage fail, or NULL. That is the latest crash of a loop, or else
+ * the earliest open crash, which may have caused the others. */
+static const struct pipeline_peer *find_failure(const struct pipeline_stage *stage)
 {
-    const struct pipeline_peer *cause = pipeline_find_peer(stage, stage->wait.reason.node);
-    struct pipeline_verdict verdict = {.named = NULL};
+    const struct pipeline_peer *looping = NULL;
+    const struct pipeline_peer *open = NULL;
 
-    /* A wait for a peer that keeps crashing is only a symptom. */
-    if (stage->wait.duration_ms >= PIPELINE_LONG_WAIT_MS) {
-        return (struct pipeline_verdict){
-                cause, cause != NULL && cause->is_crash_loop, stage->wait.duration_ms};
-    }
     for (size_t i = 0; i < stage->peers_count; i++) {
         const struct pipeline_peer *peer = &stage->peers[i];
 
-        if (peer->is_crash_loop) {
-            return (struct pipeline_verdict){.named = peer, .is_failing = true};
+        if (peer->is_crash_loop && (looping == NULL || peer->crashed_ms < looping->crashed_ms)) {
+            looping = peer;
         }
-        if (peer->state == PEER_UNRESPONSIVE && peer->silent_ms >= verdict.stuck_ms) {
-            verdict.named = peer;
-            verdict.stuck_ms = MIN(peer->silent_ms, peer->quiet_ms);
+        if (peer->has_open_crash && (open == NULL || peer->crashed_ms > open->crashed_ms)) {
+            open = peer;
+        }
+    }
+    return looping != NULL ? looping : open;
+}
+
+/* Names the peer that has been unresponsive for longest, or else a slow one. */
+static struct pipeline_verdict judge_readers(const struct pipeline_stage *stage)
+{
+    struct pipeline_verdict verdict = {.named = NULL};
+
+    for (size_t i = 0; i < stage->peers_count; i++) {
+        const struct pipeline_peer *peer = &stage->peers[i];
+        uint64_t stuck_ms = MIN(peer->silent_ms, peer->quiet_ms);
+
+        if (peer->state == PEER_UNRESPONSIVE && stuck_ms >= verdict.stuck_ms) {
+            verdict = (struct pipeline_verdict){.named = peer, .stuck = peer, .stuck_ms = stuck_ms};
         } else if (peer->state == PEER_SLOW && verdict.named == NULL &&
                    stage->congestion[0] == '\0') {
             verdict.named = peer;
         }
+    }
+    return verdict;
+}
+
+static bool is_stuck(const struct pipeline_peer *peer)
+{
+    return peer->state == PEER_UNRESPONSIVE || peer->state == PEER_BLOCKING;
+}
+
+static struct pipeline_verdict judge(const struct pipeline_stage *stage)
+{
+    const struct pipeline_peer *cause = pipeline_find_peer(stage, stage->wait.reason.node);
+    const struct pipeline_peer *failed = find_failure(stage);
+    struct pipeline_verdict verdict = judge_readers(stage);
+
+    if (stage->wait.duration_ms >= PIPELINE_LONG_WAIT_MS) {
+        verdict.named = cause;
+        verdict.stuck_ms = MAX(verdict.stuck_ms, stage->wait.duration_ms);
+        /* A wait for more peers, or for a peer that keeps crashing, is only a symptom of a failure.
+         * Any other stall takes precedence. */
+        if (stage->wait.reason.code != SHUFFLE_WAIT_MORE_SINKS) {
+            verdict.stuck = cause != NULL && is_stuck(cause) ? cause : NULL;
+            failed = cause != NULL && cause->is_crash_loop ? cause : NULL;
+        }
+    }
+    if (failed != NULL) {
+        verdict.named = failed;
+        verdict.is_failing = true;
     }
     return verdict;
 }

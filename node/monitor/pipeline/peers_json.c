@@ -271,7 +271,8 @@ void pipeline_describe_crashes(const struct pipeline_peer *peer, struct error *n
     }
     (void)format_ms(peer->crashed_ms, time);
     if (peer->crashes == 1) {
-        (void)error_set(note, 0, "crashed %s ago%s", time, ending.text);
+        (void)error_set(note, 0, "crashed %s ago%s%s", time, ending.text,
+                peer->is_crash_loop ? ", as did the peers before it" : "");
     } else {
         (void)error_set(note, 0, "has crashed %s times, most recently %s ago%s",
                 format_count(peer->crashes, count), time, ending.text);
@@ -284,7 +285,7 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     char count[FORMAT_TEXT_BYTES];
     char time[FORMAT_TEXT_BYTES];
 
-    if (peer->is_crash_loop) {
+    if (peer->is_crash_loop || peer->has_open_crash) {
         pipeline_describe_crashes(peer, note);
         return;
     }

@@ -118,6 +118,7 @@ struct pipeline_peer {
     uint64_t crashes;
     uint64_t crashed_ms; /* The age of the latest crash. */
     bool has_crashed_last; /* No later run has replaced the run that crashed. */
+    bool has_open_crash; /* Its latest crash has stayed open for ten seconds. */
     bool is_crash_loop;
     uint64_t exit_code; /* The exit code of the latest crash, or 0 if it is unknown. */
     uint64_t signal; /* The signal that caused the latest crash, or 0. */
@@ -136,7 +137,8 @@ struct pipeline_wait {
 struct pipeline_verdict {
     const struct pipeline_peer *named; /* The peer that an operator should look at, or NULL. */
     bool is_failing; /* The named peer has crashed, and that crash is open or part of a loop. */
-    uint64_t stuck_ms; /* How long the stall, or the silence of the named peer, has lasted. */
+    const struct pipeline_peer *stuck; /* A peer that is unresponsive or blocking, or NULL. */
+    uint64_t stuck_ms; /* How long the stall, or the silence of that peer, has lasted. */
 };
 
 struct pipeline_stage {
@@ -196,6 +198,9 @@ struct pipeline_group {
     uint64_t joining_count;
     char wait[SHUFFLE_REASON_BYTES]; /* What one of the members is waiting for, or empty. */
     uint64_t wait_ms; /* How long that member has waited, or 0 if that is unknown. */
+    uint64_t crashes; /* The number of recent runs that have failed. */
+    uint64_t crashed_ms; /* The age of the latest failure. */
+    const char *cause; /* Why the group is failing, or NULL. */
     /* Sorted by node. Members beyond SHUFFLE_GROUP_SIZE_MAX are only counted. */
     struct pipeline_group_member *members;
     size_t members_count;

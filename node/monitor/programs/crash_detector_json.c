@@ -13,6 +13,7 @@
 #include "node/core/state/output.h"
 #include "node/monitor/programs/incidents_json.h"
 #include "shuffle/data_path/sink_state.h"
+#include "shuffle/peers/progress.h"
 
 enum {
     CHECK_MS = 1000,
@@ -38,10 +39,12 @@ static void end_peer_run(struct node *n, struct shuffle_stage *stage)
     struct shuffle_peer_run *run = &stage->peer_run;
 
     if (stage->new_crashes > 0 && run->state != SHUFFLE_RUN_REPORTED) {
-        node_add_crashes(n, stage->name, stage->new_crashes, 0, 0);
+        node_add_crashes(n, stage->name, run->opened_ms, stage->new_crashes,
+                &(struct request_end){.exit_code = 0});
         run->state = SHUFFLE_RUN_CRASHED;
     } else if (run->state == SHUFFLE_RUN_OPEN) {
         run->state = SHUFFLE_RUN_CLOSED;
+        run->closed_ms = n->now_ms;
     }
     stage->new_crashes = 0;
 }
@@ -59,7 +62,7 @@ static void update_peer_run(struct node *n, struct shuffle_stage *stage)
     if (sink == NULL || sink->number != run->sink_number) {
         end_peer_run(n, stage);
         if (sink != NULL && shuffle_sink_is_handle(sink)) {
-            *run = (struct shuffle_peer_run){SHUFFLE_RUN_OPEN, sink->number, n->now_ms};
+            *run = (struct shuffle_peer_run){SHUFFLE_RUN_OPEN, sink->number, n->now_ms, 0};
             n->runs.has_opened_stage = true;
         }
     }
@@ -69,6 +72,12 @@ static void update_peer_run(struct node *n, struct shuffle_stage *stage)
     } else if (is_running(run)) {
         node_note_later_run(
                 n, stage->name, run->opened_ms, n->now_ms >= run->opened_ms + NODE_GOOD_RUN_MS);
+    }
+    if (run->state == SHUFFLE_RUN_NONE && run->closed_ms != 0) {
+        /* This is repeated, because the news of a crash can arrive after the survivor's end. */
+        node_note_good_end(n, stage->name, run->closed_ms);
+    } else if (sink != NULL && is_running(run) && !shuffle_progress_is_blocked(sink, n->now_ms)) {
+        node_close_crashes(n, stage->name, NODE_GOOD_RUN_MS);
     }
 }
 
@@ -106,6 +115,12 @@ void node_update_runs(struct node *n)
     for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
         update_peer_run(n, stage);
     }
+    for (const struct shuffle_group *g = n->groups.first; g != NULL; g = g->next) {
+        if (g->state == SHUFFLE_GROUP_RUNNING) {
+            node_note_group_run(n, bytes_text(g->name), g->started_ms,
+                    n->now_ms >= g->started_ms + NODE_GOOD_RUN_MS);
+        }
+    }
     if (n->runs.is_launched) {
         node_note_later_run(
                 n, "", n->runs.launched_ms, n->now_ms >= n->runs.launched_ms + NODE_GOOD_RUN_MS);
@@ -129,12 +144,25 @@ static void count_failure(struct node *n, const struct request_end *end)
         struct shuffle_peer_run *run = &stage->peer_run;
 
         if (is_running(run) || run->state == SHUFFLE_RUN_CRASHED) {
-            node_add_crashes(n, stage->name, is_running(run) ? 1 : 0, end->exit_code, end->signal);
+            node_add_crashes(n, stage->name, run->opened_ms, is_running(run) ? 1 : 0, end);
             run->state = SHUFFLE_RUN_REPORTED;
         }
     }
     if (!n->runs.has_opened_stage) {
-        node_add_crashes(n, "", 1, end->exit_code, end->signal);
+        node_add_crashes(n, "", n->runs.launched_ms, 1, end);
+    }
+}
+
+/* A program that does not handle SIGTERM crashes when it is stopped, but needs no replacement. */
+static void note_requested_stop(struct node *n)
+{
+    for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
+        struct shuffle_peer_run *run = &stage->peer_run;
+
+        if (run->state == SHUFFLE_RUN_OPEN || run->state == SHUFFLE_RUN_CRASHED) {
+            node_close_crashes(n, stage->name, 0);
+            run->state = SHUFFLE_RUN_REPORTED;
+        }
     }
 }
 
@@ -143,12 +171,25 @@ void node_note_program_end(struct node *n, const struct request_end *end)
     node_update_runs(n);
     if (end->exit_code == 0 && end->signal == 0) {
         node_note_later_run(n, "", n->runs.launched_ms, true);
-    } else if (!end->was_stopped) {
+    } else if (end->was_stopped) {
+        note_requested_stop(n);
+    } else {
         count_failure(n, end);
     }
     n->runs.is_launched = false;
     node_update_runs(n);
     node_publish_incidents(n);
+}
+
+/* A run that ends because this node is stopping is a failure only if other nodes report it. */
+void node_note_group_end(struct node *n, struct bytes name, uint64_t duration_ms, bool has_failed)
+{
+    uint64_t began_ms = n->now_ms - MIN(duration_ms, n->now_ms);
+
+    node_note_group_run(n, name, began_ms, !has_failed);
+    if (has_failed && n->state < NODE_DRAINING) {
+        node_add_group_failure(n, name, began_ms);
+    }
 }
 
 /* --- runs on other nodes --- */

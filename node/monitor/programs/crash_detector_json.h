@@ -9,7 +9,7 @@
  *     write the same row, and a node that was only cut off withdraws that row when it returns.
  *
  * The node of a later run marks a crash as repaired once that run has lasted for a minute or has
- * ended well. */
+ * ended well. The same holds for the failed runs of groups. */
 #pragma once
 
 #include "api/request.h"
@@ -18,6 +18,9 @@
 /* These two functions handle the reports of a launcher. */
 void node_note_program_start(struct node *n);
 void node_note_program_end(struct node *n, const struct request_end *end);
+
+/* Handles the end of a run of a group that has had a member on this node for `duration_ms`. */
+void node_note_group_end(struct node *n, struct bytes name, uint64_t duration_ms, bool has_failed);
 
 /* Records what has happened to the local peers, and updates NODE_RUNS_KEY. */
 void node_update_runs(struct node *n);

@@ -16,6 +16,7 @@
 
 enum {
     LOOP_CRASHES = 3,
+    OPEN_CRASH_MS = 10000, /* A supervisor needs about this long to restart a program. */
 };
 
 uint64_t node_incidents_now_ms(const struct node *n)
@@ -28,12 +29,20 @@ uint64_t node_incident_age_ms(const struct node *n, const struct node_incident *
     return node_incidents_now_ms(n) - MIN(incident->unix_ms, node_incidents_now_ms(n));
 }
 
+static bool is_peer_crash(const struct node_incident *row, const char *stage)
+{
+    return row->is_crash && !row->is_group && row->count > 0 && strcmp(row->stage, stage) == 0;
+}
+
 static bool are_repeated(const struct node_incident *a, const struct node_incident *b)
 {
     bool has_same_name = a->name[0] != '\0' && strcmp(a->name, b->name) == 0;
 
-    return a->is_crash && b->is_crash && a->count > 0 && b->count > 0 &&
-           strcmp(a->stage, b->stage) == 0 && (has_same_name || a->node == b->node);
+    if (a->is_group) {
+        return a == b;
+    }
+    return (has_same_name || a->node == b->node) && is_peer_crash(a, b->stage) &&
+           is_peer_crash(b, a->stage);
 }
 
 const struct node_incident *node_latest_crash(
@@ -48,11 +57,45 @@ const struct node_incident *node_latest_crash(
     return latest;
 }
 
-/* Nodes that share a name and run at the same time hold copies of a job, and not its restarts. */
+/* If a row does not say when its peer joined, the start of its node is the best estimate. */
+static uint64_t joined_ms(const struct node_incident *crash)
+{
+    return MAX(crash->joined_ms, crash->run);
+}
+
+/* Peers that ran at the same time are copies of a job, and not its restarts. */
 static bool follows(const struct node_incident *later, const struct node_incident *earlier)
 {
-    return (later->node == earlier->node || later->run >= earlier->unix_ms) &&
-           are_repeated(later, earlier);
+    return (later->node == earlier->node || joined_ms(later) >= earlier->unix_ms) &&
+           is_peer_crash(later, earlier->stage) && is_peer_crash(earlier, later->stage);
+}
+
+/* Of the candidates for the second crash of a series, the one that joined last leaves the most room
+ * for the first crash. */
+static bool ends_series(const struct node *n, const struct node_incident *last)
+{
+    const struct node_incident *end = n->incidents.items + n->incidents.count;
+    const struct node_incident *second = NULL;
+
+    for (const struct node_incident *row = last + 1; row < end; row++) {
+        if (!follows(last, row)) {
+            continue;
+        }
+        if (last->count + row->count >= LOOP_CRASHES || (second != NULL && follows(second, row))) {
+            return true;
+        }
+        if (second == NULL || joined_ms(row) > joined_ms(second)) {
+            second = row;
+        }
+    }
+    return last->count >= LOOP_CRASHES;
+}
+
+static bool is_below_level(const struct gossip_member *m, uint64_t level)
+{
+    uint64_t own;
+
+    return bytes_to_u64(node_member_value(m, NODE_LEVEL_KEY), &own) && own < level;
 }
 
 /* Nodes before release 0.12 do not report repairs. If such a node may be running the program, for
@@ -64,12 +107,10 @@ static bool seems_repaired_on_older_node(const struct node *n, const struct node
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
         uint64_t good_ms = MAX(m->id.generation, crash->unix_ms) + NODE_GOOD_RUN_MS;
-        uint64_t level;
         uint64_t id;
 
         if (!m->is_live || !gossip_member_node_id(m, &id) || node_incidents_now_ms(n) < good_ms ||
-                !bytes_to_u64(node_member_value(m, NODE_LEVEL_KEY), &level) ||
-                level >= SHUFFLE_LEVEL_0_12) {
+                !is_below_level(m, SHUFFLE_LEVEL_0_12)) {
             continue;
         }
         if (id == crash->node || (is_gone && m->id.generation >= crash->unix_ms)) {
@@ -81,22 +122,38 @@ static bool seems_repaired_on_older_node(const struct node *n, const struct node
 
 bool node_is_crash_loop(const struct node *n, const struct node_incident *crash)
 {
-    const struct node_incident *earliest = crash;
-    uint64_t crashes = crash->count;
-
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        const struct node_incident *row = &n->incidents.items[i];
-
-        if (row < crash && follows(row, crash)) {
+    for (const struct node_incident *row = n->incidents.items; row < crash; row++) {
+        if (are_repeated(row, crash) && follows(row, crash)) {
             return false;
         }
-        if (row > crash && follows(earliest, row)) {
-            crashes += row->count;
-            earliest = row;
+    }
+    return !crash->is_repaired && ends_series(n, crash) && !seems_repaired_on_older_node(n, crash);
+}
+
+/* Nodes before release 0.13 close no crashes, so the job may have recovered on such a node if it
+ * has been running since the crash. */
+bool node_is_open_crash(const struct node *n, const struct node_incident *crash)
+{
+    uint64_t age_ms = node_incident_age_ms(n, crash);
+
+    if (crash->is_closed || age_ms < OPEN_CRASH_MS) {
+        return false;
+    }
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+        uint64_t silence_ms;
+
+        if (gossip_member_silence_ms(m, n->now_ms, &silence_ms) && silence_ms <= age_ms &&
+                is_below_level(m, SHUFFLE_LEVEL_0_13)) {
+            return false;
         }
     }
-    return crashes >= LOOP_CRASHES && !crash->is_repaired &&
-           !seems_repaired_on_older_node(n, crash);
+    return true;
+}
+
+bool node_is_failing_group(const struct node *n, const struct node_incident *row)
+{
+    return row->is_group && (node_is_open_crash(n, row) || node_is_crash_loop(n, row));
 }
 
 struct node_crash_total node_sum_crashes(const struct node *n, const struct node_incident *latest)
@@ -140,7 +197,8 @@ static size_t find(const struct node_incidents *table, const struct node_inciden
         const struct node_incident *known = &table->items[i];
 
         if (known->origin == row->origin && known->run == row->run && known->node == row->node &&
-                known->is_crash == row->is_crash && strcmp(known->stage, row->stage) == 0) {
+                known->is_crash == row->is_crash && known->is_group == row->is_group &&
+                strcmp(known->stage, row->stage) == 0) {
             return i;
         }
     }
@@ -151,7 +209,7 @@ static void notify_listener(struct node *n, const struct node_incident *row)
 {
     uint64_t age_ms = node_incident_age_ms(n, row);
 
-    if (row->is_crash && row->count > 0 && age_ms < NODE_INCIDENT_MS) {
+    if (is_peer_crash(row, row->stage) && age_ms < NODE_INCIDENT_MS) {
         n->incidents.on_crash(
                 n, row->node, row->name, row->stage, row->exit_code, row->signal, age_ms);
     }
@@ -163,6 +221,8 @@ static void merge_details(
 {
     known->count = MAX(known->count, row->count);
     known->successor = MAX(known->successor, row->successor);
+    known->joined_ms = MAX(known->joined_ms, row->joined_ms);
+    known->is_closed |= row->is_closed;
     known->is_repaired |= row->is_repaired;
     if (row->exit_code > known->exit_code || row->signal > known->signal) {
         known->exit_code = MAX(known->exit_code, row->exit_code);
@@ -197,7 +257,7 @@ bool node_incident_set_names(struct node_incident *row, struct bytes stage, stru
 {
     if (shuffle_wire_is_stage(stage)) {
         memcpy(row->stage, stage.data, stage.size);
-    } else if (stage.size > 0 || !row->is_crash) {
+    } else if (stage.size > 0 || !row->is_crash || row->is_group) {
         return false;
     }
     if (name.size > 0 && name.size < sizeof(row->name) && bytes_is_utf8(name)) {
@@ -221,19 +281,53 @@ static void add_own(struct node *n, const char *stage, struct node_incident row)
             row.unix_ms = n->incidents.items[at].unix_ms;
         }
         row.count += n->incidents.items[at].count;
+        row.joined_ms = n->incidents.items[at].joined_ms;
     }
     store(n, &row);
 }
 
-void node_add_crashes(
-        struct node *n, const char *stage, uint64_t count, uint64_t exit_code, uint64_t signal)
+void node_add_crashes(struct node *n, const char *stage, uint64_t began_ms, uint64_t count,
+        const struct request_end *end)
 {
     add_own(n, stage,
             (struct node_incident){.node = n->options.id,
                     .is_crash = true,
                     .count = count,
-                    .exit_code = exit_code,
-                    .signal = signal});
+                    .joined_ms = began_ms + n->incidents.clock_offset_ms,
+                    .exit_code = end->exit_code,
+                    .signal = end->signal});
+}
+
+/* Returns the row of the group, or NULL. */
+static struct node_incident *find_group(struct node *n, struct bytes name)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        struct node_incident *row = &n->incidents.items[i];
+
+        if (row->is_group && bytes_equal_text(name, row->stage)) {
+            return row;
+        }
+    }
+    return NULL;
+}
+
+/* The nodes of all members usually add 1 to the same count, and the latest version wins. A failure
+ * that is dated after the start of this run is already that of this run. */
+void node_add_group_failure(struct node *n, struct bytes name, uint64_t began_ms)
+{
+    const struct node_incident *known = find_group(n, name);
+    struct node_incident row = {
+            .is_crash = true, .is_group = true, .count = 1, .unix_ms = node_incidents_now_ms(n)};
+
+    if (known != NULL) {
+        if (known->unix_ms > began_ms + n->incidents.clock_offset_ms) {
+            return;
+        }
+        row.count += known->count;
+    }
+    if (node_incident_set_names(&row, name, bytes_text(""))) {
+        store(n, &row);
+    }
 }
 
 void node_add_remote_crash(struct node *n, const struct node_incident *crash)
@@ -266,18 +360,75 @@ static bool replaces(const struct node *n, const struct node_incident *crash)
     return true;
 }
 
+/* A loop under one name needs a replacement to repair it. Any good run repairs a loop that moves
+ * from node to node. */
 void node_note_later_run(struct node *n, const char *stage, uint64_t began_ms, bool is_good)
 {
     for (size_t i = 0; i < n->incidents.count; i++) {
         struct node_incident *row = &n->incidents.items[i];
 
-        if (row->is_crash && row->unix_ms <= began_ms + n->incidents.clock_offset_ms &&
-                strcmp(row->stage, stage) == 0 && replaces(n, row)) {
-            row->is_repaired |= is_good;
-            if (row->successor == 0 && has_own_name(n, row)) {
-                row->successor = n->options.id;
-            }
+        if (!is_peer_crash(row, stage) || row->unix_ms > began_ms + n->incidents.clock_offset_ms) {
+            continue;
         }
+        row->is_closed = true;
+        if (row->successor == 0 && has_own_name(n, row) && replaces(n, row)) {
+            row->successor = n->options.id;
+        }
+        if (is_good && !row->is_repaired) {
+            row->is_repaired = replaces(n, row) || node_sum_crashes(n, row).crashes < LOOP_CRASHES;
+        }
+    }
+}
+
+void node_note_group_run(struct node *n, struct bytes name, uint64_t began_ms, bool is_good)
+{
+    struct node_incident *row = find_group(n, name);
+
+    if (row != NULL && row->unix_ms <= began_ms + n->incidents.clock_offset_ms) {
+        row->is_closed = true;
+        row->is_repaired |= is_good;
+    }
+}
+
+/* A peer that stops just after several crashes has probably given up a job that was falling
+ * apart. */
+static bool has_given_up(const struct node *n, const char *stage, uint64_t ended_unix_ms)
+{
+    size_t crashes = 0;
+
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        const struct node_incident *row = &n->incidents.items[i];
+
+        if (row->unix_ms <= ended_unix_ms && ended_unix_ms < row->unix_ms + OPEN_CRASH_MS &&
+                is_peer_crash(row, stage)) {
+            crashes++;
+        }
+    }
+    return crashes > 1;
+}
+
+void node_note_good_end(struct node *n, const char *stage, uint64_t ended_ms)
+{
+    uint64_t ended_unix_ms = ended_ms + n->incidents.clock_offset_ms;
+
+    if (has_given_up(n, stage, ended_unix_ms)) {
+        return;
+    }
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        struct node_incident *row = &n->incidents.items[i];
+        /* The death of a node is dated at its return, and may have happened much earlier. */
+        uint64_t earliest_ms = row->origin == 0 ? row->run : row->unix_ms;
+
+        row->is_closed |= earliest_ms <= ended_unix_ms && is_peer_crash(row, stage);
+    }
+}
+
+void node_close_crashes(struct node *n, const char *stage, uint64_t age_ms)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        struct node_incident *row = &n->incidents.items[i];
+
+        row->is_closed |= node_incident_age_ms(n, row) >= age_ms && is_peer_crash(row, stage);
     }
 }
 
@@ -298,51 +449,80 @@ static void collect_losses(struct node *n, struct shuffle_stage *stage)
 
 /* --- gossip --- */
 
+/* Earlier releases would take a group for a stage of peers, but they skip a row that has neither
+ * `stage` nor `crashes`. */
 static struct json_object *write_row(const struct node_incident *row)
 {
     struct json_object *object = json_object_new_object();
 
+    json_add_number(object, "unix_ms", row->unix_ms);
+    if (row->is_closed) {
+        json_add_flag(object, "is_closed", true);
+    }
+    if (row->is_repaired) {
+        json_add_flag(object, "is_repaired", true);
+    }
+    if (row->is_group) {
+        json_add_text(object, "group", row->stage);
+        json_add_number(object, "failures", row->count);
+        return object;
+    }
     json_add_digits(object, "origin", row->origin);
     json_add_digits(object, "run", row->run);
     json_add_text(object, "stage", row->stage);
     json_add_digits(object, "node", row->node);
     json_add_text(object, "name", row->name);
     json_add_number(object, row->is_crash ? "crashes" : "lost", row->count);
-    json_add_number(object, "unix_ms", row->unix_ms);
+    if (row->joined_ms != 0) {
+        json_add_number(object, "joined_ms", row->joined_ms);
+    }
     if (row->exit_code != 0 || row->signal != 0) {
         json_add_number(object, "exit_code", row->exit_code);
         json_add_number(object, "signal", row->signal);
     }
-    if (row->successor != 0 || row->is_repaired) {
+    if (row->successor != 0) {
         json_add_digits(object, "successor", row->successor);
-        json_add_flag(object, "is_repaired", row->is_repaired);
     }
     return object;
 }
 
+/* Reads the fields that identify a row, and its count. Returns false if they are invalid. */
+static bool read_subject(struct node_incident *row, struct json_object *object)
+{
+    row->is_group = json_field(object, "group") != NULL;
+    row->is_crash = row->is_group || json_field(object, "crashes") != NULL;
+    if (row->is_group) {
+        row->count = json_number(object, "failures");
+        return node_incident_set_names(row, json_text(object, "group"), bytes_text(""));
+    }
+    row->count = json_number(object, row->is_crash ? "crashes" : "lost");
+    return bytes_to_u64(json_text(object, "origin"), &row->origin) &&
+           bytes_to_u64(json_text(object, "run"), &row->run) &&
+           bytes_to_u64(json_text(object, "node"), &row->node) &&
+           node_incident_set_names(row, json_text(object, "stage"), json_text(object, "name"));
+}
+
 static void merge_row(struct node *n, struct json_object *object)
 {
-    struct node_incident row = {.is_crash = json_field(object, "crashes") != NULL,
-            .unix_ms = json_number(object, "unix_ms"),
+    struct node_incident row = {.unix_ms = json_number(object, "unix_ms"),
+            .joined_ms = json_number(object, "joined_ms"),
             .exit_code = MIN(json_number(object, "exit_code"), UINT8_MAX),
             .signal = MIN(json_number(object, "signal"), UINT8_MAX),
+            .is_closed = json_flag(object, "is_closed"),
             .is_repaired = json_flag(object, "is_repaired")};
 
-    (void)bytes_to_u64(json_text(object, "successor"), &row.successor);
-    row.count = MIN(json_number(object, row.is_crash ? "crashes" : "lost"), UINT32_MAX);
-    if (bytes_to_u64(json_text(object, "origin"), &row.origin) &&
-            bytes_to_u64(json_text(object, "run"), &row.run) &&
-            bytes_to_u64(json_text(object, "node"), &row.node) &&
-            node_incident_set_names(&row, json_text(object, "stage"), json_text(object, "name")) &&
-            row.unix_ms < node_incidents_now_ms(n) + NODE_INCIDENT_MS) {
-        if (row.origin == 0 && row.node == n->options.id && row.run == n->incidents.run &&
-                row.count > 0) {
-            /* The row reports the death of this very process, so it is withdrawn. */
-            row.count = 0;
-            row.unix_ms++;
-        }
-        store(n, &row);
+    if (!read_subject(&row, object) || row.unix_ms >= node_incidents_now_ms(n) + NODE_INCIDENT_MS) {
+        return;
     }
+    row.count = MIN(row.count, UINT32_MAX);
+    (void)bytes_to_u64(json_text(object, "successor"), &row.successor);
+    if (row.origin == 0 && row.node == n->options.id && row.run == n->incidents.run &&
+            row.count > 0) {
+        /* The row reports the death of this very process, so it is withdrawn. */
+        row.count = 0;
+        row.unix_ms++;
+    }
+    store(n, &row);
 }
 
 /* Most members publish the same table as this node, which contains nothing new. */
@@ -374,10 +554,11 @@ void node_publish_incidents(struct node *n)
         collect_losses(n, stage);
     }
     for (size_t i = 0; i < n->incidents.count; i++) {
-        struct bytes stage = bytes_text(n->incidents.items[i].stage);
+        const struct node_incident *row = &n->incidents.items[i];
+        struct bytes stage = bytes_text(row->stage);
 
-        if (stage.size == 0 || shuffle_stage_find(&n->streams, stage) != NULL) {
-            (void)rows_append(rows, write_row(&n->incidents.items[i]), &room);
+        if (row->is_group || stage.size == 0 || shuffle_stage_find(&n->streams, stage) != NULL) {
+            (void)rows_append(rows, write_row(row), &room);
         }
     }
     text = json_finish(rows);

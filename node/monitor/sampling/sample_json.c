@@ -54,7 +54,7 @@ static struct bytes cut_cause(struct bytes cause)
 
 static void write_peers(struct json_object *row, const struct pipeline_stage *stage)
 {
-    const struct pipeline_peer *named = stage->verdict.named;
+    const struct pipeline_peer *stuck = stage->verdict.stuck;
     uint64_t wait_percent = 0;
     uint64_t alignment_ms = 0;
     bool has_aligned = false;
@@ -66,9 +66,9 @@ static void write_peers(struct json_object *row, const struct pipeline_stage *st
         alignment_ms = MAX(alignment_ms, peer->progress.alignment_ms);
         has_aligned |= peer->progress.alignments > 0;
     }
-    if (named != NULL && (named->state == PEER_UNRESPONSIVE || named->state == PEER_BLOCKING)) {
-        json_add_digits(row, "stuck_peer", named->node);
-        json_add_flag(row, "is_peer_blocking", named->state == PEER_BLOCKING);
+    if (stuck != NULL) {
+        json_add_digits(row, "stuck_peer", stuck->node);
+        json_add_flag(row, "is_peer_blocking", stuck->state == PEER_BLOCKING);
     }
     if (!stage->is_exactly_once) {
         json_add_number(row, "stuck_ms", stage->verdict.stuck_ms);

@@ -2,6 +2,7 @@
 #include "base/macros.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/node_internal.h"
+#include "node/monitor/programs/incidents_json.h"
 #include "shuffle/data_path/send.h"
 #include "tests/sim/expect.h"
 #include "tests/sim/groups/members.h"
@@ -726,5 +727,55 @@ TEST(wait_at_a_barrier_names_a_full_or_stuck_connection)
     world_run(s.w, OUTAGE_MS);
     expect_wait(s.on[1], SHUFFLE_WAIT_NETWORK_STUCK, "a wrong MTU");
     world_heal(s.w);
+    close_story(&s);
+}
+
+static void fail_run(struct story *s)
+{
+    form(s);
+    member_kill(s->on[NODES]);
+    for (uint64_t i = 1; i < NODES; i++) {
+        expect_failure(s->on[i], SOON_MS, "was lost");
+    }
+}
+
+static void expect_failed_runs(
+        const struct story *s, uint64_t after_ms, uint64_t count, bool is_failing)
+{
+    world_run(s->w, after_ms);
+    for (uint64_t i = 1; i <= NODES; i++) {
+        const struct node *n = world_node(s->w, i);
+
+        assert_int_equal(n->incidents.count, 1);
+        assert_int_equal(n->incidents.items[0].count, count);
+        assert_int_equal(node_is_failing_group(n, &n->incidents.items[0]), is_failing);
+    }
+}
+
+TEST(failed_run_counts_once_and_stays_open_until_another_run_starts)
+{
+    struct story s;
+
+    open_story(&s, NODES);
+    fail_run(&s);
+    expect_failed_runs(&s, 5000, 1, false);
+    expect_failed_runs(&s, 6000, 1, true);
+    form(&s);
+    expect_failed_runs(&s, 2000, 1, false);
+    close_story(&s);
+}
+
+TEST(three_failed_runs_are_a_loop_until_a_run_finishes)
+{
+    struct story s;
+
+    open_story(&s, NODES);
+    for (int run = 0; run < 3; run++) {
+        fail_run(&s);
+    }
+    form(&s);
+    expect_failed_runs(&s, 15000, 3, true);
+    finish(&s, SOON_MS);
+    expect_failed_runs(&s, 2000, 3, false);
     close_story(&s);
 }

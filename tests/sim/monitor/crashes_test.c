@@ -1,4 +1,4 @@
-/* Who counts a crash, and when a crash loop begins and ends. Node 1 observes, and all simulated
+/* Who counts a crash, and when it makes its stage fail. Node 1 observes, and all simulated
  * nodes have the same name unless a test renames them. */
 #include "node/monitor/programs/incidents_json.h"
 #include "tests/sim/node/requests.h"
@@ -88,6 +88,105 @@ static const char *expect_pipeline(struct world *w, const char *part)
 
     world_run(w, 3000);
     return expect_reply(w, program, 0, part);
+}
+
+static void expect_failing(struct world *w, uint64_t after_ms, bool is_failing)
+{
+    world_run(w, after_ms);
+    assert_int_equal(strstr(expect_pipeline(w, "peer_rows"), "\"failing\"") != NULL, is_failing);
+}
+
+TEST(crash_fails_its_stage_after_ten_seconds_until_a_peer_joins)
+{
+    struct world *w = begin_cluster(3);
+
+    run_peer(w, 2, true);
+    expect_failing(w, 5000, false);
+    expect_failing(w, 5000, true);
+    expect_failing(w, 5 * MINUTE_MS, true);
+    run_peer(w, 3, false);
+    expect_failing(w, 5000, false);
+    expect_pipeline(w, "\"state\":\"crashed\"");
+    story_end(w);
+}
+
+TEST(survivor_closes_a_crash_after_a_minute)
+{
+    struct world *w = begin_cluster(3);
+    struct library *survivor = open_peer(w, 3);
+
+    run_peer(w, 2, true);
+    expect_failing(w, 50000, true);
+    expect_failing(w, 12000, false);
+    library_close(survivor, false);
+    story_end(w);
+}
+
+TEST(survivor_that_ends_well_before_it_hears_of_a_crash_closes_it)
+{
+    struct world *w = begin_cluster(3);
+    struct library *survivor = open_peer(w, 3);
+
+    run_peer(w, 2, true);
+    assert_int_equal(world_node(w, 3)->incidents.count, 0);
+    library_close(survivor, false);
+    expect_failing(w, 15000, false);
+    story_end(w);
+}
+
+TEST(survivor_that_ends_just_after_several_crashes_does_not_close_them)
+{
+    struct world *w = begin_cluster(3);
+    struct library *survivor = open_peer(w, 3);
+    struct library *second = open_peer(w, 1);
+
+    run_peer(w, 2, true);
+    library_close(second, true);
+    world_run(w, 100);
+    library_close(survivor, false);
+    expect_failing(w, 15000, true);
+    story_end(w);
+}
+
+TEST(crash_of_a_program_that_was_asked_to_stop_is_closed)
+{
+    struct world *w = begin_cluster(2);
+
+    launch(w, 2);
+    run_peer(w, 2, true);
+    report(w, 2, STOPPED);
+    expect_crashes(w, 1, false);
+    expect_failing(w, 15000, false);
+    story_end(w);
+}
+
+TEST(crash_is_not_open_beside_a_release_that_cannot_close_it)
+{
+    struct world *w = begin_cluster(3);
+
+    world_set(w, 3, NODE_LEVEL_KEY, "12");
+    run_peer(w, 2, true);
+    expect_failing(w, 15000, false);
+    story_end(w);
+}
+
+TEST(successive_crashes_under_different_names_are_a_loop_until_a_good_run)
+{
+    static const char *const names[] = {"first", "second", "third"};
+    struct world *w = begin_cluster(2);
+
+    for (uint64_t run = 1; run <= 3; run++) {
+        end_node(w, 2, WORLD_STOP);
+        w->nodes[2]->settings.name = names[run - 1];
+        start_node(w, 2, 10 + run);
+        run_peer(w, 2, true);
+        expect_crashes(w, run, run == 3);
+    }
+    assert_true(exports(w, 1, "id=\"13\",name=\"third\"} 1\n"));
+    expect_pipeline(w, "as did the peers before it");
+    run_peer(w, 1, false);
+    expect_crashes(w, 3, false);
+    story_end(w);
 }
 
 TEST(failure_counts_once_whether_the_report_or_the_disconnect_comes_first)
@@ -224,9 +323,14 @@ TEST(replacement_with_another_name_ends_a_loop_but_a_bystander_does_not)
 TEST(copies_that_fail_together_on_one_host_are_no_loop)
 {
     struct world *w = begin_cluster(3);
+    struct library *copies[3];
 
-    for (uint64_t node = 1; node <= 3; node++) {
-        run_peer(w, node, true);
+    for (size_t i = 0; i < COUNT_OF(copies); i++) {
+        copies[i] = open_peer(w, i + 1);
+    }
+    for (size_t i = 0; i < COUNT_OF(copies); i++) {
+        library_close(copies[i], true);
+        world_run(w, 2000);
     }
     expect_crashes(w, 3, false);
     story_end(w);
