@@ -1,6 +1,8 @@
 # Alerts for Prometheus on the metrics of Weft nodes: list this file under `rule_files`.
 # They work at scrape intervals of up to a minute. Each waits for longer than it takes to restart a
 # node, so that a rolling restart fires none of them.
+# The severity is critical if work has stopped or records are lost, and otherwise warning.
+# docs/operate/alerts.md lists the first action for each alert, and shows how to group them.
 groups:
   - name: weft
     rules:
@@ -13,6 +15,7 @@ groups:
           max by (job, cluster, stage) (weft_stage_stuck_seconds) < 60 and
           max by (job, cluster, stage) (weft_stage_state{state="stalled"} offset 1m) == 1)
         for: 3m
+        labels: {severity: critical}
         annotations:
           summary: "Stage {{ $labels.stage }} is stalled; run `weft stages` to see why"
       # A program that keeps crashing makes its stage alternate between failing and stalled, so a
@@ -22,6 +25,7 @@ groups:
           max by (job, cluster, stage) (max_over_time(weft_stage_state{state="failing"}[2m])) == 1
           and max by (job, cluster, stage) (weft_stage_state{state=~"failing|stalled"}) == 1
         for: 3m
+        labels: {severity: critical}
         annotations:
           summary: >-
             A program of stage {{ $labels.stage }} has failed, or has set records aside; run
@@ -34,6 +38,7 @@ groups:
           max by (job, cluster, stage) (weft_stage_stuck_seconds) < 60 and
           max by (job, cluster, stage) (weft_stage_peer_stuck offset 1m))
         for: 3m
+        labels: {severity: warning}
         annotations:
           summary: >-
             The peer of {{ $labels.stage }} on node {{ $labels.id }} ({{ $labels.name }}) is
@@ -47,6 +52,7 @@ groups:
           unless max by (job, cluster, stage, name) (max_over_time(weft_crash_loop[10m])) == 0
           or on (job, cluster, stage)
           max by (job, cluster, stage) (max_over_time(weft_crash_loop[10m])) == 1
+        labels: {severity: critical}
         annotations:
           summary: >-
             The program{{ with $labels.stage }} of {{ . }}{{ end }}
@@ -55,12 +61,14 @@ groups:
       - alert: WeftNodeDown
         expr: up{job="weft"} == 0
         for: 2m
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not responding; check that its node is running"
       # A pod that cannot be scheduled is not a target, so its `up` is absent rather than 0.
       - alert: WeftNodesAbsent
         expr: absent(up{job="weft"})
         for: 3m
+        labels: {severity: critical}
         annotations:
           summary: >-
             Prometheus finds no Weft node; check that the pods are scheduled, and that the scrape
@@ -68,12 +76,14 @@ groups:
       - alert: WeftNodeNotActive
         expr: weft_node_healthy == 0
         for: 2m
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not healthy; run `weft health` there to see why"
       # Both sides of a network partition report healthy, even a side with a single node.
       - alert: WeftNodeAlone
         expr: weft_node_alone == 1
         for: 5m
+        labels: {severity: critical}
         annotations:
           summary: >-
             {{ $labels.instance }} sees no other live node; run `weft health` there to see which
@@ -81,6 +91,7 @@ groups:
       - alert: WeftMemberDead
         expr: max by (job, cluster, id, name) (weft_member_state{state="dead"})
         for: 1m
+        labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.id }} ({{ $labels.name }}) died and has not returned"
       # A suspended member is readmitted from time to time.
@@ -89,6 +100,7 @@ groups:
           max by (job, cluster, id, name) (
           max_over_time(weft_member_state{state="suspended"}[3m]))
         for: 4m
+        labels: {severity: warning}
         annotations:
           summary: >-
             Node {{ $labels.id }} ({{ $labels.name }}) is suspended, because it made checkpoints
@@ -101,6 +113,7 @@ groups:
           weft_stage_lost_records_total > 0 unless
           weft_stage_lost_records_total ==
           last_over_time(weft_stage_lost_records_total[1d] offset 5m)
+        labels: {severity: critical}
         annotations:
           summary: >-
             {{ printf "%.0f" $value }} records that {{ $labels.instance }} sent to
@@ -108,6 +121,7 @@ groups:
       - alert: WeftCheckpointsFail
         expr: weft_checkpoints_aborted_in_a_row >= 3
         for: 2m
+        labels: {severity: warning}
         annotations:
           summary: >-
             The last {{ $value }} checkpoints were aborted;
@@ -115,12 +129,14 @@ groups:
       - alert: WeftCommitsWait
         expr: max by (job, cluster, stage) (weft_commits_waiting)
         for: 5m
+        labels: {severity: critical}
         annotations:
           summary: "Stage {{ $labels.stage }} cannot commit; run `weft info` to see why"
       # This also fires while no stage has records to commit.
       - alert: WeftCommitTrouble
         expr: weft_commit_trouble == 1
         for: 2m
+        labels: {severity: critical}
         annotations:
           summary: >-
             {{ $labels.instance }} has a fault that affects exactly-once commits
@@ -128,11 +144,13 @@ groups:
       - alert: WeftZoneCritical
         expr: max by (job, cluster) (weft_zone_critical) == 1
         for: 15m
+        labels: {severity: warning}
         annotations:
           summary: The loss of one zone would stop all commits; run `weft members` to see which
       - alert: WeftDiskSlow
         expr: max by (job, instance) (weft_disk_slow or weft_stage_sink_slow) == 1
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: >-
             A slow disk at {{ $labels.instance }} can delay commits; run `weft health` there to
@@ -143,6 +161,7 @@ groups:
           weft_stage_backlog_age_seconds > 60 unless
           weft_stage_backlog_bytes < weft_stage_backlog_bytes offset 5m
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: >-
             Stage {{ $labels.stage }} is falling behind at {{ $labels.instance }}, where the oldest
@@ -156,6 +175,7 @@ groups:
           max by (job, cluster, stage) (weft_database_backlog_bytes) <
           max by (job, cluster, stage) (weft_database_backlog_bytes offset 5m)
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: >-
             The workers of stage {{ $labels.stage }} are falling behind, and the oldest batch has
@@ -163,6 +183,7 @@ groups:
       - alert: WeftKeysFailing
         expr: max by (job, cluster, stage) (weft_database_failing_keys) > 0
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: >-
             Stage {{ $labels.stage }} cannot process {{ $value }} of its keys; run
@@ -170,6 +191,7 @@ groups:
       - alert: WeftProgramFailing
         expr: weft_stage_failing == 1
         for: 2m
+        labels: {severity: warning}
         annotations:
           summary: >-
             A program of stage {{ $labels.stage }} at {{ $labels.instance }} keeps failing; run
@@ -178,6 +200,7 @@ groups:
         # New streams cannot use the last mebibyte, which is a large part of a small budget.
         expr: weft_record_memory_bytes / (weft_record_memory_limit_bytes - 2^20) > 0.8
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: >-
             {{ $labels.instance }} has used over 80% of its memory for records; either the sinks
@@ -189,6 +212,7 @@ groups:
           (rate(weft_loop_busy_seconds_total[5m]) + rate(weft_processor_pressure_seconds_total[5m])
           or rate(weft_loop_busy_seconds_total[5m])) > 0.9
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: >-
             {{ $labels.instance }} has been working or waiting for a processor over 90% of the

@@ -8,12 +8,15 @@ been scraped every 15 s, and every minute.
 import json
 import multiprocessing
 import os
+import pathlib
 import re
 import signal
 import socket
 import struct
 import subprocess
+import sys
 import tempfile
+import textwrap
 import threading
 import time
 import unittest
@@ -24,27 +27,32 @@ from support.cluster import CALL, LIMIT_S, ClusterTest, agree, wait_until
 from support.disks import slow_syncs
 from support.machine import needs
 from support.metrics import promtool
+from support.pages import saved_file
 from support.process import freeze
 from support.programs import Stories
 
 RULES = os.path.join(ROOT, "conf", "alerts.yml")
+MANUAL = "docs/operate/alerts.md"
 INTERVALS = (15, 60)  # of scrapes, in seconds of Prometheus
 # An alert has ended after this many minutes: one until the next scrape, one until the next
 # evaluation, and one to spare, because a scrape may have been under way.
 RESOLVED = 3
 CLIENTS = 4  # of a node whose loop is busy
+MEASURED_TIME = re.compile(r"_seconds_total$|_last_\w+_seconds$")  # These are compressed too.
 
 
 class Recording:
     """All that Prometheus would get of a cluster's nodes."""
 
-    def __init__(self, cluster, minute=1.0, ignored=("weft_stage_state", "weft_stage_failing")):
+    def __init__(self, cluster, minute=1.0, ignored=("weft_stage_state", "weft_stage_failing"),
+                 rules=RULES):
         """The nodes sample the states of stages only every five seconds, and keep the error of a
         source for a minute. Both would be many minutes here, so these metrics are ignored unless a
         test asks for them."""
         self.cluster = cluster
         self.minute = minute  # its length in seconds
-        with open(RULES, encoding="utf-8") as f:
+        self.rules = rules
+        with open(rules, encoding="utf-8") as f:
             self.names = set(re.findall(r"\bweft_\w+", f.read())) - set(ignored)
         self.undiscovered = set()  # the numbers of the nodes that are no longer targets
         self.start = time.monotonic()
@@ -68,7 +76,7 @@ class Recording:
         except OSError:
             return None
         return {(name, labels):
-                float(value) * (60 / self.minute if name.endswith("_seconds_total") else 1)
+                float(value) * (60 / self.minute if MEASURED_TIME.search(name) else 1)
                 for name, labels, value in re.findall(r"^(\w+)(?:\{(.*)\})? (\S+)$", text, re.M)
                 if name in self.names}
 
@@ -130,21 +138,20 @@ class Recording:
         for interval in INTERVALS:
             path = os.path.join(self.cluster.dir, f"rules-{interval}.json")
             with open(path, "w", encoding="utf-8") as f:
-                json.dump({"rule_files": [RULES], "evaluation_interval": f"{interval}s",
+                json.dump({"rule_files": [self.rules], "evaluation_interval": f"{interval}s",
                            "tests": [self.test(interval)]}, f)
             promtool("test", "rules", path)
 
 
 @needs("prometheus")
 class AlertRules(unittest.TestCase):
-    def test_each_is_documented_and_has_a_test(self):
-        with open(RULES, encoding="utf-8") as f:
-            alerts = re.findall(r"- alert: (\w+)", f.read())
-        self.assertGreater(len(alerts), 5)
-        for path in (os.path.join(ROOT, "docs/operate/monitoring.md"), __file__):
-            with open(path, encoding="utf-8") as f:
-                text = f.read()
-            self.assertEqual([alert for alert in alerts if alert not in text], [], path)
+    def test_each_is_documented_with_its_severity_and_has_a_test(self):
+        rules, manual, tests = (pathlib.Path(ROOT, path).read_text("utf-8")
+                                for path in (RULES, MANUAL, __file__))
+        severities = dict(re.findall(r"(?s)- alert: (\w+).*?severity: (\w+)", rules))
+        self.assertEqual(len(severities), rules.count("- alert:"))
+        self.assertEqual(dict(re.findall(r"(?m)^\| `(Weft\w+)` \| (\w+) \|", manual)), severities)
+        self.assertEqual([alert for alert in severities if alert not in tests], [])
 
     def check(self, series, has_other_node=True, **firing):
         """`series` has a value for each minute, and `firing` has the minutes in which each alert
@@ -435,6 +442,51 @@ class AlertsOfPrograms(Alerts):
         wait_for('state="stalled"} 0')
         recording.expect(3)
         recording.check()
+
+
+class AlertsOfJobs(Alerts):
+    """The manual's two alerts to adapt, on jobs in which Weft itself can find no fault."""
+
+    usual_seconds = 30
+
+    def run_job(self, ending, *alerts):
+        """Three peers align barriers until the first is told to stop. All then run `ending`."""
+        nodes = self.start(3)
+        code = textwrap.dedent(f"""
+            import select, sys, time, weft
+            peers = weft.connect().peers("count", align=True)
+            nodes = peers.list(3)
+            records = []
+            while b"stop" not in records:
+                time.sleep(0.1)
+                record = b"stop" if select.select([0], [], [], 0)[0] else b"work"
+                for node in nodes:
+                    peers.send_to(node, record)
+                peers.fan_out_barrier(nodes, 1)
+                records = [peers.recv().record for _ in 2 * nodes]
+                peers.resume()
+            {ending}""")
+        programs = [self.start_process([sys.executable, "-c", code],
+                                       {"WEFT_NODE_SOCKET": node.socket}, stdin=subprocess.PIPE)
+                    for node in nodes]
+        wait_until("all peers have aligned", lambda: all(
+            "weft_stage_last_alignment_seconds{" in ask(node, "GET", "/metrics").text
+            for node in nodes))
+        rules = self.path("job-alerts.yml", saved_file(MANUAL, "job-alerts.yml"))
+        recording = self.record(nodes, minute=0.7, rules=rules)
+        recording.expect(9)
+        programs[0].stdin.close()
+        recording.expect(16, *alerts)
+        recording.check()
+        return [program.poll() for program in programs]
+
+    def test_peers_that_all_block_in_recv_are_reported(self):
+        self.assertEqual(self.run_job("peers.recv()", "WeftJobStandsStill"), 3 * [None])
+
+    def test_peers_that_all_close_and_exit_with_an_error_are_reported(self):
+        codes = self.run_job("peers.close(); sys.exit(1)",
+                             "WeftJobLacksPeers", "WeftJobStandsStill")
+        self.assertEqual(codes, 3 * [1])
 
 
 class AlertsOfLoops(Alerts):
