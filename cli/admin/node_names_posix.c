@@ -8,6 +8,8 @@
 
 enum {
     NAMES_MS = 1000, /* A table is printed without names if the node takes longer to list them. */
+    /* A new member is not live before its first few heartbeats, but is not silent for this long. */
+    DEAD_SILENCE_MS = 2000,
 };
 
 static const struct request list_members = {.command = REQUEST_MEMBERS};
@@ -65,6 +67,30 @@ static void name_column(struct json_object *rows, const char *field, struct json
     }
 }
 
+static bool is_dead(struct json_object *member)
+{
+    if (json_flag(member, "live") || bytes_equal_text(json_text(member, "state"), "left")) {
+        return false;
+    }
+    return json_field(member, "last_heard_ms") == NULL ||
+           json_number(member, "last_heard_ms") >= DEAD_SILENCE_MS;
+}
+
+/* The programs of a dead node are missing from its stages, often without any other trace. */
+static void add_dead_nodes(struct json_object *shown, struct json_object *members)
+{
+    struct json_object *rows = json_add_array(shown, "dead_nodes");
+
+    for (size_t i = 0; i < json_count(members); i++) {
+        struct json_object *member = json_item(members, i);
+
+        if (json_text(member, "id").size > 0 && is_dead(member)) {
+            json_add_bytes(json_append_object(rows), "node", json_text(member, "id"));
+        }
+    }
+    name_column(rows, "node", members);
+}
+
 void cmd_show_with_names(show_view *view, struct bytes json, struct client *client)
 {
     struct columns_style style = cmd_style(stdout);
@@ -84,6 +110,9 @@ void cmd_show_with_names(show_view *view, struct bytes json, struct client *clie
     name_column(json_field(shown, "commits.names"), "node", members);
     for (size_t i = 0; i < json_count(stages); i++) {
         name_column(json_field(json_item(stages, i), "source_rows"), "node", members);
+    }
+    if (stages != NULL) {
+        add_dead_nodes(shown, members);
     }
     view(shown, &style, stdout);
     json_close(members);

@@ -361,6 +361,7 @@ static void put_notes(FILE *out, struct json_object *answer)
     struct json_object *unanswered = json_field(answer, "unanswered");
     struct json_object *faults = json_field(answer, "faults");
     struct json_object *crashed = json_field(answer, "crashed_programs");
+    struct json_object *dead = json_field(answer, "dead_nodes");
     bool has_notes = false;
 
     for (size_t i = 0; i < json_count(faults); i++) {
@@ -381,6 +382,11 @@ static void put_notes(FILE *out, struct json_object *answer)
             begin_note(out, &has_notes, json_text(stage, "name"));
             end_note(out, ": ", json_text(stage, "cause"));
         }
+    }
+    for (size_t i = 0; i < json_count(dead); i++) {
+        begin_note(out, &has_notes, bytes_text("node "));
+        columns_put_text(json_text(json_item(dead, i), "node"), out);
+        (void)fputs(" is dead\n", out);
     }
     if (json_count(unanswered) > 0) {
         begin_note(out, &has_notes, bytes_text(json_count(unanswered) == 1 ? "node " : "nodes "));
@@ -433,10 +439,21 @@ static void put_members(FILE *out, struct json_object *group, const struct colum
     columns_finish(&c, out);
 }
 
+static void put_group_state(struct columns *c, struct json_object *group)
+{
+    if (bytes_equal_text(json_text(group, "state"), "failing")) {
+        columns_coloured(c, bytes_text("failing"), COLUMNS_BAD);
+    } else if (json_number(group, "running") > 0) {
+        put_cell(c, json_text(group, "wait").size > 0 ? "waiting" : "running");
+    } else {
+        put_cell(c, json_number(group, "joining") > 0 ? "joining" : "ended");
+    }
+}
+
 static void put_groups(FILE *out, struct json_object *groups, const struct columns_style *style)
 {
-    static const struct column columns[] = {
-            {"GROUP", false, 0}, {"SIZE", true, 0}, {"RUNNING", true, 0}, {"JOINING", true, 0}};
+    static const struct column columns[] = {{"GROUP", false, 0}, {"SIZE", true, 0},
+            {"RUNNING", true, 0}, {"JOINING", true, 0}, {"STATE", false, 0}};
     struct columns c;
 
     columns_init(&c, columns, COUNT_OF(columns), style);
@@ -445,6 +462,7 @@ static void put_groups(FILE *out, struct json_object *groups, const struct colum
         put_number(&c, json_item(groups, i), "size", format_count, "?");
         put_number(&c, json_item(groups, i), "running", format_count, "?");
         put_number(&c, json_item(groups, i), "joining", format_count, "?");
+        put_group_state(&c, json_item(groups, i));
     }
     columns_finish(&c, out);
     for (size_t i = 0; i < json_count(groups); i++) {
@@ -456,6 +474,22 @@ static void put_groups(FILE *out, struct json_object *groups, const struct colum
             put_members(out, json_item(groups, i), style);
         }
     }
+}
+
+static void put_peers_heading(FILE *out, struct json_object *stage)
+{
+    char text[FORMAT_TEXT_BYTES];
+
+    (void)fputs("\nThe peers of ", out);
+    columns_put_text(json_text(stage, "name"), out);
+    if (json_field(stage, "last_read_ms") != NULL) {
+        (void)fprintf(out, "; last read %s", format_ago(json_number(stage, "last_read_ms"), text));
+    }
+    if (json_field(stage, "last_alignment_ms") != NULL) {
+        (void)fprintf(out, "; last alignment %s",
+                format_ago(json_number(stage, "last_alignment_ms"), text));
+    }
+    (void)fputc('\n', out);
 }
 
 /* Prints a row for each peer of the stage, and then the node's notes about them. */
@@ -489,7 +523,7 @@ static void put_peers(FILE *out, struct json_object *stage, const struct columns
         put_number(&c, peer, "lost_messages", format_count, "?");
         put_number(&c, peer, "alignment_ms", format_ms, "-");
     }
-    end_note(out, "\nThe peers of ", json_text(stage, "name"));
+    put_peers_heading(out, stage);
     columns_finish(&c, out);
     for (size_t i = 0; i < json_count(peers); i++) {
         struct bytes note = json_text(json_item(peers, i), "note");

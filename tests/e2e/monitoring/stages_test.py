@@ -197,6 +197,20 @@ class Healthy(StagesTest):
         self.assertRegex(text, r"(?m)^s .* \?$")
 
 
+class DeadNodes(StagesTest):
+    def test_dead_node_is_named_and_one_that_has_left_is_not(self):
+        one, two, three = self.start_nodes(3)
+        for node in one, two, three:
+            self.start(node.command("recv", "s", "--follow"))
+        self.await_stages(one, lambda s: s["sinks"] == 3, "s")
+        self.assertEqual(two.stop(), 0)
+        three.kill()
+        wait_until("the death is shown", lambda: "node 3 (n3) is dead" in self.text(one, "s"))
+        self.assertEqual(self.text(one).count("is dead"), 1)
+        agree([one, self.start_node(3)], (1, 3))
+        self.assertNotIn("is dead", self.text(one))
+
+
 class UnevenKeys(StagesTest):
     def run_job(self, vnodes, count):
         """Runs a named source on a cluster with this many vnodes, and then stops the cluster.

@@ -171,8 +171,8 @@ TEST(workers_are_shown_with_their_rates_and_threads)
     "\"groups\":[{\"name\":\"rank\",\"size\":3,\"running\":0,\"joining\":2,"                       \
     "\"wait\":\"waits for 1 member\"}]"
 #define GROUPS_SHOWN                                                                               \
-    "GROUP  SIZE  RUNNING  JOINING\n"                                                              \
-    "rank      3        0        2\n"                                                              \
+    "GROUP  SIZE  RUNNING  JOINING  STATE\n"                                                       \
+    "rank      3        0        2  joining\n"                                                     \
     "\n"                                                                                           \
     "rank: waits for 1 member\n"
 
@@ -180,6 +180,20 @@ TEST(groups_are_shown_with_what_they_wait_for)
 {
     expect_shown(stages_show_all, "{" GROUPS "}", GROUPS_SHOWN);
     expect_shown(stages_show_all, "{\"stages\":[{}]," GROUPS "}", "-\n\n" GROUPS_SHOWN);
+}
+
+TEST(group_without_members_is_failing_or_has_ended)
+{
+    expect_shown(stages_show_all, "{\"groups\":[{\"state\":\"failing\"}]}", "  failing\n");
+    expect_shown(stages_show_all, "{\"groups\":[{\"running\":0}]}", "  ended\n");
+}
+
+TEST(heading_of_the_peers_has_the_ages_that_are_known)
+{
+    expect_shown(stages_show_all, ANSWER(1, "\"peer_rows\":[{}]"), "The peers of s\n");
+    expect_shown(stages_show_all,
+            ANSWER(1, "\"peer_rows\":[{}],\"last_read_ms\":20,\"last_alignment_ms\":4100"),
+            "The peers of s; last read 20 ms ago; last alignment 4.1 s ago\n");
 }
 
 TEST(uneven_share_of_the_keys_is_explained)
