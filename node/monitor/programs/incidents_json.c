@@ -102,7 +102,7 @@ static bool is_below_level(const struct gossip_member *m, uint64_t level)
  * example after a rollback, a minute without another crash counts as a repair. */
 static bool seems_repaired_on_older_node(const struct node *n, const struct node_incident *crash)
 {
-    bool is_gone = !node_is_running(n, crash->node);
+    bool is_gone = crash->is_group || !node_is_running(n, crash->node);
 
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
@@ -498,7 +498,7 @@ static bool read_subject(struct node_incident *row, struct json_object *object)
     row->count = json_number(object, row->is_crash ? "crashes" : "lost");
     return bytes_to_u64(json_text(object, "origin"), &row->origin) &&
            bytes_to_u64(json_text(object, "run"), &row->run) &&
-           bytes_to_u64(json_text(object, "node"), &row->node) &&
+           bytes_to_u64(json_text(object, "node"), &row->node) && row->node != 0 &&
            node_incident_set_names(row, json_text(object, "stage"), json_text(object, "name"));
 }
 
