@@ -106,7 +106,15 @@ enum shuffle_peer_wait {
     SHUFFLE_PEER_WAIT_BARRIER = 4, /* An alignment lacks the barrier of the node `awaited`. */
     /* No barrier is missing, but only paused senders have messages left. */
     SHUFFLE_PEER_WAIT_RESUME = 5,
+    /* No barrier is missing, and the program has stopped receiving without resuming its senders.
+     * None of them has messages left. */
+    SHUFFLE_PEER_WAIT_ALIGNED = 6,
 };
+
+static inline bool shuffle_peer_owes_resume(uint64_t wait)
+{
+    return wait == SHUFFLE_PEER_WAIT_RESUME || wait == SHUFFLE_PEER_WAIT_ALIGNED;
+}
 
 /* PROGRESS tells the node what a handle's program has done. Older nodes would end the connection,
  * so the node invites these frames by sending one itself. */

@@ -142,6 +142,16 @@ static uint64_t find_missing_barrier(const struct peer_sink *sink)
     return sink->is_idle ? absent : 0;
 }
 
+/* A program that still tries to receive may expect a barrier from a peer that has never sent, so it
+ * owes a resume only if that holds back a message. */
+static uint8_t find_missing_resume(const struct peer_sink *sink)
+{
+    if (sink->inbox.queued_frames > 0) {
+        return SHUFFLE_PEER_WAIT_RESUME;
+    }
+    return sink->is_idle ? SHUFFLE_PEER_WAIT_NONE : SHUFFLE_PEER_WAIT_ALIGNED;
+}
+
 static struct shuffle_wire_progress describe_progress(const struct peer_sink *sink)
 {
     struct shuffle_wire_progress progress = sink->progress;
@@ -154,8 +164,8 @@ static struct shuffle_wire_progress describe_progress(const struct peer_sink *si
         progress.awaited = find_missing_barrier(sink);
         if (progress.awaited != 0) {
             progress.wait = SHUFFLE_PEER_WAIT_BARRIER;
-        } else if (sink->inbox.queued_frames > 0 && progress.wait == SHUFFLE_PEER_WAIT_NONE) {
-            progress.wait = SHUFFLE_PEER_WAIT_RESUME;
+        } else if (progress.wait == SHUFFLE_PEER_WAIT_NONE) {
+            progress.wait = find_missing_resume(sink);
         }
     }
     return progress;

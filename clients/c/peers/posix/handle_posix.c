@@ -280,7 +280,7 @@ struct weft_peers *weft_peers_open_with(const char *path, const char *stage, uns
     p->timer_ms = UINT64_MAX;
     io = peer_epoll_io(&p->sockets);
     peer_handle_init(&p->core, &io, stage, options);
-    p->core.sink.progress.process = (uint64_t)p->sockets.process;
+    p->core.sink.progress.process = siblings_process();
     rc = prepare_waiting(p);
     if (rc == 0) {
         rc = set_path(p, path);

@@ -1,6 +1,8 @@
 #include "clients/c/peers/posix/siblings_posix.h"
 
 #include <pthread.h>
+#include <sys/random.h>
+#include <unistd.h>
 
 #include "api/client_posix.h"
 #include "base/list.h"
@@ -9,7 +11,15 @@
 static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct sibling *list;
 static atomic_size_t list_length;
+static uint64_t process;
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
+
+static void choose_process(void)
+{
+    if (getrandom(&process, sizeof(process), GRND_NONBLOCK) != sizeof(process)) {
+        process = (uint64_t)getpid();
+    }
+}
 
 /* Empties the list in a forked child, which cannot use its parent's handles. */
 static void clear_list(void)
@@ -17,18 +27,31 @@ static void clear_list(void)
     (void)pthread_mutex_init(&list_mutex, NULL);
     list = NULL;
     list_length = 0;
+    choose_process();
 }
 
-static void prepare_for_forks(void)
+static void init_registry(void)
 {
+    choose_process();
     (void)pthread_atfork(NULL, NULL, clear_list);
+}
+
+static void ensure_registry(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, init_registry);
+}
+
+uint64_t siblings_process(void)
+{
+    ensure_registry();
+    return process;
 }
 
 void siblings_add(struct sibling *s)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-
-    (void)pthread_once(&once, prepare_for_forks);
+    ensure_registry();
     (void)pthread_mutex_lock(&list_mutex);
     s->next = list;
     list = s;

@@ -20,6 +20,10 @@ struct sibling {
     atomic_bool is_read; /* The owner has received from the handle. */
 };
 
+/* Returns a random number that identifies this process. Its id would not, because every container
+ * has a process 1. */
+uint64_t siblings_process(void);
+
 /* These register and unregister a handle. The caller must not hold the handle's lock. */
 void siblings_add(struct sibling *s);
 void siblings_remove(struct sibling *s);

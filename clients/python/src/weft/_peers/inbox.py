@@ -89,7 +89,7 @@ class Inbox:
         self.has_options = align or watch or pace
         self.first_window_bytes = 0  # The initial pacing window of a sender.
         self.receives = 0  # Counts the receive calls, except those that only read from `rest`.
-        self._is_idle = True  # The latest receive found no message.
+        self.is_idle = True  # The latest receive found no message.
         self._work_began_at: Optional[float] = None
         self._worked_s = 0.0
         self._cost = Cost()
@@ -155,11 +155,11 @@ class Inbox:
     def is_working(self) -> bool:
         """True if the latest receive has returned a record."""
         returned = len(self._batch) - length_hint(self.rest)
-        return not self._is_idle and returned > 0 and self._batch[returned - 1].kind == "record"
+        return not self.is_idle and returned > 0 and self._batch[returned - 1].kind == "record"
 
     def note_result(self, count: int, now: float) -> None:
         """Records whether the program is idle or working. Called before a receive returns."""
-        self._is_idle = not count
+        self.is_idle = not count
         self.was_starved |= not count
         if self.paces:
             self._work_began_at = now
@@ -406,4 +406,4 @@ class Inbox:
                 if node in peers:
                     return node
                 absent = node
-        return absent if self._is_idle else 0
+        return absent if self.is_idle else 0

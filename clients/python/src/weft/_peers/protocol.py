@@ -35,6 +35,8 @@ from .area import SHARED_QUEUE_BYTES, Area
 from .inbox import CREDIT_STEP_BYTES, Inbox, Queue
 from .pace import START_BYTES, WINDOW_MAX
 
+# Every container has a process 1, so a process is identified by its id and this random number.
+_PROCESS_SALT = int.from_bytes(os.urandom(8), "little")
 ABSENT_S = 3  # How long to wait for an absent peer before sends start to fail.
 CONNECT_S = 30  # How long a send waits for a live peer that does not answer.
 PACE_S = 2  # A pacing limit expires once it has blocked a send for this long without a renewal.
@@ -547,6 +549,9 @@ class PeerCore(Stream):
             return wire.WAIT_RECEIVER, 0
         if is_aligning and self.inbox.has_unread_data():
             return wire.WAIT_RESUME, 0
+        # A program that is still receiving may expect a barrier from a peer that has never sent.
+        if is_aligning and not self.inbox.is_idle:
+            return wire.WAIT_ALIGNED, 0
         return 0, 0
 
     def report_progress(self, repeats_wait: bool = False, is_all_read: bool = False) -> bool:
@@ -554,7 +559,7 @@ class PeerCore(Stream):
         (wait, awaited), (alignments, seconds) = self._find_wait(), self.inbox.alignments
         taken = self.acknowledged() if is_all_read else self.inbox.taken_records()
         progress = wire.PROGRESS_FIELDS.pack(taken, wait, awaited, alignments,
-                                             round(1000 * seconds), os.getpid())
+                                             round(1000 * seconds), _PROCESS_SALT ^ os.getpid())
         if self._progress is not None and (progress != self._progress or (wait and repeats_wait)):
             self.output += wire.frame(wire.PROGRESS, progress)
             self._progress = progress

@@ -33,7 +33,7 @@ NODE_LOST, SOURCE_LOST = 3, 5
 BARRIER, FINISH, FINAL = 0, 1, 2  # The kinds of MEET.
 WANT, OFFER, MAPPED, DECLINED, RECALL = range(5)  # The codes of an AREA frame.
 # What a peer is waiting for, in a PROGRESS frame.
-WAIT_OTHER_HANDLE, WAIT_PEERS, WAIT_RECEIVER, WAIT_BARRIER, WAIT_RESUME = 1, 2, 3, 4, 5
+WAIT_OTHER_HANDLE, WAIT_PEERS, WAIT_RECEIVER, WAIT_BARRIER, WAIT_RESUME, WAIT_ALIGNED = range(1, 7)
 
 # The flags of a GRANT frame.
 OWN_MARKS = 2  # With this flag, a source hears only of the epochs that commit something of it.
