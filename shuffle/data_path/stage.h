@@ -96,6 +96,9 @@ struct shuffle_stage {
     /* The number and total duration of the barrier alignments that local peers have reported. */
     uint64_t alignments;
     uint64_t aligned_ms;
+    uint64_t last_alignment_ms; /* When the latest of them was reported, or 0. */
+    uint64_t messages_read; /* The messages that the programs of local peers have read. */
+    uint64_t last_read_ms; /* When the latest of them was reported, or 0. */
 };
 
 /* Returns the stage with that name, or NULL if no local client has used it. */

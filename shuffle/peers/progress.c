@@ -1,5 +1,7 @@
 #include "shuffle/peers/progress.h"
 
+#include <string.h>
+
 #include "base/macros.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/peers/leave.h"
@@ -51,6 +53,12 @@ static void note_reading(
         update_rate(p, frame->taken, now_ms);
         p->taken_ms = now_ms;
         p->responsive_ms = now_ms;
+        sink->stage->messages_read += frame->taken - p->latest.taken;
+        sink->stage->last_read_ms = now_ms;
+        /* A report is up to a second old, so only messages older than that prove a backlog. */
+        if (frame->taken < p->delivered[0]) {
+            p->busy_ms = now_ms;
+        }
     }
     if (frame->wait == SHUFFLE_PEER_WAIT_NONE) {
         return;
@@ -95,13 +103,18 @@ static void note_waiting(
     struct shuffle_sink_progress *p = &sink->progress;
     uint64_t alignments = frame->alignments - p->latest.alignments;
     uint64_t aligned_ms = frame->aligned_ms - p->latest.aligned_ms;
+    bool is_same_wait =
+            frame->wait == p->latest.wait ||
+            (shuffle_peer_owes_resume(frame->wait) && shuffle_peer_owes_resume(p->latest.wait) &&
+                    frame->taken == p->latest.taken);
 
     if (alignments > 0) {
         p->alignment_ms = aligned_ms / alignments;
         sink->stage->alignments += alignments;
         sink->stage->aligned_ms += aligned_ms;
+        sink->stage->last_alignment_ms = now_ms;
     }
-    if (alignments > 0 || frame->wait != p->latest.wait || frame->awaited != p->latest.awaited) {
+    if (alignments > 0 || !is_same_wait || frame->awaited != p->latest.awaited) {
         p->wait_began_ms = now_ms;
     }
 }
@@ -148,9 +161,13 @@ void shuffle_progress_on_disconnect(const struct shuffle_sink *sink)
 
 void shuffle_progress_update(const struct shuffle_streams *st, struct shuffle_sink *sink)
 {
+    struct shuffle_sink_progress *p = &sink->progress;
+
     if (has_read_all(sink)) {
-        sink->progress.responsive_ms = st->now_ms;
+        p->responsive_ms = st->now_ms;
     }
+    memmove(p->delivered, p->delivered + 1, sizeof(p->delivered) - sizeof(p->delivered[0]));
+    p->delivered[COUNT_OF(p->delivered) - 1] = sink->output.delivered_records;
 }
 
 uint64_t shuffle_progress_silent_ms(const struct shuffle_sink *sink, uint64_t now_ms)
@@ -200,22 +217,27 @@ static bool waits_for_others(
     if (wait == SHUFFLE_PEER_WAIT_BARRIER) {
         return sink->progress.latest.awaited != st->options.id;
     }
-    return wait == SHUFFLE_PEER_WAIT_RECEIVER || wait == SHUFFLE_PEER_WAIT_PEERS;
+    if (wait == SHUFFLE_PEER_WAIT_RECEIVER) {
+        /* A handle also reports a flush that has waited for only a moment. */
+        return now_ms >= sink->stage->peer_sent_ms + STANDSTILL_MS;
+    }
+    return wait == SHUFFLE_PEER_WAIT_PEERS;
 }
 
 struct shuffle_process_progress shuffle_progress_of_process(
         const struct shuffle_streams *st, const struct shuffle_sink *sink, uint64_t now_ms)
 {
-    struct shuffle_process_progress process = {.moved_ms = 0};
+    struct shuffle_process_progress process = {
+            .moved_ms = moved_ms(sink), .worked_ms = moved_ms(sink)};
+    uint64_t number = sink->progress.latest.process;
 
     for (const struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
-        if (!shuffle_sink_is_handle(s) ||
-                s->progress.latest.process != sink->progress.latest.process) {
+        if (s == sink || number == 0 || s->progress.latest.process != number) {
             continue;
         }
-        process.moved_ms = MAX(process.moved_ms, shuffle_progress_read_ms(s));
-        process.moved_ms = MAX(process.moved_ms, s->stage->peer_sent_ms);
-        if (s != sink && waits_for_others(st, s, now_ms)) {
+        process.moved_ms = MAX(process.moved_ms, moved_ms(s));
+        process.worked_ms = MAX(process.worked_ms, s->progress.busy_ms);
+        if (waits_for_others(st, s, now_ms)) {
             process.waits_in = s->stage;
         }
     }

@@ -23,7 +23,8 @@ void shuffle_progress_on_flags(struct shuffle_sink *sink, uint32_t flags);
 /* Increments the stage's crash counter, unless the handle has disconnected on purpose. */
 void shuffle_progress_on_disconnect(const struct shuffle_sink *sink);
 
-/* Marks the program as responsive if it has no unread messages. Call this every second. */
+/* Marks the program as responsive if it has no unread messages, and notes how many have been
+ * delivered. Call this every second. */
 void shuffle_progress_update(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Returns how long the program has gone without reading while messages were available. */
@@ -41,11 +42,13 @@ bool shuffle_progress_is_blocked(const struct shuffle_sink *sink, uint64_t now_m
 
 struct shuffle_process_progress {
     uint64_t moved_ms; /* When the process last opened a stage, or read or sent a message. */
+    /* Like `moved_ms`, but another stage counts only when the process reads a backlog there. */
+    uint64_t worked_ms;
     const struct shuffle_stage *waits_in; /* Another stage in which it waits for peers, or NULL. */
 };
 
 /* Combines the progress of all handles in the process of this one. Libraries before release 0.12 do
- * not identify their process, so their handles on a node count as one process. */
+ * not identify their process, so each of their handles counts alone. */
 struct shuffle_process_progress shuffle_progress_of_process(
         const struct shuffle_streams *st, const struct shuffle_sink *sink, uint64_t now_ms);
 

@@ -20,6 +20,7 @@
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/sampling/sample_json.h"
+#include "shuffle/data_path/sink_state.h"
 #include "shuffle/link/info.h"
 
 enum {
@@ -451,7 +452,8 @@ static void put_stage_state(
     }
 }
 
-/* A failing group is exported like a stage, unless a stage has its name. An expired sample is not exported, because its states may have ended long ago. */
+/* A failing group is exported like a stage, unless a stage has its name. An expired sample is
+ * not exported, because its states may have ended long ago. */
 static void put_stage_states(struct writer *w, const struct node *n)
 {
     const struct sample *sample = n->sampling.latest;
@@ -541,6 +543,54 @@ static void put_crashes(struct writer *w, const struct node *n)
     put_crash_rows(w, n, false);
     put_family(w, "crash_loop", "1 while the program on the node with this name keeps crashing.");
     put_crash_rows(w, n, true);
+}
+
+static bool has_peer(const struct shuffle_stage *stage)
+{
+    return stage->sink != NULL && shuffle_sink_is_handle(stage->sink);
+}
+
+/* The series of a stage remain after its peer has gone, so that an alert can notice that. */
+static bool has_had_peer(const struct shuffle_stage *stage)
+{
+    return stage->peer_run.opened_ms != 0;
+}
+
+static void put_peer_facts(struct writer *w, const struct node *n)
+{
+    const struct shuffle_stage *first = n->streams.stages;
+
+    put_family(w, "stage_peers", "1 if this node has a peer of the stage, and otherwise 0.");
+    for (const struct shuffle_stage *s = first; s != NULL; s = s->next) {
+        if (has_had_peer(s)) {
+            put(w, "weft_stage_peers{stage=\"%s\"} %d\n", s->name, has_peer(s));
+        }
+    }
+    put_family(w, "stage_messages_read_total", "Messages that the local peer's program has read.");
+    for (const struct shuffle_stage *s = first; s != NULL; s = s->next) {
+        if (has_had_peer(s)) {
+            put(w, "weft_stage_messages_read_total{stage=\"%s\"} %" PRIu64 "\n", s->name,
+                    s->messages_read);
+        }
+    }
+    put_family(w, "stage_last_read_seconds",
+            "Time since a local peer last read a message, or opened the stage if none was read.");
+    for (const struct shuffle_stage *s = first; s != NULL; s = s->next) {
+        uint64_t read_ms = s->last_read_ms != 0 ? s->last_read_ms : s->peer_run.opened_ms;
+
+        if (has_had_peer(s)) {
+            put(w, "weft_stage_last_read_seconds{stage=\"%s\"} %.3f\n", s->name,
+                    (double)(n->now_ms - read_ms) / 1e3);
+        }
+    }
+    put_family(
+            w, "stage_last_alignment_seconds", "Time since a local peer last ended an alignment.");
+    for (const struct shuffle_stage *s = first; s != NULL; s = s->next) {
+        if (s->last_alignment_ms != 0) {
+            put(w, "weft_stage_last_alignment_seconds{stage=\"%s\"} %.3f\n", s->name,
+                    (double)(n->now_ms - s->last_alignment_ms) / 1e3);
+        }
+    }
 }
 
 static void put_alignments(struct writer *w, const struct node *n)
@@ -729,6 +779,7 @@ char *node_metrics(const struct node *n)
         put_stuck_peers(&w, n);
         put_stuck_times(&w, n);
         put_crashes(&w, n);
+        put_peer_facts(&w, n);
         put_alignments(&w, n);
         put_groups(&w, n);
         put_commits(&w, n);

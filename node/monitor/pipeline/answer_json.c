@@ -220,6 +220,10 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
     left_out += add_sinks(json_add_array(object, "sink_rows"), n, stage, limit);
     left_out += add_sources(json_add_array(object, "source_rows"), n, view, stage, limit);
     if (stage->peers_count > 0) {
+        json_add_number_or_null(
+                object, "last_read_ms", stage->last_read_ms != ROW_UNKNOWN, stage->last_read_ms);
+        json_add_number_or_null(object, "last_alignment_ms",
+                stage->last_alignment_ms != ROW_UNKNOWN, stage->last_alignment_ms);
         left_out += pipeline_peers_answer(json_add_array(object, "peer_rows"), n, stage, limit);
     }
     json_add_number(object, "rows_left_out", left_out);

@@ -40,6 +40,19 @@ static bool is_unresponsive(const struct pipeline_peer *peer)
     return peer->held_ms > 0 || (peer->quiet_ms >= PIPELINE_LONG_WAIT_MS && peer->waits_in == NULL);
 }
 
+/* Returns how long no peer of the stage has made progress, or UINT64_MAX if none is attached. */
+static uint64_t stage_quiet_ms(const struct pipeline_stage *stage)
+{
+    uint64_t quiet_ms = UINT64_MAX;
+
+    for (size_t i = 0; i < stage->peers_count; i++) {
+        if (stage->peers[i].is_attached) {
+            quiet_ms = MIN(quiet_ms, stage->peers[i].quiet_ms);
+        }
+    }
+    return quiet_ms;
+}
+
 /* --- chains of waits --- */
 
 static uint64_t waited_ms(const struct pipeline_peer *peer)
@@ -58,6 +71,37 @@ static struct link wait_of(const struct pipeline_stage *stage, const struct pipe
         return (struct link){stage, pipeline_find_peer(stage, peer->receiver), NEED_CREDIT, 0};
     }
     return (struct link){.peer = NULL};
+}
+
+/* Lets the peer's progress count in the other stages of its process. */
+static void share_progress(const struct pipeline_view *view, const struct pipeline_peer *peer)
+{
+    if (peer == NULL || peer->process == 0) {
+        return;
+    }
+    for (size_t i = 0; i < view->stages_count; i++) {
+        struct pipeline_peer *sibling = pipeline_find_peer(view->stages[i], peer->node);
+
+        if (sibling != NULL && sibling->process == peer->process) {
+            sibling->quiet_ms = MIN(sibling->quiet_ms, peer->quiet_ms);
+        }
+    }
+}
+
+/* Shares the progress of the peers that are awaited, or that are held back by a slower peer. A
+ * brief wait does not count, because even a heartbeat causes one. */
+static void share_real_work(const struct pipeline_view *view, const struct pipeline_stage *stage)
+{
+    for (size_t i = 0; i < stage->peers_count; i++) {
+        const struct pipeline_peer *peer = &stage->peers[i];
+
+        if (MAX(peer->awaited_percent, peer->waiting_percent) >= SLOW_PERCENT) {
+            share_progress(view, peer);
+        }
+        if (peer->progress.wait_ms >= REPORT_DELAY_MS) {
+            share_progress(view, wait_of(stage, peer).peer);
+        }
+    }
 }
 
 /* Returns what the awaited peer is itself waiting for, in any stage. */
@@ -218,12 +262,45 @@ static void find_stall(struct pipeline_stage *stage)
     }
 }
 
+/* A wait for more peers, or for a `resume` that holds back no message, is a stall only while
+ * nothing moves in the whole stage. */
+static void find_standstill(struct pipeline_stage *stage)
+{
+    uint64_t quiet_ms = stage_quiet_ms(stage);
+
+    if (stage->wait.duration_ms >= PIPELINE_LONG_WAIT_MS || stage->congestion[0] != '\0') {
+        return;
+    }
+    for (size_t i = 0; i < stage->peers_count; i++) {
+        struct pipeline_peer *peer = &stage->peers[i];
+        uint64_t duration_ms = MIN(waited_ms(peer), quiet_ms);
+        bool is_longest = duration_ms > stage->wait.duration_ms;
+
+        if (duration_ms < PIPELINE_LONG_WAIT_MS) {
+            continue;
+        }
+        if (peer->wait == SHUFFLE_PEER_WAIT_ALIGNED) {
+            peer->late_ms = MAX(peer->late_ms, duration_ms);
+            if (is_longest) {
+                blame(stage, (struct stall){{stage, peer, NEED_RESUME, duration_ms}, peer->node});
+            }
+        } else if (peer->wait == SHUFFLE_PEER_WAIT_PEERS && is_longest) {
+            stage->wait = (struct pipeline_wait){.node = peer->node,
+                    .duration_ms = duration_ms,
+                    .reason.code = SHUFFLE_WAIT_MORE_SINKS};
+            (void)snprintf(stage->wait.text, sizeof(stage->wait.text),
+                    "waiting until the stage has %" PRIu64 " peers", peer->progress.awaited);
+        }
+    }
+}
+
 /* --- states and the verdict --- */
 
 static bool is_waiting(const struct pipeline_peer *peer)
 {
     bool awaits_itself =
-            peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->progress.awaited == peer->node;
+            peer->wait == SHUFFLE_PEER_WAIT_ALIGNED ||
+            (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->progress.awaited == peer->node);
 
     if (peer->waiting_percent >= SLOW_PERCENT) {
         return true;
@@ -326,6 +403,17 @@ static bool is_stuck(const struct pipeline_peer *peer)
     return peer->state == PEER_UNRESPONSIVE || peer->state == PEER_BLOCKING;
 }
 
+/* Returns how long the stuck peer, or else the whole stage, has done nothing to end a stall. */
+static uint64_t still_ms(const struct pipeline_stage *stage, const struct pipeline_peer *stuck)
+{
+    uint64_t duration_ms = stage_quiet_ms(stage);
+
+    if (stuck != NULL) {
+        duration_ms = stuck->held_ms > 0 ? stuck->read_ms : stuck->quiet_ms;
+    }
+    return duration_ms == UINT64_MAX ? 0 : duration_ms;
+}
+
 static struct pipeline_verdict judge(const struct pipeline_stage *stage)
 {
     const struct pipeline_peer *cause = pipeline_find_peer(stage, stage->wait.reason.node);
@@ -346,15 +434,20 @@ static struct pipeline_verdict judge(const struct pipeline_stage *stage)
         verdict.named = failed;
         verdict.is_failing = true;
     }
+    verdict.still_ms = still_ms(stage, verdict.stuck);
     return verdict;
 }
 
 void pipeline_peers_complete(struct pipeline_view *view, const struct node *n)
 {
     pipeline_add_incidents(view, n);
+    for (size_t i = 0; i < view->stages_count; i++) {
+        share_real_work(view, view->stages[i]);
+    }
     /* A chain can end in another stage, so all stalls must be known before any state is set. */
     for (size_t i = 0; i < view->stages_count; i++) {
         find_stall(view->stages[i]);
+        find_standstill(view->stages[i]);
     }
     for (size_t i = 0; i < view->stages_count; i++) {
         set_states(view, n, view->stages[i]);

@@ -4,11 +4,16 @@
  * 1. A stage is stalled if somebody has waited five seconds for credit or a barrier, and the chain
  *    of waits leads to no program that makes progress. The chain can pass through other stages. It
  *    ends at a program, at an absent peer, or in a cycle.
- * 2. A wait for a barrier is excused by any message that the awaited process reads or sends. A wait
- *    for credit is excused only if that process reads the same stage, and a forgotten `resume` is
- *    never excused. Activity elsewhere therefore cannot hide these deadlocks.
- * 3. A program that makes progress is at worst slow.
- * 4. A crash loop (peer_incidents.h) makes the stage fail.
+ * 2. A peer makes progress when it reads or sends a message of its stage. Its work in another stage
+ *    counts only if its process is awaited or held back there, or reads a backlog there, so a
+ *    heartbeat cannot hide a hang.
+ * 3. A wait for a barrier is excused by any progress of the awaited peer. A wait for credit is
+ *    excused only if that peer reads the same stage. A forgotten `resume` that holds back messages
+ *    is never excused.
+ * 4. A wait for more peers, or for any other `resume`, stalls the stage if none of its peers has
+ *    made progress for five seconds.
+ * 5. A program that makes progress is at worst slow.
+ * 6. An open crash or a crash loop (incidents_json.h) makes the stage fail.
  *
  * A sender receives credit in large steps, so it cannot tell a slow receiver from a stuck one. The
  * receiver's progress reports therefore take precedence over the wait that the sender reports. A

@@ -60,6 +60,13 @@ static void write_progress(
     json_add_number(row, "wait_ms", n->now_ms - p->wait_began_ms);
     json_add_number(row, "alignments", p->latest.alignments);
     json_add_number(row, "alignment_ms", p->alignment_ms);
+    json_add_digits(row, "process", p->latest.process);
+    if (sink->stage->last_read_ms != 0) {
+        json_add_number(row, "last_read_ms", n->now_ms - sink->stage->last_read_ms);
+    }
+    if (sink->stage->last_alignment_ms != 0) {
+        json_add_number(row, "last_alignment_ms", n->now_ms - sink->stage->last_alignment_ms);
+    }
 }
 
 /* Waits for barriers concern peers to which this node may have no stream. */
@@ -89,6 +96,7 @@ static void write_peer(
     json_add_number(peer, "silent_ms", shuffle_progress_silent_ms(sink, n->now_ms));
     json_add_number(peer, "read_ms", n->now_ms - shuffle_progress_read_ms(sink));
     json_add_number(peer, "quiet_ms", n->now_ms - process.moved_ms);
+    json_add_number(peer, "worked_ms", n->now_ms - process.worked_ms);
     if (process.waits_in != NULL) {
         json_add_text(peer, "waits_in", process.waits_in->name);
     }
@@ -188,8 +196,10 @@ static void read_progress(struct pipeline_peer *peer, struct json_object *own)
     peer->wait = json_number(own, "wait");
     peer->silent_ms = json_number(own, "silent_ms");
     peer->read_ms = json_number(own, "read_ms");
-    peer->quiet_ms = json_number(own, "quiet_ms");
+    (void)bytes_to_u64(json_text(own, "process"), &peer->process);
     if (json_field(own, "quiet_ms") != NULL) {
+        /* Release 0.12 has only `quiet_ms`, which counts any work in other stages. */
+        peer->quiet_ms = MAX(json_number(own, "quiet_ms"), json_number(own, "worked_ms"));
         return;
     }
     /* A node before release 0.12 reports only whether its peer is reading. */
@@ -199,6 +209,13 @@ static void read_progress(struct pipeline_peer *peer, struct json_object *own)
         peer->read_ms = UINT64_MAX;
     }
     peer->quiet_ms = peer->read_ms;
+}
+
+static void keep_smallest(uint64_t *smallest, struct json_object *row, const char *field)
+{
+    if (json_field(row, field) != NULL) {
+        *smallest = MIN(*smallest, json_number(row, field));
+    }
 }
 
 void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stage,
@@ -213,6 +230,10 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
     if (own == NULL) {
         return;
     }
+    /* Release 0.12 has only `read_ms`, which also counts the opening of the stage. */
+    keep_smallest(&stage->last_read_ms, own,
+            json_field(own, "worked_ms") != NULL ? "last_read_ms" : "read_ms");
+    keep_smallest(&stage->last_alignment_ms, own, "last_alignment_ms");
     receiver = read_credit_wait(view, stage, row);
     if (json_number(own, "wait") == SHUFFLE_PEER_WAIT_BARRIER) {
         (void)peer_in(view, stage, own, "awaited"); /* An absent peer has no other report. */
@@ -294,7 +315,7 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     } else if (peer->state == PEER_UNRESPONSIVE) {
         (void)error_set(
                 note, 0, "has not read its messages for %s", format_ms(peer->silent_ms, time));
-    } else if (peer->state == PEER_BLOCKING && peer->wait == SHUFFLE_PEER_WAIT_RESUME) {
+    } else if (peer->state == PEER_BLOCKING && shuffle_peer_owes_resume(peer->wait)) {
         (void)error_set(note, 0, "has not resumed its paused senders for %s",
                 format_ms(peer->late_ms, time));
     } else if (peer->late_ms > 0) {

@@ -107,6 +107,8 @@ struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct by
     }
     stage = xcalloc(1, sizeof(*stage));
     memcpy(stage->name, name.data, name.size);
+    stage->last_read_ms = ROW_UNKNOWN;
+    stage->last_alignment_ms = ROW_UNKNOWN;
     row_fill(request_report_fields, ROW_TOTAL | ROW_WORK, &stage->reported, ROW_UNKNOWN);
     array_insert(view->stages, &view->stages_count, at, sizeof(*view->stages));
     view->stages[at] = stage;

@@ -101,7 +101,8 @@ struct pipeline_peer {
     uint64_t received;
     uint64_t silent_ms; /* How long the peer has left its delivered messages unread. */
     uint64_t read_ms; /* How long ago it last read a message of this stage. */
-    uint64_t quiet_ms; /* How long ago its process last read or sent a message in any stage. */
+    uint64_t quiet_ms; /* How long ago it last made progress, as peer_states.h defines that. */
+    uint64_t process; /* The same for the peers of one process on a node, or 0 if it is unknown. */
     uint64_t receiver; /* The node for whose credit it is waiting, or 0. */
     const struct pipeline_stage *waits_in; /* Another stage in which its process waits, or NULL. */
     bool has_sender;
@@ -139,6 +140,9 @@ struct pipeline_verdict {
     bool is_failing; /* The named peer has crashed, and that crash is open or part of a loop. */
     const struct pipeline_peer *stuck; /* A peer that is unresponsive or blocking, or NULL. */
     uint64_t stuck_ms; /* How long the stall, or the silence of that peer, has lasted. */
+    /* How long the cause has stood still, or 0 if that is unknown. A stall that was seen within
+     * this time is the present one. */
+    uint64_t still_ms;
 };
 
 struct pipeline_stage {
@@ -171,6 +175,9 @@ struct pipeline_stage {
     struct pipeline_peer *peers; /* Sorted by node. */
     size_t peers_count;
     struct pipeline_verdict verdict;
+    /* The smallest ages among the peers, or ROW_UNKNOWN. */
+    uint64_t last_read_ms;
+    uint64_t last_alignment_ms;
     uint64_t rows_left_out;
 };
 

@@ -52,7 +52,24 @@ static struct bytes cut_cause(struct bytes cause)
 
 /* --- writing --- */
 
-static void write_peers(struct json_object *row, const struct pipeline_stage *stage)
+/* The age of a stall must not fall when its longest waiter leaves, so it continues from the
+ * previous sample, as far as its cause has stood still since then. */
+static uint64_t stall_age_ms(const struct node *n, const struct pipeline_stage *stage)
+{
+    const struct sample *previous = n->sampling.latest;
+    const struct sample_stage *before = sample_find(previous, stage->name);
+    const struct pipeline_verdict *verdict = &stage->verdict;
+    uint64_t continued_ms;
+
+    if (verdict->stuck_ms == 0 || before == NULL || row_known_or_zero(before->stuck_ms) == 0) {
+        return verdict->stuck_ms;
+    }
+    continued_ms = before->stuck_ms + (n->now_ms - previous->taken_ms);
+    return MAX(verdict->stuck_ms, MIN(continued_ms, verdict->still_ms));
+}
+
+static void write_peers(
+        struct json_object *row, const struct node *n, const struct pipeline_stage *stage)
 {
     const struct pipeline_peer *stuck = stage->verdict.stuck;
     uint64_t wait_percent = 0;
@@ -71,7 +88,7 @@ static void write_peers(struct json_object *row, const struct pipeline_stage *st
         json_add_flag(row, "is_peer_blocking", stuck->state == PEER_BLOCKING);
     }
     if (!stage->is_exactly_once) {
-        json_add_number(row, "stuck_ms", stage->verdict.stuck_ms);
+        json_add_number(row, "stuck_ms", stall_age_ms(n, stage));
     }
     json_add_number(row, "wait_percent", wait_percent);
     if (has_aligned) {
@@ -97,7 +114,7 @@ static struct json_object *write_stage(const struct node *n, const struct pipeli
         json_add_bytes(row, "cause", cut_cause(bytes_text(diagnosis->cause)));
     }
     if (stage->peers_count > 0) {
-        write_peers(row, stage);
+        write_peers(row, n, stage);
     }
     json_add_digits(row, "counters_id", stage->counters_id);
     json_add_number(row, "records_in", stage->total.records_in);

@@ -85,7 +85,7 @@ class Waits(ClusterTest, Handles):
 
         wait_until("all waits are shown", lambda: shown(nodes[1], "state") == {
             "c-list": ["waiting"], "c-paused": ["blocking"], self.stage(): ["waiting"],
-            "idle": ["running", "running"]})
+            "idle": ["blocking", "running"]})
         idle[0].resume()
         wait_until("the alignment is counted", lambda:
                    'weft_stage_alignment_seconds_count{stage="idle"} 1\n' in metrics(nodes[0]))
@@ -95,6 +95,30 @@ class Waits(ClusterTest, Handles):
                    lambda: shown(nodes[1], "state")[self.stage()][0] == "unresponsive")
         wait_until("the culprit is exported", lambda:
                    'stage="c-paused",id="1",name="n1",state="blocking"} 1' in metrics(nodes[0]))
+
+
+class Facts(ClusterTest):
+    def test_reads_and_alignments_are_reported_and_outlast_the_peer(self):
+        node, = self.cluster.start(1)
+
+        def ages():
+            stage, = node.json("stages")["stages"]
+            return stage["last_read_ms"], stage["last_alignment_ms"]
+
+        with weft.connect(node.socket).peers("job", LIMIT_S, align=True) as peers:
+            peers.send_to(1, b"read")
+            peers.fan_out_barrier([1], 1)
+            peers.send_to(1, b"unread")
+            self.assertEqual(ages(), (None, None))
+            self.assertIn('weft_stage_peers{stage="job"} 1\n', metrics(node))
+            self.assertNotIn("weft_stage_last_alignment_seconds{", metrics(node))
+            self.assertEqual([peers.recv().kind for _ in range(2)], ["record", "barrier"])
+            peers.resume()
+            wait_until("both ages are known", lambda: None not in ages())
+            self.assertIn('weft_stage_messages_read_total{stage="job"} 2\n', metrics(node))
+        wait_until("the peer has gone", lambda: 'weft_stage_peers{stage="job"} 0' in metrics(node))
+        for name in "read", "alignment":
+            self.assertIn(f'weft_stage_last_{name}_seconds{{stage="job"}}', metrics(node))
 
 
 class Chains(ClusterTest):
