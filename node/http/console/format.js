@@ -30,6 +30,8 @@ const age = orUnknown((ms) => {
   return `${Math.floor(seconds / 3600)} h`;
 });
 
+const clock = (time) => new Date(time).toLocaleTimeString("en-GB");
+
 const size = orUnknown((bytes) => {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));

@@ -2,24 +2,40 @@
 
 // Members wait for each other in every round, so only a longer wait is a warning.
 const GROUP_LONG_WAIT_MS = 5000;
+const GROUP_TONES = {running: "good", failing: "bad"};
 
 /* A node of release 0.8 does not report the length of a wait. */
 const hasLongWait = (group) =>
   group.wait !== null && (group.wait_ms === null || group.wait_ms >= GROUP_LONG_WAIT_MS);
 
+const isFailing = (group) => group.state === "failing";
+
+function groupState(group) {
+  if (isFailing(group)) return "failing";
+  if (group.running > 0) return group.wait === null ? "running" : "waiting";
+  return group.joining > 0 ? "joining" : "ended";
+}
+
 const groupWaitText = (group) =>
   group.wait_ms === null ? group.wait : `For ${age(group.wait_ms)}, ${group.wait}`;
 
-const groupProblems = () => latest.pipeline.groups.filter(hasLongWait)
-  .map((group) => ({tone: "warn", text: groupWaitText(group)}));
+const failureText = (group) =>
+  `${plural(group.crashes, "run")} failed, most recently ${age(group.crashed_ms)} ago`;
+
+/* The node lists the cause of a failing group among its faults. */
+const groupProblems = () => latest.pipeline.groups.flatMap((group) => [
+  hasLongWait(group) && {tone: "warn", text: groupWaitText(group)},
+  !isFailing(group) && hasNewCrash(group) &&
+    {tone: "warn", text: `In group ${group.name}, ${failureText(group)}`}].filter(Boolean));
 
 function groupCard(group) {
   const stateBadge = (state) =>
-    badge(state === "running" ? "good" : hasLongWait(group) ? "warn" : "none", state);
-  const state = group.running === 0 ? "joining" : group.wait === null ? "running" : "waiting";
+    badge(GROUP_TONES[state] ?? (hasLongWait(group) ? "warn" : "none"), state);
   return make("div", "card group",
-    make("div", "split", make("h3", "", group.name, " ", stateBadge(state)),
-      make("span", "label", `${group.running + group.joining} of ${plural(group.size, "member")}`)),
+    make("div", "split", make("h3", "", group.name, " ", stateBadge(groupState(group))),
+      make("span", "label", group.size === 0 ? "no members"
+        : `${group.running + group.joining} of ${plural(group.size, "member")}`)),
+    group.crashes > 0 && make("div", "label", failureText(group)),
     group.wait !== null && make("div", "", groupWaitText(group)),
     make("div", "scroll", fill(make("table"),
       [["Node", ""], ["State", ""], ["Rank", "number"], ["Latest barrier", "number"]],
@@ -28,7 +44,8 @@ function groupCard(group) {
 }
 
 function showGroups() {
-  const groups = [...latest.pipeline.groups].sort(byName);
+  const groups = [...latest.pipeline.groups]
+    .sort((a, b) => isFailing(b) - isFailing(a) || byName(a, b));
   showSection("groups", groups.length > 0);
   update(at("groups"), ...groups.map(groupCard));
 }

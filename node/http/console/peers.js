@@ -1,12 +1,19 @@
 /* The section of peers, and their lines in the banner. */
 
 const RECENT_LOSS_MS = 60000;
-const GONE_PEERS_MAX = 5;
+// An open crash makes its stage fail after ten seconds. Until then, the banner itself must warn.
+const NEW_CRASH_MS = 12000;
+const EXITED_PEERS_MAX = 5;
+const EXITED_NOTES_MAX = 3;
 const PEER_TONES = {running: "good", slow: "warn", unresponsive: "bad", blocking: "bad",
   crashed: "bad", unknown: "warn"};
 
 const peersOf = (stage) => stage.peer_rows ?? [];
 const hasExited = (peer) => ["gone", "crashed"].includes(peer.state);
+const exitAgeMs = (peer) => peer.crashed_ms ?? peer.lost_ms ?? 0;
+const latestFirst = (rows) => [...rows].sort((a, b) => exitAgeMs(a) - exitAgeMs(b));
+const presentPeers = (stage) => peersOf(stage).filter((peer) => !hasExited(peer));
+const exitedPeers = (stage) => latestFirst(peersOf(stage).filter(hasExited));
 const attachedPeers = (stage) => peersOf(stage).filter((peer) => peer.generation !== null);
 
 /* Each attached peer also counts as one source and one sink of its stage. */
@@ -14,19 +21,28 @@ const hasOnlyPeers = (stage) => peersOf(stage).length > 0 && stage.mode === "at-
   Math.max(stage.sources, stage.sinks) <= attachedPeers(stage).length;
 
 const hasRecentLoss = (peer) => (peer.lost_ms ?? Infinity) < RECENT_LOSS_MS;
+const hasNewCrash = (row) => (row.crashed_ms ?? Infinity) < NEW_CRASH_MS;
 const isUnresponsive = (peer) => peer.state === "unresponsive";
 const lossText = (peer) =>
   `the peer on ${nameOf(peer.node, peer.name)} has lost ${plural(peer.lost_messages, "message")}`;
 
+const peerTone = (peer) => isUnresponsive(peer) || hasRecentLoss(peer) ||
+  (peer.state === "crashed" && hasNewCrash(peer)) ? "warn" : "none";
+
 /* The stage's state judges stalls and crashes, so most notes are mere remarks. */
-const peerProblems = () => latest.pipeline.stages.flatMap((stage) =>
-  peersOf(stage).filter((peer) => peer.note !== null || hasRecentLoss(peer)).map((peer) => ({
-    tone: isUnresponsive(peer) || hasRecentLoss(peer) ? "warn" : "none",
-    text: `In ${stage.name}, ${peer.note ?? lossText(peer)}`, note: peer.note})));
+function peerProblems(stage) {
+  const hasNews = (peer) => peer.note !== null || hasRecentLoss(peer);
+  const exited = exitedPeers(stage).filter(hasNews)
+    .filter((peer, i) => i < EXITED_NOTES_MAX || hasRecentLoss(peer));
+  return [...exited, ...presentPeers(stage).filter(hasNews)].map((peer) => ({tone: peerTone(peer),
+    text: `In ${stage.name}, ${peer.note ?? lossText(peer)}`, note: peer.note}));
+}
 
 /* These programs have crashed before they opened a stage. */
-const programProblems = () => (latest.pipeline.crashed_programs ?? []).map((program) =>
-  ({tone: program.is_crash_loop ? "bad" : "none", text: program.note}));
+const programProblems = () => latestFirst(latest.pipeline.crashed_programs ?? [])
+  .filter((program, i) => i < EXITED_NOTES_MAX || program.is_crash_loop).map((program) => ({
+    tone: program.is_crash_loop ? "bad" : hasNewCrash(program) ? "warn" : "none",
+    text: program.note}));
 
 /* Returns how the program of a peer or of an event has ended, or null if that is unknown. */
 function exitText({exit_code: code, signal}) {
@@ -59,33 +75,41 @@ const peerCell = ({node, name}) =>
   name ? make("span", "", name, make("span", "label", ` id ${node}`)) : nameOf(node);
 
 const crashesCell = (peer) => make("span", "", count(peer.crashes),
-  exitText(peer) && make("span", "label", ` (${exitText(peer)})`));
+  peer.crashes > 0 && make("span", "label",
+    ` (${[exitText(peer), `${age(peer.crashed_ms)} ago`].filter(Boolean).join(", ")})`));
+
+/* Both rates cover the same period, so that they add up. But the node's counter includes unread
+ * messages, so a peer that does not keep up is shown with the rate at which it reads. */
+function rateCells(stage, peer) {
+  if (hasExited(peer)) return ["", ""];
+  const measured = (field) => rateOf(nodeCounter(stage, peer, field));
+  const read = peer.state === "running" ? null : fromMinutes(peer.taken_per_minute);
+  return [measured("records_in"), read ?? measured("records_out")].map(perSecond);
+}
 
 function peersCard(stage) {
-  const present = peersOf(stage).filter((peer) => peer.state !== "gone");
-  const gone = peersOf(stage).filter((peer) => peer.state === "gone")
-    .sort((a, b) => a.lost_ms - b.lost_ms);
-  const rate = (peer, field, reported = null) =>
-    hasExited(peer) ? "" : perSecond(reported ?? rateOf(nodeCounter(stage, peer, field)));
+  const present = presentPeers(stage);
+  const exited = exitedPeers(stage);
+  const since = (what, ms) => typeof ms === "number" && ` · ${what} ${age(ms)} ago`;
   const isOpen = stage.name === openStageName();
   const link = (text) => withAttributes(make("a", "", text),
     {href: stageLink(isOpen ? "" : stage.name), "aria-expanded": isOpen});
   return make("div", "card peers",
     make("div", "split", make("h3", "", link(stage.name), " ", stageBadge(stage)),
-      make("span", "label", plural(present.filter((peer) => !hasExited(peer)).length, "peer"),
+      make("span", "label", plural(present.length, "peer"),
+        since("last read", stage.last_read_ms), since("last alignment", stage.last_alignment_ms),
         " · ", link(isOpen ? "Hide charts" : "Show charts"))),
     isOpen && peerCharts(stage),
     make("div", "scroll", fill(make("table"),
       [["Peer", ""], ["State", ""], ["Sends", "number"], ["Receives", "number"],
         ["Others wait", "number"], ["Lost messages", "number"], ["Alignment", "number"],
         ["Crashes", "number"]],
-      [...present, ...gone.slice(0, GONE_PEERS_MAX)], (peer) => [peerCell(peer),
-        badge(PEER_TONES[peer.state] ?? "none", peer.state), rate(peer, "records_in"),
-        rate(peer, "records_out", fromMinutes(peer.taken_per_minute)), percent(peer.wait_percent),
-        count(peer.lost_messages),
+      [...present, ...exited.slice(0, EXITED_PEERS_MAX)], (peer) => [peerCell(peer),
+        badge(PEER_TONES[peer.state] ?? "none", peer.state), ...rateCells(stage, peer),
+        percent(peer.wait_percent), count(peer.lost_messages),
         peer.alignment_ms === null ? "" : milliseconds(peer.alignment_ms), crashesCell(peer)])),
-    gone.length > GONE_PEERS_MAX && make("p", "label",
-      `Messages were also lost to ${plural(gone.length - GONE_PEERS_MAX, "earlier peer")}.`));
+    exited.length > EXITED_PEERS_MAX && make("p", "label",
+      `Showing the latest ${EXITED_PEERS_MAX} of ${exited.length} peers that have exited.`));
 }
 
 function showPeers() {

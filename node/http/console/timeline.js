@@ -7,6 +7,7 @@ const CHART_MAX_MS = 900000;
 // A chart's line is interrupted where its points are further apart than this.
 const CHART_GAP_MS = 20000;
 const CHANGES_SHOWN_MAX = 20;
+const CRASHES_SHOWN_MAX = 5;
 const NODE_EVENTS_SHOWN_MAX = 10;
 const NODE_CHANGES = {joined: ["good", "The node has joined the cluster."],
   left: ["none", "The node has left the cluster."],
@@ -88,15 +89,15 @@ function chart(stage, field, title, format, top = 0) {
   const line = (run) => `M${run.join("L")}`;
   const area = (run) => `${line(run)}V100H${run[0][0]}Z`;
   return make("div", `chart ${field}`,
+    make("div", "label peak", known.length > 0 && `peak ${format(peak)}`),
     makeSvg("svg", {viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img",
       "aria-label": title},
       ...faultPeriods(stage, endMs).map(({tone, from, to}) =>
         makeSvg("path", {class: `area ${tone}`, d: `M${x(from)},0H${x(to)}V100H${x(from)}Z`})),
       makeSvg("path", {class: "area", d: runs.map(area).join("")}),
       makeSvg("path", {class: "line", d: runs.map(line).join("")})),
-    make("div", "split label",
-      make("span", "", `last ${Math.round(spanMs / 60000)} min`),
-      make("span", "", known.length > 0 && `peak ${format(peak)}`)));
+    make("div", "axis label",
+      ...[1, 0.5, 0].map((share) => make("span", "", clock(endMs - share * spanMs)))));
 }
 
 const rateChart = (stage) =>
@@ -142,13 +143,13 @@ function showChanges() {
   const crashes = nodeEvents.filter(({kind}) => kind === "crashed");
   const members = nodeEvents.filter(({kind}) => kind !== "crashed");
   // Each list has its own limit, so that a rolling update does not hide the faults and crashes.
-  const rows = [...faults.slice(0, CHANGES_SHOWN_MAX), ...crashes.slice(0, NODE_EVENTS_SHOWN_MAX),
+  const rows = [...faults.slice(0, CHANGES_SHOWN_MAX), ...crashes.slice(0, CRASHES_SHOWN_MAX),
     ...members.slice(0, NODE_EVENTS_SHOWN_MAX)].sort((a, b) => b.time - a.time);
   showSection("changes", rows.length > 0);
   fill(at("changes"),
     [["Time", ""], ["Stage", ""], ["Event", ""], ["Node", ""], ["Details", "text wide"]],
     rows, (row) => [
-      make("span", "", new Date(row.time).toLocaleTimeString("en-GB"), " ",
+      make("span", "", clock(row.time), " ",
         make("span", "label", `${age(Math.max(0, Date.now() - row.time))} ago`)),
       row.stage && withAttributes(make("a", "", row.stage), {href: stageLink(row.stage)}),
       ...(row.kind ? nodeEventCells(row) : changeCells(row))]);

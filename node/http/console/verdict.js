@@ -1,6 +1,6 @@
 /* The banner and the summary. The banner is green only if the data is current, every live node
- * has answered, no stage, key, peer or node has a fault, and no group has waited long. The node
- * alone decides the state of a stage, so that the banner agrees with `weft stages`. */
+ * has answered, no stage, key, peer, group or node has a fault, and no group has waited long. The
+ * node alone decides the state of a stage, so that the banner agrees with `weft stages`. */
 
 const STALE_MS = 8000;
 const PROBLEMS_SHOWN_MAX = 5;
@@ -18,19 +18,21 @@ function staleness() {
 }
 
 function stagePhrase(stage) {
+  if (latest.pipeline.groups.includes(stage)) return `Group ${stage.name} is ${stage.state}. `;
   const ageMs = stateAgeMs(stage);
   return make("span", "", "Stage ",
     withAttributes(make("a", "", stage.name), {href: stageLink(stage.name)}), ` is ${stage.state}`,
     ageMs !== null && ` (for ${age(ageMs)})`, ". ");
 }
 
-/* A problem is {tone, text}. A fault of stages also has a `remedy` and a `place`. This is the only
- * part of the page that shows the text of such a fault. */
+/* A problem is {tone, text}. A fault of stages or groups also has a `remedy` and a `place`. This is
+ * the only part of the page that shows the text of such a fault. */
 function stageProblems() {
   const open = openStageName();
+  const subjects = [...latest.pipeline.stages, ...latest.pipeline.groups.filter(isFailing)];
   const faults = latest.pipeline.faults.map((fault) => ({...fault,
     isOpen: fault.stages.includes(open),
-    stages: latest.pipeline.stages.filter((s) => fault.stages.includes(s.name)).sort(byUrgency)}));
+    stages: subjects.filter((s) => fault.stages.includes(s.name)).sort(byUrgency)}));
   faults.sort((a, b) => byUrgency(a.stages[0], b.stages[0]));
   return faults.map(({cause, remedy, nodes, stages, isOpen}) => ({
     tone: hasFault(stages[0]) ? stageTone(stages[0])
@@ -46,8 +48,8 @@ function problems() {
   const {trouble, unanswered} = latest.pipeline;
   const nodes = latest.members.map(health).filter(([, , text]) => text !== null)
     .map(([tone, , text]) => ({tone, text}));
-  const found = [...stageProblems(), ...peerProblems(), ...programProblems(), ...groupProblems(),
-    ...nodes];
+  const found = [...stageProblems(), ...latest.pipeline.stages.flatMap(peerProblems),
+    ...programProblems(), ...groupProblems(), ...nodes];
   if (trouble !== null && !found.some(({text}) => text.includes(trouble))) {
     found.unshift({tone: "bad", text: `Commits are affected: ${trouble}`});
   }

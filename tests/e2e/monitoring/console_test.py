@@ -1,5 +1,6 @@
 """The console in a browser, at a real cluster."""
 
+import datetime
 import json
 import os
 import re
@@ -269,7 +270,11 @@ class Pipelines(ConsoleTest):
                     "events": [{"stage": "orders", **event} for event in events]}
         page.run("const real = fetch; window.fetch = async (path, how) => path === 'v1/timeline' "
                  f"? Response.json({json.dumps(timeline)}) : real(path, how)")
-        page.wait_for("last 15 min\npeak 200/s", ".stage")
+        page.wait_for("peak 200/s", ".stage")
+        start, middle, end = (datetime.datetime.strptime(text, "%H:%M:%S")
+                              for text in page.text(".stage .axis").split())
+        for half in middle - start, end - middle:
+            self.assertAlmostEqual(half.seconds, 450, delta=10)
         self.assertEqual([row.split("\t")[1:] for row in page.text("#changes tbody").splitlines()],
                          [["orders", "recovered", "", "The stage is no longer stalled."],
                           ["orders", "stalled", "", "n2 reports: bad node 2 (leaf)"],
@@ -279,6 +284,51 @@ class Pipelines(ConsoleTest):
         self.assertEqual(page.run("return document.querySelectorAll('.chart .bad').length"), 2)
         self.assertEqual(self.tone(page), "good")
         self.keep(page, "timeline")
+
+
+class Crashes(ConsoleTest):
+    """The page receives prepared answers, in which crashes keep their ages."""
+
+    def setUp(self):
+        super().setUp()
+        node, _ = self.cluster.start(2, **{"admin.bind": "127.0.0.1:0"})
+        self.recv(node, "--follow", stage="job")
+        self.page = self.browse(port_of(node))
+        self.page.wait_for("The only stage is healthy", "#verdict")
+        self.answer = node.call("pipeline")[1]
+
+    def serve(self, **fields):
+        self.page.run("window.real ??= fetch; window.fetch = async (path, how) => "
+                      f"path === 'v1/pipeline' ? Response.json({json.dumps(self.answer | fields)}) "
+                      ": real(path, how)")
+
+    def serve_crashes(self, *ages_s):
+        rows = [{"node": str(age), "name": f"task{age}", "state": "crashed", "generation": None,
+                 "crashes": 1, "crashed_ms": 1000 * age, "note": f"task{age} has crashed",
+                 "wait_percent": 0, "lost_messages": 0, "lost_ms": None, "alignment_ms": None}
+                for age in ages_s]
+        self.serve(stages=[self.answer["stages"][0] | {
+            "peer_rows": rows, "last_read_ms": 30000, "last_alignment_ms": 40000}])
+
+    def test_only_the_latest_crashes_are_listed_and_a_new_one_is_a_warning(self):
+        self.serve_crashes(90, 80, 70, 60, 50, 40, 30)
+        self.page.wait_for("last read 30 s ago · last alignment 40 s ago", "#peers")
+        for selector, ages in ("#verdict", "30 40 50"), ("#peers", "30 40 50 60 70"):
+            self.assertEqual(re.findall(r"task(\d+)", self.page.text(selector)), ages.split())
+        self.assertEqual(self.tone(self.page), "good")
+        self.serve_crashes(90, 2)
+        self.page.wait_for("task2 has crashed", "#verdict")
+        self.assertEqual(self.tone(self.page), "warn")
+
+    def test_failing_group_makes_the_banner_red(self):
+        self.serve(
+            groups=[{"name": "ring", "size": 2, "running": 0, "joining": 0, "members": [],
+                     "wait": None, "state": "failing", "crashes": 3, "crashed_ms": 20000}],
+            faults=[{"cause": "a member was lost", "remedy": None, "nodes": [],
+                     "stages": ["ring"]}])
+        self.page.wait_for("a member was lost\nGroup ring is failing", "#verdict")
+        self.page.wait_for("3 runs failed, most recently 20 s ago", "#groups")
+        self.assertEqual(self.tone(self.page), "bad")
 
 
 class DatabaseFaults(PostgresTest, ConsoleTest):
