@@ -1,6 +1,7 @@
 #include "conf/conf.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,8 @@
 
 enum {
     LINE_BYTES = 2048, /* The longest error message. Longer ones are truncated. */
+    FRAME_MARGIN_BYTES = 16 << 20, /* The memory budget must exceed max_frame by this much. */
+    OVERHEAD_MIB = 256, /* The manual advises twice the memory budget plus this much memory. */
 };
 
 /* --- the report --- */
@@ -254,7 +257,7 @@ static void check_order(const struct conf *conf, const struct order *o, struct c
 }
 
 static const struct order orders[] = {
-        {"max_frame", "memory_budget", UINT64_C(16) << 20},
+        {"max_frame", "memory_budget", FRAME_MARGIN_BYTES},
         {"window", "memory_budget", 0},
         {"reconnect_min", "reconnect_max", 0},
 };
@@ -358,6 +361,59 @@ void conf_check(struct conf *conf, struct conf_report *report)
 bool conf_is_default(const struct conf *conf, const char *section, const char *key)
 {
     return conf->origins[conf_find(section, key) - conf_table].source == CONF_DEFAULT;
+}
+
+/* --- the system's memory limit --- */
+
+/* Appends the settings that must be lowered to fit the limit, unless even the smallest budget is
+ * too large. Records get a third of the memory, because the node may use twice its budget. The KV
+ * entries of other nodes get an eighth. */
+static void advise_settings(
+        const struct conf *conf, uint64_t limit_mib, char text[static CONF_WARNING_BYTES])
+{
+    uint64_t budget = (limit_mib / 3) << 20;
+    const struct {
+        const struct conf_setting *setting;
+        uint64_t max;
+    } advice[] = {
+            {conf_find("shuffle", "memory_budget"), budget},
+            {conf_find("shuffle", "max_frame"), budget - FRAME_MARGIN_BYTES},
+            {conf_find("shuffle", "window"), budget},
+            {conf_find("kv", "max_remote"), (limit_mib / 8) << 20},
+    };
+    const char *separator = ", or set";
+
+    if (budget < conf_find("shuffle", "memory_budget")->min) {
+        return;
+    }
+    for (size_t i = 0; i < COUNT_OF(advice); i++) {
+        const struct conf_setting *setting = advice[i].setting;
+        char value[CONF_TEXT_BYTES];
+        size_t used = strlen(text);
+
+        if (number_of(conf, setting) > advice[i].max) {
+            (void)snprintf(text + used, CONF_WARNING_BYTES - used, "%s %s.%s=%s", separator,
+                    setting->section, setting->key, conf_text_size(advice[i].max, value));
+            separator = " and";
+        }
+    }
+}
+
+bool conf_memory_warning(
+        const struct conf *conf, uint64_t limit_bytes, char text[static CONF_WARNING_BYTES])
+{
+    uint64_t budget = conf->shuffle.memory_budget_bytes;
+    uint64_t keys = conf->kv.max_remote_bytes;
+
+    if (limit_bytes >= budget + keys) {
+        return false;
+    }
+    (void)snprintf(text, CONF_WARNING_BYTES,
+            "the system limits this node to %" PRIu64 " MiB of memory, which is less than its "
+            "settings allow, so it may be killed under load; raise that limit to %" PRIu64 " MiB",
+            limit_bytes >> 20, MAX((2 * budget) >> 20, (budget + keys) >> 20) + OVERHEAD_MIB);
+    advise_settings(conf, limit_bytes >> 20, text);
+    return true;
 }
 
 /* --- settings as text --- */

@@ -42,6 +42,7 @@ enum {
     /* Each setting has one line, and a list has at most one more for each of its items. */
     CONF_OVERRIDES_MAX = CONF_SETTINGS + CONF_SEEDS_MAX + CONF_PEERS_MAX,
     CONF_OVERRIDE_BYTES = CONF_FILE_BYTES + 256, /* The text from conf_override_text. */
+    CONF_WARNING_BYTES = 512, /* The text from conf_memory_warning. */
     CONF_TOKEN_MIN = 16,
     CONF_TOKEN_BYTES = 257, /* The longest HTTP token, including its NUL. */
 };
@@ -240,6 +241,11 @@ bool conf_is_default(const struct conf *conf, const char *section, const char *k
  * cluster key or `security.insecure`. Also fills in derived values. Call this after reading all
  * sources. */
 void conf_check(struct conf *conf, struct conf_report *report);
+
+/* Returns true and writes a warning if the settings let the node use more than `limit_bytes` of
+ * memory. The warning recommends values that fit, and that conf_check accepts together. */
+bool conf_memory_warning(
+        const struct conf *conf, uint64_t limit_bytes, char text[static CONF_WARNING_BYTES]);
 
 /* Prints the settings in force as a valid INI file, with the origin of each in a
  * comment above it. */

@@ -19,6 +19,7 @@
 #include "cli/common/start_hint_posix.h"
 #include "conf/key_file_posix.h"
 #include "conf/table.h"
+#include "node/daemon/cgroup_posix.h"
 #include "node/daemon/process_uv.h"
 
 /* Where systemd finds the credentials of the installed service. */
@@ -213,6 +214,15 @@ static void warn_of_missing_expect(const struct conf *conf)
     }
 }
 
+static void warn_of_memory_limit(const struct conf *conf)
+{
+    char text[CONF_WARNING_BYTES];
+
+    if (conf_memory_warning(conf, cgroup_memory_limit(""), text)) {
+        cmd_notice("warning: %s", text);
+    }
+}
+
 static void warn_of_overrides(const struct conf *conf)
 {
     char text[CONF_OVERRIDE_BYTES];
@@ -272,6 +282,7 @@ int cmd_check_config(const struct cli *cli)
         check_seeds_resolve(s);
     }
     warn_of_missing_expect(&s->conf);
+    warn_of_memory_limit(&s->conf);
     is_valid = s->report.mistakes == 0;
     if (cli_is_json(cli)) {
         print_check_json(s);

@@ -14,6 +14,7 @@
 #include "node/core/identity.h"
 #include "node/core/node_options.h"
 #include "node/core/version.h"
+#include "node/daemon/cgroup_posix.h"
 #include "node/daemon/notify_posix.h"
 
 enum {
@@ -293,18 +294,14 @@ static void log_memory(struct process *p)
 {
     uint64_t records = p->conf->shuffle.memory_budget_bytes;
     uint64_t keys = p->conf->kv.max_remote_bytes;
-    uint64_t limit = uv_get_constrained_memory(); /* 0 if the limit is unknown. */
+    char warning[CONF_WARNING_BYTES];
     char text[2][CONF_TEXT_BYTES];
 
     log_line(&p->log, LOG_INFO,
             "memory limits: %s for records in transit, %s for the KV entries of other nodes",
             conf_text_size(records, text[0]), conf_text_size(keys, text[1]));
-    if (limit > 0 && limit < records + keys) {
-        log_line(&p->log, LOG_WARN,
-                "the system limits this node to %" PRIu64
-                " MiB of memory, which is less than its own limits; raise that limit, or set "
-                "shuffle.memory_budget and kv.max_remote to fit",
-                limit >> 20);
+    if (conf_memory_warning(p->conf, cgroup_memory_limit(""), warning)) {
+        log_line(&p->log, LOG_WARN, "%s", warning);
     }
 }
 

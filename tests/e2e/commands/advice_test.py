@@ -810,9 +810,11 @@ class OtherUsers(Advice):
         node = self.cluster.node(1, launcher=["unshare", "--mount", "sh", "-c", limit, "sh"])
         node.start()
         self.assertIn("limits this node to 100 MiB", node.log())
-        self.assertIn("set shuffle.memory_budget and kv.max_remote to fit", node.log())
         node.stop()
-        node.settings.update({"shuffle.memory_budget": "90MiB", "kv.max_remote": "10MiB"})
+        check = subprocess.run([*node.launcher, WEFT, "check-config"], capture_output=True,
+                               text=True, timeout=60, check=True)
+        self.assertIn("warning: the system limits this node to 100 MiB", check.stderr)
+        node.settings.update(re.findall(r"(\S+)=(\d+MiB)", check.stderr))
         node.start()
         self.assertEqual(node.log().count("limits this node"), 1)
 

@@ -223,3 +223,61 @@ FIXTURE_TEST(empty_admin_address_turns_the_listener_off)
     expect_report(f, "");
     assert_int_equal(f->conf.admin.bind.family, ADDR_NONE);
 }
+
+FIXTURE_TEST(memory_limit_below_the_settings_gets_a_warning)
+{
+    struct fixture *f = *state;
+    char text[CONF_WARNING_BYTES];
+
+    assert_false(conf_memory_warning(&f->conf, UINT64_MAX, text));
+    assert_false(conf_memory_warning(&f->conf, 192 << 20, text));
+    assert_true(conf_memory_warning(&f->conf, 64 << 20, text));
+    assert_string_equal(text,
+            "the system limits this node to 64 MiB of memory, which is less than its settings "
+            "allow, so it may be killed under load; raise that limit to 512 MiB, or set "
+            "shuffle.memory_budget=21MiB and shuffle.max_frame=5MiB and kv.max_remote=8MiB");
+    assert_true(conf_memory_warning(&f->conf, 50 << 20, text));
+    assert_null(strstr(text, "or set"));
+}
+
+/* Follows each of the warning's two remedies, and checks that it is the only step needed. */
+static void follow_memory_advice(struct fixture *f, uint64_t limit_bytes)
+{
+    char text[CONF_WARNING_BYTES];
+    char next[CONF_WARNING_BYTES];
+    uint64_t raised_mib;
+
+    expect_report(f, "");
+    if (!conf_memory_warning(&f->conf, limit_bytes, text)) {
+        return;
+    }
+    raised_mib = strtoull(strstr(text, "limit to ") + strlen("limit to "), NULL, 10);
+    assert_false(conf_memory_warning(&f->conf, raised_mib << 20, next));
+    for (char *word = strtok(text, " "); word != NULL; word = strtok(NULL, " ")) {
+        if (strchr(word, '=') != NULL) {
+            flag(f, word);
+        }
+    }
+    expect_report(f, "");
+    assert_false(conf_memory_warning(&f->conf, limit_bytes, next));
+}
+
+TEST(advice_about_memory_works_in_one_step)
+{
+    static const char *const files[] = {
+            "",
+            "[shuffle]\nwindow = 128MiB\n",
+            "[shuffle]\nmemory_budget = 2GiB\nmax_frame = 1GiB\n",
+            "[shuffle]\nmemory_budget = 17409KiB\nmax_frame = 1MiB\n[kv]\nmax_remote = 1GiB\n",
+    };
+
+    for (size_t i = 0; i < COUNT_OF(files); i++) {
+        for (uint64_t limit = 51 << 20; limit < UINT64_C(3) << 30; limit += limit / 7) {
+            struct fixture *f = fixture_open();
+
+            fixture_parse(f, files[i]);
+            follow_memory_advice(f, limit);
+            fixture_close(f);
+        }
+    }
+}
