@@ -131,15 +131,6 @@ static struct node_source *find(
     return NULL;
 }
 
-/* `out` must have room for the text and a NUL. */
-static void copy_text(char *out, struct bytes text)
-{
-    if (text.size > 0) {
-        memcpy(out, text.data, text.size);
-    }
-    out[text.size] = '\0';
-}
-
 /* Returns NULL if the table is full. Sources without a name may take only half of it. */
 static struct node_source *add(
         struct node *n, struct bytes stage, struct bytes name, bool is_holder)
@@ -154,8 +145,8 @@ static struct node_source *add(
     table->items = xreallocarray(table->items, table->count + 1, sizeof(*source));
     source = &table->items[table->count++];
     *source = (struct node_source){.node = n->options.id, .changed_ms = n->now_ms};
-    copy_text(source->stage, stage);
-    copy_text(source->name, name);
+    (void)format_shortened(stage, source->stage, sizeof(source->stage));
+    (void)format_shortened(name, source->name, sizeof(source->name));
     return source;
 }
 
@@ -270,8 +261,7 @@ static void store_failure(struct node *n, struct node_source *source, const stru
 {
     char stage[SHUFFLE_STAGE_MAX + 1];
 
-    copy_text(stage, r->stage);
-    node_count_failures(n, stage, 1);
+    node_count_failures(n, format_shortened(r->stage, stage, sizeof(stage)), 1);
     if (source == NULL) {
         source = find(n, r->stage, r->name, false);
     }
