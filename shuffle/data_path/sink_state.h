@@ -131,8 +131,8 @@ struct shuffle_sink_progress {
      * blocked in a call on the handle. */
     uint64_t responsive_ms;
     uint64_t alignment_ms; /* The mean duration of the latest barrier alignments. */
-    /* The number of delivered records at each of the last three updates, the oldest first. */
-    uint64_t delivered[3];
+    /* The number of delivered records at each of the last four updates, the oldest first. */
+    uint64_t delivered[4];
     uint64_t busy_ms; /* When a report last showed the program reading a backlog. */
 };
 

@@ -55,7 +55,7 @@ static void note_reading(
         p->responsive_ms = now_ms;
         sink->stage->messages_read += frame->taken - p->latest.taken;
         sink->stage->last_read_ms = now_ms;
-        /* A report is up to a second old, so only messages older than that prove a backlog. */
+        /* A report can be two seconds old, so only older messages prove a backlog. */
         if (frame->taken < p->delivered[0]) {
             p->busy_ms = now_ms;
         }

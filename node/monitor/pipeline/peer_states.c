@@ -95,10 +95,11 @@ static void share_real_work(const struct pipeline_view *view, const struct pipel
     for (size_t i = 0; i < stage->peers_count; i++) {
         const struct pipeline_peer *peer = &stage->peers[i];
 
-        if (MAX(peer->awaited_percent, peer->waiting_percent) >= SLOW_PERCENT) {
+        if (MAX(peer->awaited_percent, peer->waiting_percent) >= SLOW_PERCENT ||
+                peer->held_ms >= PIPELINE_LONG_WAIT_MS) {
             share_progress(view, peer);
         }
-        if (peer->progress.wait_ms >= REPORT_DELAY_MS) {
+        if (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && waited_ms(peer) >= PIPELINE_LONG_WAIT_MS) {
             share_progress(view, wait_of(stage, peer).peer);
         }
     }
