@@ -1,6 +1,7 @@
 """The incidents of verdicts_test.py. Each is a function that acts on a Job.
 
-Node 1 runs a correct program and serves the reports. The incident happens on node 2.
+Node 1 runs a correct program and serves the reports. The incident happens on node 2. In a job of
+more than two peers, the further nodes run the same program as node 1.
 """
 
 import contextlib
@@ -10,8 +11,9 @@ import re
 import signal
 import subprocess
 import sys
+import time
 
-from support import PYTHON_LIBRARY
+from support.admin import ask
 from support.cluster import LIMIT_S, Cluster, wait_until
 
 PROGRAMS = pathlib.Path(__file__).with_name("verdict_programs.py")
@@ -46,10 +48,18 @@ def await_output(node, text):
                quiet=True)
 
 
-class Job:
-    """A cluster in a subnet of its own. As in containers, each node is `weft run -- PROGRAM`."""
+def metrics(job):
+    return ask(job.nodes[0], "GET", "/metrics").text
 
-    def __init__(self, number, count_program):
+
+class Job:
+    """A cluster in a subnet of its own. As in containers, each node is `weft run -- PROGRAM`,
+    unless the programs run beside long-lived nodes."""
+
+    def __init__(self, number, count_program, size, library):
+        self.size = size
+        self.library = library
+        self.processes = []
         self.number = number
         self.subnet = f"127.0.{number}"
         self.count_program = count_program
@@ -59,17 +69,18 @@ class Job:
     def command(self, program):
         """A program is the C example `count`, `false`, or a function of verdict_programs.py."""
         if program == "count":
-            return [self.count_program, "2"]
+            return [self.count_program, str(self.size)]
         if program == "false":
             return ["false"]
-        return ["env", f"PYTHONPATH={PYTHON_LIBRARY}", sys.executable, PROGRAMS, *program.split()]
+        return ["env", f"PYTHONPATH={self.library}", f"PEERS={self.size}", sys.executable,
+                PROGRAMS, *program.split()]
 
     def start(self, program, name="n2"):
-        """Starts a node with a new id and a new address."""
+        """Starts a node with a new id and a new address. `program` may be None."""
         number = len(self.nodes) + 1
+        shell = ["sh", "-c", 'echo "the program is process $$"; exec "$@"', "sh"]
         return self.cluster.node(number, **{
-            "program": ["sh", "-c", 'echo "the program is process $$"; exec "$@"', "sh",
-                        *self.command(program)],
+            "program": [*shell, *self.command(program)] if program else [],
             "seeds": [f"{self.subnet}.1:{GOSSIP_PORT}"],
             "node.name": name,
             "cluster.name": f"job{self.number}",
@@ -78,7 +89,7 @@ class Job:
             "gossip.interval": "500ms",
             "shuffle.bind": f"{self.subnet}.{number}:{SHUFFLE_PORT}",
             "shuffle.window": "256KiB",
-        }).start(wait=number == 1)
+        }).start(wait=number == 1 or not program)
 
     def start_working(self, program, name="n2"):
         node = self.start(program, name)
@@ -90,7 +101,31 @@ class Job:
         self.start(first, "n1")
         return self.start_working(second)
 
+    def start_nodes(self):
+        for number in range(1, self.size + 1):
+            self.start(None, f"n{number}")
+
+    def start_process(self, node, command, **options):
+        with open(node.log_path, "ab") as log:
+            self.processes.append(subprocess.Popen(
+                command, env={**os.environ, "WEFT_NODE_SOCKET": node.socket}, stdout=log,
+                stderr=log, **options))
+        return self.processes[-1]
+
+    def start_beside(self, first, second, launcher=()):
+        """Starts a program beside each node, and returns the processes."""
+        return [self.start_process(
+            node, [*launcher, *self.command(second if node.number == 2 else first)])
+            for node in self.nodes]
+
+    def suspect(self):
+        """Returns node 2, or its latest replacement."""
+        return self.nodes[1] if len(self.nodes) == self.size else self.nodes[-1]
+
     def close(self):
+        for process in self.processes:
+            process.kill()
+            process.wait()
         for node in self.nodes:
             if node.process.poll() is None:
                 signal_container(node, signal.SIGKILL)
@@ -148,6 +183,13 @@ def repeated_exits(program):
     return incident
 
 
+def renamed_crash_loop(job):
+    for number in range(1, job.size):
+        job.start("read", f"n{number}")
+    for name in "task1", "task2", "task3":
+        assert job.start("fail", name).process.wait(LIMIT_S) == 1
+
+
 def repeated_kills(send_signal):
     """The end of a whole container counts only when it returns, so there are four runs."""
     def incident(job):
@@ -157,6 +199,84 @@ def repeated_kills(send_signal):
             send_signal(node, signal.SIGKILL)
             assert node.process.wait(LIMIT_S) in (-signal.SIGKILL, 128 + signal.SIGKILL)
     return incident
+
+
+# --- programs beside long-lived nodes ---
+
+def beside(first, second):
+    def incident(job):
+        job.start_nodes()
+        job.start_beside(first, second)
+    return incident
+
+
+def kill_second_peer(job, program):
+    """Returns the processes of all peers."""
+    job.start_nodes()
+    processes = job.start_beside(program, program)
+    for node in job.nodes:
+        await_output(node, "barrier 3:" if program == "count" else "a round has ended")
+    processes[1].kill()
+    wait_until("the crash is known", lambda: "weft_stage_peer_crashes{" in metrics(job),
+               every=0.5, quiet=True)
+    return processes
+
+
+def dead_job(job):
+    for process in kill_second_peer(job, "rounds"):
+        process.kill()
+
+
+def tolerated_kill(job):
+    kill_second_peer(job, "count")
+    time.sleep(60)  # The survivors need this long to prove that they can do without the peer.
+
+
+def failing_group(job):
+    job.start_nodes()
+    for _ in range(3):
+        for process in job.start_beside("group_member 0", "group_member 1"):
+            assert process.wait(LIMIT_S) == 1
+
+
+def hang_beside_busy_neighbour(job):
+    """Both programs on each node are process 1, as in two containers of a pod."""
+    container = ["unshare", "--pid", "--fork", "--kill-child"]
+    job.start_nodes()
+    job.start_beside("send_heartbeats", "send_heartbeats", container)
+    job.start_beside("rounds", "hang_before_barrier", container)
+
+
+def await_older_stall(job, seconds):
+    """Waits until the stall has aged by that much, and checks that its age never falls."""
+    ages = []
+
+    def has_aged():
+        found = re.search(r'stuck_seconds{.*stage="count"} (\S+)', metrics(job))
+        ages.append(float(found[1]) if found else 0)
+        assert ages == sorted(ages), ages
+        return ages[-1] >= ages[0] + seconds
+
+    wait_until("the stall has aged", has_aged, every=0.5, quiet=True)
+
+
+def changing_senders(job):
+    """One sender after another waits for a peer that already hangs."""
+    def start_sender(node):
+        sender = job.start_process(node, [node.weft, "send", "count", "--to", "2"],
+                                   stdin=subprocess.PIPE)
+        with sender.stdin:
+            sender.stdin.write(b"row\n")
+        return sender
+
+    beside("read", "hang_with_unread_message")(job)
+    await_older_stall(job, 5)
+    first = start_sender(job.nodes[0])
+    await_older_stall(job, 9)
+    start_sender(job.nodes[1])
+    await_older_stall(job, 9)
+    first.kill()
+    await_older_stall(job, 9)
 
 
 # --- links ---

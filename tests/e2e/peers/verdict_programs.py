@@ -1,17 +1,21 @@
-"""The Python peers of verdicts_test.py, which run on the nodes 1 and 2 and mostly sleep.
+"""The Python peers of verdicts_test.py, which mostly sleep.
 
 usage: verdict_programs.py FUNCTION [NUMBER...]
+
+The variable PEERS is the number of peers, which run on the nodes from 1 on.
 """
 
 import contextlib
 import itertools
+import os
 import signal
 import sys
+import threading
 import time
 
 import weft
 
-NODES = [1, 2]
+NODES = list(range(1, int(os.environ["PEERS"]) + 1))
 LIFETIME_S = 900
 
 
@@ -78,6 +82,14 @@ def end_input():
         pass
 
 
+def collect():
+    """Waits for the first barrier of a peer that has not sent anything yet."""
+    peers = join(align=True)
+    peers.fan_out_barrier([1], 1)
+    for _ in NODES:
+        peers.recv()
+
+
 def two_shuffles(hot_records):
     first, second = join("first", align=True), join(align=True)
     for records in 0, int(hot_records):
@@ -104,6 +116,50 @@ def omit_resume():
     peers = join(align=True)
     while True:
         align(peers)
+
+
+def hang_before_barrier():
+    peers = join(align=True)
+    align(peers)
+    peers.resume()
+    time.sleep(LIFETIME_S)
+
+
+def hang_before_resume():
+    peers = join(align=True)
+    align(peers)
+    time.sleep(LIFETIME_S)
+
+
+def send_heartbeats():
+    peers = weft.connect().peers("heartbeats")
+    while True:
+        for node in peers.list(len(NODES)):
+            peers.send_to(node, b"alive")
+        peers.flush()
+        peers.drain()
+        time.sleep(1)
+
+
+def with_heartbeats(hangs):
+    threading.Thread(target=send_heartbeats, daemon=True).start()
+    if hangs:
+        hang_before_barrier()
+    else:
+        rounds()
+
+
+def hang_with_unread_message():
+    with join() as peers:
+        peers.send_to(peers.id, b"row")
+        time.sleep(LIFETIME_S)
+
+
+def group_member(fails):
+    with weft.connect().group("count", len(NODES)) as group:
+        if fails:
+            os._exit(1)
+        group.barrier(1)
 
 
 def hang():

@@ -15,17 +15,24 @@ import tempfile
 import threading
 import time
 import unittest
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from peers import verdict_incidents as incidents
-from peers.verdict_incidents import dropped_packets, programs, repeated_exits, repeated_kills
-from support import ROOT
+from peers.verdict_incidents import (
+    beside,
+    dropped_packets,
+    programs,
+    repeated_exits,
+    repeated_kills,
+)
+from support import PYTHON_LIBRARY, ROOT
 from support.admin import ask, port_of
 from support.browser import Browser
 from support.c_programs import compile_sources
 from support.cluster import LIMIT_S
 from support.machine import isolate_network, needs
 from support.metrics import promtool
+from support.released import V0_11, V0_12, released_python
 
 RULES = pathlib.Path(ROOT, "conf/alerts.yml")
 STAGE = "count"
@@ -54,9 +61,36 @@ class Row:
     watch_s: int = 12  # How long the verdict must last. Nodes take a sample every five seconds.
     observer_health: set = dataclasses.field(default_factory=PASSES.copy)  # On node 1.
     has_stage: bool = True  # False if the culprit never opens the stage.
+    is_group: bool = False  # `weft health STAGE` does not apply to a group.
 
+
+TOLERATED_KILL = Row("job that tolerates a killed peer", incidents.tolerated_kill,
+                     HEALTHY, GREEN, FAILS, QUIET, NOBODY)
+HANG_IN_SNAPSHOTS = Row("all peers hang before resume",
+                        beside("hang_before_resume", "hang_before_resume"),
+                        STALLED, ALARM, PASSES, STALL | STUCK, "resume its senders")
+
+# These rows also run with five peers, and with earlier libraries.
+HIDDEN_FAULTS = [
+    Row("senders come and go while a peer hangs", incidents.changing_senders,
+        STALLED, ALARM, FAILS, STALL | STUCK, PEER),
+    Row("hang beside a busy neighbour", incidents.hang_beside_busy_neighbour,
+        STALLED, ALARM, FAILS, STALL | STUCK, PEER + ".* barrier"),
+    Row("hang behind a heartbeat", beside("with_heartbeats 0", "with_heartbeats 1"),
+        STALLED, ALARM, PASSES | FAILS, STALL | STUCK, PEER + ".* barrier"),
+    Row("dead job", incidents.dead_job,
+        FAILING, ALARM, FAILS, FAILURE, PEER + ".* crashed", observer_health=FAILS),
+    Row("repeated exits under new names", incidents.renamed_crash_loop,
+        FAILING, ALARM, DOWN, LOOP | FAILURE, "task3.* code 1"),
+    Row("repeated failures of a group", incidents.failing_group,
+        FAILING, ALARM, DOWN, LOOP | FAILURE, "keep failing", is_group=True),
+]
 
 TABLE = [
+    TOLERATED_KILL,
+    HANG_IN_SNAPSHOTS,
+    *HIDDEN_FAULTS,
+
     Row("rounds of 40 seconds", programs("rounds", "rounds 0 40"),
         HEALTHY | STALLED, GREEN | ALARM, PASSES | FAILS, QUIET, PEER, watch_s=45),
 
@@ -69,6 +103,8 @@ TABLE = [
     Row("good run after a crash", incidents.good_run_after_crash,
         HEALTHY, GREEN, PASSES, QUIET, NOBODY),
     Row("inputs of uneven length", programs("end_input", "trickle 1"),
+        HEALTHY, GREEN, PASSES, QUIET, NOBODY),
+    Row("long computation before the first barrier", programs("collect", "hang"),
         HEALTHY, GREEN, PASSES, QUIET, NOBODY),
     Row("long round that is sent before receiving", programs("trickle 2", "trickle 1"),
         HEALTHY, GREEN, PASSES, QUIET, NOBODY),
@@ -106,7 +142,7 @@ TABLE = [
         STALLED, ALARM, PASSES, STALL, LINK),
 
     Row("repeated exits before opening", repeated_exits("false"),
-        HEALTHY, ALARM, DOWN, LOOP, PEER + ".* code 1", has_stage=False),
+        STALLED, ALARM, DOWN, LOOP | STALL, PEER + ".* code 1", has_stage=False),
     Row("repeated exits after opening", repeated_exits("fail"),
         FAILING, ALARM, DOWN, LOOP | FAILURE, PEER + ".* code 1"),
     Row("repeated kills of a program", repeated_kills(incidents.signal_program),
@@ -138,7 +174,8 @@ def eventually(check, *arguments, every=1.0):
 def verdict(row, node):
     """Returns the state of the stage, and the text that should name the culprit."""
     answer = node.call("pipeline")[1]
-    stage = next((stage for stage in answer["stages"] if stage["name"] == STAGE), {})
+    stages = answer["groups" if row.is_group else "stages"]
+    stage = next((stage for stage in stages if stage["name"] == STAGE), {})
     if row.has_stage:
         return stage.get("state"), stage.get("cause") or ""
     return stage.get("state"), " ".join(each["note"] for each in answer["crashed_programs"])
@@ -162,7 +199,10 @@ def prolong(series, scrapes, seconds):
 
 @needs("browser", "prometheus", "hosts")
 class Verdicts(unittest.TestCase):
-    usual_seconds = 70
+    usual_seconds = 90
+    table: Sequence[Row] = TABLE
+    size = 2
+    release: str | None = None  # The release of the Python library, unless it is the present one.
 
     def setUp(self):
         isolate_network()
@@ -171,6 +211,9 @@ class Verdicts(unittest.TestCase):
         self.addCleanup(directory.cleanup)
         self.count_program = compile_sources(f"{directory.name}/count",
                                              f"{ROOT}/docs/examples/peers/count.c")
+        self.library = PYTHON_LIBRARY
+        if self.release:
+            self.library = released_python(self.release, f"{directory.name}/library")
         self.browser = Browser(width=1200, height=900)
         self.addCleanup(self.browser.close)
         self.browser_lock = threading.Lock()
@@ -193,17 +236,19 @@ class Verdicts(unittest.TestCase):
                 self.browser.screenshot(f"{folder}/{row.name.replace(' ', '-')}.png")
         self.assertIn(tone, row.banner, text)
         self.assertRegex(text, row.named)
-        shown = re.search(rf"Stage {STAGE} is (\w+)", text)
+        shown = re.search(rf"(?:Stage|Group) {STAGE} is (\w+)", text)
         self.assertIn(shown[1] if shown else "ok", row.state, text)
 
     def check_health(self, row, job):
+        if row.is_group:
+            return
         result = job.nodes[0].run("health", STAGE, text=True)
         self.assertIn(result.returncode, row.observer_health, result.stdout)
         self.assertRegex(result.stdout, rf"\b({'|'.join(row.state)})\b")
         if row.has_stage:
             self.assertRegex(result.stdout, row.named)
         if row.health is not DOWN:
-            result = job.nodes[-1].run("health", STAGE, text=True)
+            result = job.suspect().run("health", STAGE, text=True)
             self.assertIn(result.returncode, row.health, result.stdout)
 
     def check_alerts(self, row, job, scrapes):
@@ -247,14 +292,33 @@ class Verdicts(unittest.TestCase):
         eventually(self.check_banner, row, job, every=5)
 
     def test_all_reports_agree_with_the_table(self):
-        rows = [row for row in TABLE if re.search(os.environ.get("ROWS", ""), row.name)]
+        rows = [row for row in self.table if re.search(os.environ.get("ROWS", ""), row.name)]
         results = {}
         with concurrent.futures.ThreadPoolExecutor(len(rows)) as pool:
             for number, row in enumerate(rows, 1):
-                job = incidents.Job(number, self.count_program)
+                job = incidents.Job(number, self.count_program, self.size, self.library)
                 self.addCleanup(job.close)
                 results[row.name] = pool.submit(self.check_row, row, job)
                 time.sleep(0.3)  # Starting all programs at once would starve the first ones.
         for name, result in results.items():
             with self.subTest(name):
                 result.result()
+
+
+class FivePeers(Verdicts):
+    is_release_check = True
+    table = (TOLERATED_KILL, HANG_IN_SNAPSHOTS, *HIDDEN_FAULTS)
+    size = 5
+
+
+class LibraryOfV0_12(Verdicts):
+    """Earlier libraries report a missing resume only if it holds back a message."""
+
+    usual_seconds = 60
+    release = V0_12
+    table = (*HIDDEN_FAULTS, dataclasses.replace(
+        HANG_IN_SNAPSHOTS, state=HEALTHY, banner=GREEN, alerts=QUIET, named=NOBODY))
+
+
+class LibraryOfV0_11(LibraryOfV0_12):
+    release = V0_11
