@@ -32,8 +32,7 @@ const peerTone = (peer) => isUnresponsive(peer) || hasRecentLoss(peer) ||
 /* The stage's state judges stalls and crashes, so most notes are mere remarks. */
 function peerProblems(stage) {
   const hasNews = (peer) => peer.note !== null || hasRecentLoss(peer);
-  const exited = exitedPeers(stage).filter(hasNews)
-    .filter((peer, i) => i < EXITED_NOTES_MAX || hasRecentLoss(peer));
+  const exited = exitedPeers(stage).filter(hasNews).slice(0, EXITED_NOTES_MAX);
   return [...exited, ...presentPeers(stage).filter(hasNews)].map((peer) => ({tone: peerTone(peer),
     text: `In ${stage.name}, ${peer.note ?? lossText(peer)}`, note: peer.note}));
 }

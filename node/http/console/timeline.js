@@ -4,7 +4,7 @@
 
 const CHART_MIN_MS = 60000;
 const CHART_MAX_MS = 900000;
-// A chart's line is interrupted where its points are further apart than this.
+// A chart's line is interrupted where its known values are further apart than this.
 const CHART_GAP_MS = 20000;
 const CHANGES_SHOWN_MAX = 20;
 const CRASHES_SHOWN_MAX = 5;
@@ -80,10 +80,8 @@ function chart(stage, field, title, format, top = 0) {
   const known = points.filter((point) => point[field] !== null);
   const peak = Math.max(0, ...known.map((point) => point[field]));
   const runs = [];
-  points.forEach((point, i) => {
-    if (point[field] === null) return;
-    const before = points[i - 1];
-    if (!before || before[field] === null || point.time - before.time > CHART_GAP_MS) runs.push([]);
+  known.forEach((point, i) => {
+    if (i === 0 || point.time - known[i - 1].time > CHART_GAP_MS) runs.push([]);
     runs.at(-1).push([x(point.time), (98 - 84 * point[field] / (top || peak || 1)).toFixed(1)]);
   });
   const line = (run) => `M${run.join("L")}`;
