@@ -1,7 +1,7 @@
 # Alerts for Prometheus on the metrics of Weft nodes: list this file under `rule_files`.
 # They work at scrape intervals of up to a minute. Each waits for longer than it takes to restart a
 # node, so that a rolling restart fires none of them.
-# The severity is critical if work has stopped or records are lost, and otherwise warning.
+# The severity is critical if work has stopped, and otherwise warning.
 # docs/operate/alerts.md lists the first action for each alert, and shows how to group them.
 groups:
   - name: weft
@@ -113,7 +113,7 @@ groups:
           weft_stage_lost_records_total > 0 unless
           weft_stage_lost_records_total ==
           last_over_time(weft_stage_lost_records_total[1d] offset 5m)
-        labels: {severity: critical}
+        labels: {severity: warning}
         annotations:
           summary: >-
             {{ printf "%.0f" $value }} records that {{ $labels.instance }} sent to
