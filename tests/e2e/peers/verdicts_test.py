@@ -62,10 +62,11 @@ class Row:
     observer_health: set = dataclasses.field(default_factory=PASSES.copy)  # On node 1.
     has_stage: bool = True  # False if the culprit never opens the stage.
     is_group: bool = False  # `weft health STAGE` does not apply to a group.
+    may_lose_records: bool = False
 
 
 TOLERATED_KILL = Row("job that tolerates a killed peer", incidents.tolerated_kill,
-                     HEALTHY, GREEN, FAILS, QUIET, NOBODY)
+                     HEALTHY, GREEN, FAILS, QUIET, NOBODY, may_lose_records=True)
 HANG_IN_SNAPSHOTS = Row("all peers hang before resume",
                         beside("hang_before_resume", "hang_before_resume"),
                         STALLED, ALARM, PASSES, STALL | STUCK, "resume its senders")
@@ -74,8 +75,9 @@ HANG_IN_SNAPSHOTS = Row("all peers hang before resume",
 HIDDEN_FAULTS = [
     Row("senders come and go while a peer hangs", incidents.changing_senders,
         STALLED, ALARM, FAILS, STALL | STUCK, PEER),
+    # The library of release 0.12 identifies its process by its id, so the health check passes.
     Row("hang beside a busy neighbour", incidents.hang_beside_busy_neighbour,
-        STALLED, ALARM, FAILS, STALL | STUCK, PEER + ".* barrier"),
+        STALLED, ALARM, PASSES | FAILS, STALL | STUCK, PEER + ".* barrier"),
     Row("hang behind a heartbeat", beside("with_heartbeats 0", "with_heartbeats 1"),
         STALLED, ALARM, PASSES | FAILS, STALL | STUCK, PEER + ".* barrier"),
     Row("dead job", incidents.dead_job,
@@ -253,7 +255,7 @@ class Verdicts(unittest.TestCase):
 
     def check_alerts(self, row, job, scrapes):
         """A broken job may also fire the alerts about dead nodes and lost records."""
-        names = "Weft(Stage|Peer).*" if row.alerts else ".*"
+        names = "Weft(Stage|Peer).*" if row.alerts or row.may_lose_records else ".*"
         firing = f'ALERTS{{alertstate="firing",alertname=~"{names}"}}'
         minutes = 8
         values = {series: prolong(series, scrapes, 60 * minutes)
