@@ -151,7 +151,6 @@ void gossip_update_clock(struct gossip *g, uint64_t now_ms)
         gossip_paused(g, round_late_ms);
         gossip_failure_detector_discount_pause(
                 &g->members, now_ms - due_ms, g->options.interval_ms);
-        gossip_suspects_restart(g);
         g->next_round_ms = now_ms;
     }
 }

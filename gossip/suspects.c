@@ -233,8 +233,8 @@ static void count_step(struct gossip_suspect *suspect, bool is_late)
     suspect->steps++;
     if (suspect->has_new_heartbeat) {
         suspect->silent_steps = 0;
-    } else {
-        suspect->silent_steps += is_late ? 0 : 1;
+    } else if (!is_late || suspect->has_witness_reply) {
+        suspect->silent_steps++;
     }
     suspect->unanswered_steps = suspect->has_witness_reply ? 0 : suspect->unanswered_steps + 1;
     suspect->has_new_heartbeat = false;
@@ -260,18 +260,6 @@ static void take_step(struct gossip *g, struct gossip_suspect *suspect, bool is_
         gossip_members_add_event(&g->members, m, GOSSIP_SUSPECTED);
     }
     probe_suspect(g, suspect);
-}
-
-void gossip_suspects_restart(struct gossip *g)
-{
-    struct gossip_suspects *s = &g->suspects;
-
-    for (size_t i = 0; i < s->count; i++) {
-        s->list[i].silent_steps = 0;
-    }
-    if (s->count > 0) {
-        s->next_step_ms = g->members.now_ms + step_ms(g);
-    }
 }
 
 void gossip_suspects_tick(struct gossip *g)

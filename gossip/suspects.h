@@ -15,11 +15,12 @@
  *   declared dead after one interval and one step without a new heartbeat
  *
  * A running node raises its heartbeat and replies as soon as it receives a Syn. Each repetition,
- * called a *step*, is therefore an independent probe. A step that this node runs late is not
- * counted against the suspect. A node that has lost its own network must not declare others dead.
- * So if other members are live, a verdict requires a reply from one of them within the last two
- * steps. The verdict waits one step longer than an interval, to protect a suspect that can send but
- * not receive. Such a suspect's heartbeat arrives only once per interval, and may be slightly late.
+ * called a *step*, is therefore an independent probe. A step that this node runs late, or just
+ * after a pause, counts against the suspect only if another member has replied during it. A node
+ * that has lost its own network must not declare others dead. So if other members are live, a
+ * verdict requires a reply from one of them within the last two steps. The verdict waits one step
+ * longer than an interval, to protect a suspect that can send but not receive. Such a suspect's
+ * heartbeat arrives only once per interval, and may be slightly late.
  *
  * The connection must have been refused after the suspect's latest heartbeat. Otherwise, an old
  * refusal by a firewall and a later short pause could combine into a false verdict.
@@ -95,9 +96,6 @@ void gossip_suspects_asked(struct gossip *g, struct bytes name, const struct add
 /* Updates the evidence about each suspect. Call this after applying a message's digest. */
 void gossip_suspects_message(
         struct gossip *g, const struct gossip_message *m, const struct addr *from);
-
-/* Restarts the count of silent steps after this node was paused. */
-void gossip_suspects_restart(struct gossip *g);
 
 /* Runs the next probe step if it is due. */
 void gossip_suspects_tick(struct gossip *g);

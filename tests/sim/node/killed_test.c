@@ -114,6 +114,22 @@ TEST(nodes_without_a_connection_detect_the_death_as_well)
     world_free(w);
 }
 
+TEST(node_that_runs_only_for_moments_detects_the_death)
+{
+    struct world *w = connected(3, 1);
+
+    world_apply(w, 2, WORLD_KILL);
+    for (int i = 0; i < 20; i++) {
+        world_apply(w, 1, WORLD_PAUSE);
+        world_run(w, 1200);
+        world_apply(w, 1, WORLD_RESUME);
+        world_run(w, 20);
+    }
+    assert_false(world_is_live(w, 1, 2));
+    assert_true(world_is_live(w, 1, 3));
+    world_free(w);
+}
+
 TEST(lost_host_is_left_to_the_failure_detector)
 {
     struct world *w = connected(3, 1);
