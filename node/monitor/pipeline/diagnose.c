@@ -346,7 +346,9 @@ enum pipeline_state pipeline_list_findings(struct findings *f)
     }
     sink_findings_add_faults(f, fault);
     for (size_t i = 0; i < stage->sources_count; i++) {
-        add_source(f, &stage->sources[i], &stage->sources[i] == main_source);
+        const struct pipeline_source *source = &stage->sources[i];
+
+        add_source(f, source, main_source != NULL && source == main_source);
     }
     if (!blames_program && stage->is_exactly_once &&
             stage->total.sources + stage->total.sinks > 0) {
