@@ -53,14 +53,20 @@ class LocalSocket(ClusterTest):
     def test_another_nodes_socket_is_not_taken(self):
         first = self.cluster.node(1).start()
         second = self.cluster.node(2).start()
-        os.rename(second.socket, first.socket)
+
+        def replace_first_socket():
+            # The second node must keep its path, or it would close this socket and create another.
+            os.link(second.socket, self.path("link"))
+            os.rename(self.path("link"), first.socket)
+
+        replace_first_socket()
         wait_until("the first has seen it", lambda: "another node is already "
                                                     "running" in first.log())
         self.assertEqual(first.info()["id"], "2")
         os.unlink(first.socket)
         wait_until("the first is back", lambda: first.answers() and first.info()["id"] == "1")
-        wait_until("and the second", lambda: second.answers() and second.info()["id"] == "2")
-        os.rename(second.socket, first.socket)
+        self.assertEqual(second.info()["id"], "2")
+        replace_first_socket()
         self.assertEqual(first.stop(), OK)
         self.assertTrue(os.path.exists(first.socket), "it is the second's")
 
