@@ -1,5 +1,6 @@
 """A job that lists its sources succeeds only when all of them have finished."""
 
+import fcntl
 import os
 import pathlib
 import signal
@@ -333,7 +334,19 @@ class Chain(Job):
 
     downstream = None
 
+    def is_unlocked(self):
+        try:
+            with open(os.path.join(self.path("pipe"), ".lock")) as lock:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except FileNotFoundError:
+            return True
+        except BlockingIOError:
+            return False
+        return True
+
     def sink(self, names):
+        # If a pipe is killed while it starts its program, the child holds the lock until its exec.
+        wait_until("no pipe uses the directory", self.is_unlocked)
         if self.downstream is None or self.downstream.process.poll() is not None:
             self.downstream = self.recv(self.node, "--commit-to", self.out, stage="last")
         return Program(self, self.node, "pipe", self.stage(), "last", "--dir", self.path("pipe"),
