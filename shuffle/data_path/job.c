@@ -18,7 +18,9 @@ enum {
     /* The limit on the new sources that a sink records in one cut. Later cuts record the rest. */
     NEW_SOURCES_MAX = 128,
     KEEP_TURN_MS = 3000,
-    INTERRUPTED_MAX = 4096, /* With more interrupted sources, the watch begins anew. */
+    /* If more sources than this are interrupted, the node no longer counts as having watched the
+     * job from its start. */
+    INTERRUPTED_MAX = 4096,
 };
 
 /* True if the job must track its unfinished sources. Only a counted job (job.h) does so, and only
@@ -270,8 +272,8 @@ static void suspend_watch(const struct shuffle_streams *st, const struct shuffle
     }
 }
 
-/* True if the stage has been placed anew without a sink on this node. Sources may then have come
- * and gone unseen. */
+/* True if the stage has had a new placement in which this node had no sink. Sources may then have
+ * started and ended without this node's knowledge. */
 static bool has_run_elsewhere(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
     const struct shuffle_stored_placement *placement =

@@ -140,7 +140,7 @@ static void summarize_slow_workers(struct findings *f)
     }
 }
 
-/* A pipe falls behind through no fault of its own if its second stage does not accept records. */
+/* If a pipe is behind because its output stage is stalled, the finding blames that stage. */
 static void word_behind(struct findings *f, const struct pipeline_sink *sink)
 {
     const struct pipeline_stage *next = pipeline_view_find(f->view, sink->report.to);

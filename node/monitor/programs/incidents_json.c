@@ -70,8 +70,8 @@ static bool follows(const struct node_incident *later, const struct node_inciden
            is_peer_crash(later, earlier->stage) && is_peer_crash(earlier, later->stage);
 }
 
-/* Of the candidates for the second crash of a series, the one that joined last leaves the most room
- * for the first crash. */
+/* True if `last` is at least the third of successive crashes. As the second crash, the search keeps
+ * the one whose peer joined last, because the first crash must have happened before that join. */
 static bool ends_series(const struct node *n, const struct node_incident *last)
 {
     const struct node_incident *end = n->incidents.items + n->incidents.count;
@@ -311,8 +311,8 @@ static struct node_incident *find_group(struct node *n, struct bytes name)
     return NULL;
 }
 
-/* The nodes of all members usually add 1 to the same count, and the latest version wins. A failure
- * that is dated after the start of this run is already that of this run. */
+/* Every member's node reports the same failed run, which must be counted only once. If the known
+ * failure is later than the start of this run, another node has already reported it. */
 void node_add_group_failure(struct node *n, struct bytes name, uint64_t began_ms)
 {
     const struct node_incident *known = find_group(n, name);
