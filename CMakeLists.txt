@@ -263,8 +263,9 @@ add_executable(weft_docs conf/manual/settings.c conf/manual/settings_text.c)
 target_link_libraries(weft_docs PRIVATE weft_flags weft_conf)
 add_custom_command(OUTPUT ${PROJECT_BINARY_DIR}/weft.1
     COMMAND weft_docs manual ${PROJECT_SOURCE_DIR}/docs/weft.1.in
-        ${CMAKE_INSTALL_FULL_DOCDIR} > ${PROJECT_BINARY_DIR}/weft.1
-    DEPENDS weft_docs docs/weft.1.in VERBATIM)
+        ${PROJECT_SOURCE_DIR}/cli/commands.mdoc ${CMAKE_INSTALL_FULL_DOCDIR}
+        > ${PROJECT_BINARY_DIR}/weft.1
+    DEPENDS weft_docs docs/weft.1.in cli/commands.mdoc VERBATIM)
 add_custom_target(manual ALL DEPENDS ${PROJECT_BINARY_DIR}/weft.1)
 add_custom_target(sample VERBATIM
     COMMAND weft_docs sample > ${PROJECT_SOURCE_DIR}/conf/weft.ini)

@@ -47,7 +47,8 @@ configure_file("${SOURCE}/packaging/weft.service.in" "${BINARY}/weft.service" @O
 file(INSTALL "${BINARY}/weft.service" DESTINATION "${unitdir}")
 
 file(MAKE_DIRECTORY "${BINARY}/installed")
-execute_process(COMMAND ${EMULATOR} "${DOCS}" manual "${SOURCE}/docs/weft.1.in" "${docdir}"
+execute_process(COMMAND ${EMULATOR} "${DOCS}" manual "${SOURCE}/docs/weft.1.in"
+    "${SOURCE}/cli/commands.mdoc" "${docdir}"
     OUTPUT_FILE "${BINARY}/installed/weft.1" COMMAND_ERROR_IS_FATAL ANY)
 file(INSTALL "${BINARY}/installed/weft.1" DESTINATION "${mandir}/man1")
 

@@ -60,7 +60,7 @@ def inline(words: list[str]) -> str:
     """Returns a macro line as Markdown, with its final punctuation outside the markup."""
     macro = words[0]
     if macro not in MACROS:
-        sys.exit(f"markdown.py cannot translate the macro {macro} of docs/weft.1.in")
+        sys.exit(f"markdown.py cannot translate the macro {macro} of the man page")
     if words[-1] in PUNCTUATION:
         return inline(words[:-1]) + words[-1]
     if macro == "Xr":
@@ -88,6 +88,7 @@ def table_row(words: list[str]) -> str:
 def section(title: str, heading: str = "##") -> str:
     """Returns a section of the man page without its title. Each command gets a heading."""
     source = (ROOT / "docs/weft.1.in").read_text(encoding="utf-8")
+    source = source.replace("@COMMANDS@\n", (ROOT / "cli/commands.mdoc").read_text("utf-8"))
     lines = iter(source.split(f"\n.Sh {title}\n")[1].split("\n.Sh ")[0].splitlines())
     indents = [""]  # The indentation of the section, and of the current item of each open list.
     text = ""

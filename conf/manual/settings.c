@@ -1,8 +1,10 @@
 /* Writes the documents that are made from the table of settings.
  *
- *   settings sample                    the commented sample file
- *   settings manual TEMPLATE DOCDIR    the manual page: the template with its
- *                                      line @SETTINGS@ and word @DOCDIR@ filled
+ *   settings sample
+ *       prints the commented sample file.
+ *   settings manual TEMPLATE COMMANDS DOCDIR
+ *       prints the manual page, which is the file TEMPLATE with its lines @COMMANDS@ and
+ *       @SETTINGS@ and its word @DOCDIR@ replaced.
  */
 #include <string.h>
 
@@ -40,10 +42,26 @@ static void copy_line(const char *line, const char *docdir, FILE *out)
     (void)fputs(found + strlen(word), out);
 }
 
-static int write_manual(const char *template, const char *docdir, FILE *out)
+static int write_commands(const char *path, const char *docdir, FILE *out)
+{
+    FILE *in = fopen(path, "r");
+    char line[LINE_BYTES];
+
+    if (in == NULL) {
+        perror(path);
+        return 1;
+    }
+    while (fgets(line, sizeof(line), in) != NULL) {
+        copy_line(line, docdir, out);
+    }
+    return fclose(in) == 0 ? 0 : 1;
+}
+
+static int write_manual(const char *template, const char *commands, const char *docdir, FILE *out)
 {
     FILE *in = fopen(template, "r");
     char line[LINE_BYTES];
+    int status = 0;
 
     if (in == NULL) {
         perror(template);
@@ -52,11 +70,13 @@ static int write_manual(const char *template, const char *docdir, FILE *out)
     while (fgets(line, sizeof(line), in) != NULL) {
         if (strcmp(line, "@SETTINGS@\n") == 0) {
             settings_print_manual(out);
+        } else if (strcmp(line, "@COMMANDS@\n") == 0) {
+            status = write_commands(commands, docdir, out);
         } else {
             copy_line(line, docdir, out);
         }
     }
-    return fclose(in) == 0 && fflush(out) == 0 ? 0 : 1;
+    return fclose(in) == 0 && fflush(out) == 0 ? status : 1;
 }
 
 int main(int argc, char **argv)
@@ -65,9 +85,9 @@ int main(int argc, char **argv)
         settings_print_sample(stdout);
         return fflush(stdout) == 0 ? 0 : 1;
     }
-    if (argc == 4 && strcmp(argv[1], "manual") == 0) {
-        return write_manual(argv[2], argv[3], stdout);
+    if (argc == 5 && strcmp(argv[1], "manual") == 0) {
+        return write_manual(argv[2], argv[3], argv[4], stdout);
     }
-    (void)fputs("usage: settings sample | manual TEMPLATE DOCDIR\n", stderr);
+    (void)fputs("usage: settings sample | manual TEMPLATE COMMANDS DOCDIR\n", stderr);
     return 2;
 }

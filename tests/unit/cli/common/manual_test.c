@@ -26,7 +26,7 @@ static int read_manual(void **state)
 {
     static struct manual manual;
 
-    read_page(&manual, "docs/weft.1.in");
+    read_page(&manual, "cli/commands.mdoc");
     *state = &manual;
     return 0;
 }
