@@ -37,6 +37,8 @@
  *     }
  *     weft_sink_close(sink);
  *
+ * Releases. docs/reference/compatibility.md lists the calls that older nodes do not support.
+ *
  * Path. `path` is the path of the node's socket. If it is NULL, the library finds the socket as the
  * `weft` command does: from $WEFT_NODE_SOCKET, from $WEFT_CONFIG, or at the default path.
  *
@@ -114,8 +116,8 @@ struct weft_poll {
  * handle receives only inside its calls, and a sender can be only a few MiB ahead of the program.
  * So that peers can send to each other before they receive, a call that waits accepts more, into an
  * inbox of 64 MiB. If the inbox is full and nothing moves for ten seconds, the call returns
- * WEFT_AGAIN even without a timeout. A call that sleeps also receives, more slowly, for the handles
- * that its thread has in other stages, whose inboxes can then reach 128 MiB.
+ * WEFT_AGAIN even without a timeout. A blocked call also fills the inboxes of the thread's other
+ * handles, which can then reach 128 MiB.
  *
  * An error concerns one call, and leaves the handle usable. A handle fails for good only if its own
  * node refuses it or stops, and weft_peers_recv and weft_peers_drain then return WEFT_ERROR. After
@@ -158,9 +160,8 @@ enum weft_peers_option {
      * They overtake all other messages. After LEFT, a send to that peer fails at once. */
     WEFT_PEERS_WATCH = 2,
     /* Senders get only about 0.4 seconds of this program's work ahead, instead of a few MiB each,
-     * so that barriers and a leave stay quick under back-pressure. If each batch has a fixed cost,
-     * they get three times that cost ahead. A sender is not paced if its library or
-     * one of the two nodes is older than release 0.11. */
+     * so that barriers and a leave stay quick under back-pressure. If your batches each take a
+     * fixed time, the limit is three times that time. */
     WEFT_PEERS_PACE = 4
 };
 
@@ -178,7 +179,7 @@ struct weft_message {
 struct weft_peers *weft_peers_open(const char *path, const char *stage);
 
 /* Works like weft_peers_open, with a set of enum weft_peers_option. With any option, senders take
- * turns, and the node must be of release 0.10 or later. */
+ * turns. */
 struct weft_peers *weft_peers_open_with(const char *path, const char *stage, unsigned options);
 
 /* Stores the id of the local node in `id`. */
@@ -226,7 +227,7 @@ void weft_peers_resume(struct weft_peers *peers, uint64_t node);
 /* Removes this peer from the list, and asks its senders to finish. Does not wait for them, and the
  * program can still send to others. Then receive until WEFT_END, flush, and close: every send that
  * has succeeded is received, and nobody gets LOST or RESET. Receiving fails with EINVAL while only
- * paused senders have messages left. The nodes must be of release 0.10 or later.
+ * paused senders have messages left.
  *
  * A peer that has left gets no replies and cannot send to itself, so first finish your own requests
  * and your round. */
@@ -311,7 +312,7 @@ struct weft_event {
  * the mark. */
 typedef int weft_event_function(void *context, const struct weft_event *event);
 
-/* --- groups: send to a peer, and meet at a barrier --- */
+/* --- groups: send to a member, and meet at a barrier --- */
 
 /* A group is a fixed number of programs, one on each node, that send records to each other and meet
  * at barriers. If one member is lost, all of them fail (docs/reference/groups.md).
@@ -461,7 +462,7 @@ struct weft_source *weft_source_open_named(
 
 /* Opens a source that also accepts keys which are not a part of their records: see
  * weft_source_send_with_key. `name` is as for weft_source_open_named, or NULL for a source without
- * a name. The node must be of release 0.2 or later. */
+ * a name. */
 struct weft_source *weft_source_open_hashed(
         const char *path, const char *stage, uint32_t sinks, const char *name);
 
@@ -469,8 +470,8 @@ struct weft_source *weft_source_open_hashed(
  * keys are. Call it once, before the source is first used; an error fails the source. Does not wait.
  *
  * The records wait until that node has a sink. The source fails if it has a name, if `sinks` was
- * above 1, if the stage is exactly-once, or if no member has the id after shuffle.connect_timeout.
- * Both nodes must be of release 0.8 or later. */
+ * above 1, if the stage is exactly-once, or if no member has the id after
+ * shuffle.connect_timeout. */
 int weft_source_set_node(struct weft_source *source, uint64_t id);
 
 /* Waits until the source holds its name, and returns the number of records that are committed
@@ -492,7 +493,7 @@ int weft_source_position(struct weft_source *source, struct weft_record *positio
  *
  * This function never waits, and is cheap enough to call after every record. It ignores positions
  * while the program may still be skipping: until the source holds its name and, if `skip` is not
- * 0, until the first record is sent. Nodes of release 0.3 and earlier do not store positions. */
+ * 0, until the first record is sent. */
 int weft_source_set_position(struct weft_source *source, const void *position, size_t size);
 
 /* After weft_source_committed, returns true if an earlier source with this name reached the end of
@@ -605,7 +606,7 @@ void weft_sink_set_timeout(struct weft_sink *sink, int timeout_ms);
 int weft_sink_next(struct weft_sink *sink, struct weft_record *record);
 
 /* Returns the id of the node that sent the latest record. The result is 0 before the first record,
- * for a committing sink, and if the local node runs a release before 0.9. */
+ * and for a committing sink. */
 uint64_t weft_sink_sender(const struct weft_sink *sink);
 
 /* Returns the number of sources that have failed, and whose records may be incomplete. */
