@@ -23,7 +23,8 @@ from weft._batches import batches
 from weft._exactly_once import directory as _directory
 from weft._exactly_once import files as _files
 from weft._exactly_once.encoded import EncodedSinkStream
-from weft._protocol.wire import DATA, GRANT, MARK, Frames, frame
+from weft._protocol.streams import Losses
+from weft._protocol.wire import DATA, FAIL, FAIL_FIELDS, GRANT, MARK, SOURCE_LOST, Frames, frame
 
 SEED = int(os.environ.get("WEFT_SEED", "1"))
 
@@ -186,8 +187,14 @@ class Readers(unittest.TestCase):
 
 
 class LostSources(unittest.TestCase):
-    def test_latest_messages_are_kept_and_all_are_counted(self):
-        lost = EncodedSinkStream("s", 0, None, None, is_committing=True).lost
+    def test_sink_keeps_all_messages(self):
+        stream = EncodedSinkStream("s", 0, None, None, is_committing=False)
+        stream.receive(2500 * frame(FAIL, FAIL_FIELDS.pack(0, 0, SOURCE_LOST) + b"lost"))
+        self.assertIsNone(stream.take())
+        self.assertEqual(len(stream.lost), 2500)
+
+    def test_batch_reader_keeps_the_latest_messages_and_counts_all(self):
+        lost = Losses()
         for number in range(2500):
             lost.append(str(number))
         self.assertEqual(lost, [str(number) for number in range(1500, 2500)])

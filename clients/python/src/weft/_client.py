@@ -588,8 +588,7 @@ class Sink(_Stream):
 
     @property
     def lost(self) -> list[str]:
-        """One message for each source that has failed, and whose records may be incomplete. The
-        list keeps the latest 1,000 messages. You may remove the messages that you have handled."""
+        """One message for each source that has failed, and whose records may be incomplete."""
         return self._steps.stream.lost
 
     @property

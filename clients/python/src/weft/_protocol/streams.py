@@ -440,9 +440,13 @@ class SourceStream(Stream):
             raise self.fail(payload[wire.FAIL_FIELDS.size:].decode())
 
 
+def summarize_losses(first: str, total: int) -> str:
+    return first + (f"; and {total - 1} more" if total > 1 else "")
+
+
 class Losses(list[str]):
-    """The latest messages about lost sources. The program may read and remove them while another
-    thread appends, so the outcome of the input depends only on `total`."""
+    """The latest messages about a batch reader's lost sources. The program may read and remove them
+    while another thread appends, so the outcome of the input depends only on `total`."""
 
     KEPT_MAX = 1000
     total = 0
@@ -455,7 +459,7 @@ class Losses(list[str]):
         del self[:-self.KEPT_MAX]
 
     def summarize(self) -> str:
-        return self._first + (f"; and {self.total - 1} more" if self.total > 1 else "")
+        return summarize_losses(self._first, self.total)
 
 
 class SinkStream(Stream):
@@ -505,7 +509,8 @@ class SinkStream(Stream):
         self._frames = wire.Frames()
         # Frames that have been received but not yet handled.
         self._waiting: deque[tuple[int, bytes]] = deque()
-        self.lost = Losses()
+        # Only the program removes messages, because it may remember its position in this list.
+        self.lost: list[str] = []
         self.sender: Optional[int] = None  # The node that sent the latest DATA frame.
         self._next_sender: Optional[int] = None  # A SENDER frame may also precede a loss.
         self._on_header = on_header

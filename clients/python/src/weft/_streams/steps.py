@@ -18,7 +18,7 @@ import weakref
 from typing import Any, Callable, Generator, Iterator, Optional, Sequence, TypeVar, Union
 
 from .._protocol import NoNodeError, Record, StreamError, WeftError
-from .._protocol.streams import SinkStream, SourceStream
+from .._protocol.streams import SinkStream, SourceStream, summarize_losses
 from .._protocol.wire import Answers, request
 from .link import Link, connect, left_to_parent
 from .source_status import SourceStatus
@@ -487,8 +487,9 @@ class SinkSteps(Attached):
 
     def check_lost(self) -> None:
         """Raises StreamError if a source was lost, because the input is then incomplete."""
-        if self.stream.lost.total:
-            raise self.stream.fail(self.stream.lost.summarize())
+        lost = self.stream.lost
+        if lost:
+            raise self.stream.fail(summarize_losses(lost[0], len(lost)))
 
     def close(self) -> None:
         """Acknowledges the records that the program has processed, and closes the connection."""
