@@ -2,12 +2,15 @@
 #include "group.h"
 
 #include <err.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
-#include "query.h"
 #include "util.h"
 
 #define BATCH_BYTES 32768
@@ -15,38 +18,58 @@
 #define NEXT_REPORT_MS 30000
 #define LEAVE_MS 2000
 
-static bool is_running(const struct group *group)
+static void append(struct buffer *buffer, const void *data, size_t size)
 {
-    return group->failure[0] == '\0' && !*group->is_stopping;
+    if (buffer->size + size > buffer->capacity) {
+        buffer->capacity = 2 * (buffer->size + size);
+        buffer->data = resize(buffer->data, buffer->capacity, 1);
+    }
+    memcpy(buffer->data + buffer->size, data, size);
+    buffer->size += size;
 }
 
-/* Returns the rank that the node has, or would have as a member. */
-static size_t rank_of(const struct group *group, uint64_t node)
+/* Returns the rank that the node has in the list, or would have there. */
+static size_t rank_in(const struct node_list *list, uint64_t node)
 {
     size_t rank = 0;
 
-    while (rank < group->size && group->members[rank] < node) {
+    while (rank < list->count && list->ids[rank] < node) {
         rank++;
     }
     return rank;
 }
 
-static bool is_member(const struct group *group, uint64_t node)
+static bool contains(const struct node_list *list, uint64_t node)
 {
-    size_t rank = rank_of(group, node);
+    size_t rank = rank_in(list, node);
 
-    return rank < group->size && group->members[rank] == node;
+    return rank < list->count && list->ids[rank] == node;
 }
 
 size_t group_rank(const struct group *group)
 {
-    return rank_of(group, group->self);
+    return rank_in(&group->members, group->self);
 }
 
-/* Every copy reads the whole snapshot, so it does not matter how many keys change their owner. */
-size_t group_owner(const struct group *group, const struct row *row)
+size_t group_owner(const struct group *group, uint64_t key)
 {
-    return (uint32_t)(hash_number(query_key(row)) >> 32) % (uint32_t)group->size;
+    return (uint32_t)(hash_number(key) >> 32) % (uint32_t)group->members.count;
+}
+
+bool group_is_leaving(const struct group *group)
+{
+    return *group->stop_requests > 0 || group->has_lost_node;
+}
+
+bool group_wants_change(const struct group *group)
+{
+    return group->present.count > group->members.count || group_is_leaving(group);
+}
+
+/* During a greeting, a copy has no work to lose, so the first request to stop is enough. */
+static bool is_running(const struct group *group)
+{
+    return group->failure[0] == '\0' && *group->stop_requests < (group->is_greeting ? 1 : 2);
 }
 
 static bool should_report_wait(struct group *group)
@@ -61,9 +84,9 @@ static bool should_report_wait(struct group *group)
 /* Resumes the members one by one, because the sender of an invitation must stay paused. */
 static void release_barrier(struct group *group)
 {
-    for (size_t rank = 0; rank < group->size; rank++) {
+    for (size_t rank = 0; rank < group->members.count; rank++) {
         if (group->has_arrived[rank]) {
-            weft_peers_resume(group->peers, group->members[rank]);
+            weft_peers_resume(group->peers, group->members.ids[rank]);
             group->has_arrived[rank] = false;
         }
     }
@@ -80,31 +103,37 @@ void group_abandon(struct group *group, const char *format, ...)
     release_barrier(group);
 }
 
+/* Copies that greet with different lists could wait for each other in a circle, so a greeting
+ * begins again after every change of the list. */
 static void on_joined(struct group *group, uint64_t node)
 {
-    size_t rank = rank_of(group, node);
-    uint64_t *place = &group->members[rank];
+    struct node_list *list = &group->present;
+    size_t rank = rank_in(list, node);
 
-    if (group->size == MEMBERS_MAX) {
+    if (list->count == MEMBERS_MAX) {
         errx(1, "a job can have at most %d copies", MEMBERS_MAX);
     }
-    group_abandon(group, "the copy on node %" PRIu64 " joined", node);
-    if (!is_member(group, node)) {
-        memmove(place + 1, place, (group->size - rank) * sizeof(*place));
-        *place = node;
-        group->size++;
+    if (!contains(list, node)) {
+        memmove(&list->ids[rank + 1], &list->ids[rank], (list->count - rank) * sizeof(node));
+        list->ids[rank] = node;
+        list->count++;
+    }
+    if (group->is_greeting) {
+        group_abandon(group, "the copy on node %" PRIu64 " joined", node);
     }
 }
 
 static void on_left(struct group *group, uint64_t node)
 {
-    size_t rank = rank_of(group, node);
-    uint64_t *place = &group->members[rank];
+    struct node_list *list = &group->present;
+    size_t rank = rank_in(list, node);
 
-    if (is_member(group, node)) {
+    if (contains(list, node)) {
+        list->count--;
+        memmove(&list->ids[rank], &list->ids[rank + 1], (list->count - rank) * sizeof(node));
+    }
+    if (contains(&group->members, node)) {
         group_abandon(group, "the copy on node %" PRIu64 " left", node);
-        group->size--;
-        memmove(place, place + 1, (group->size - rank) * sizeof(*place));
     }
 }
 
@@ -113,25 +142,32 @@ static void on_barrier(struct group *group, const struct weft_message *message)
     const struct weft_barrier *barrier = &message->barrier;
     uint64_t node = message->from;
 
-    if (barrier->epoch > group->highest_epoch) {
-        group->highest_epoch = barrier->epoch;
-    }
-    if (!is_member(group, node) || barrier->epoch < group->epoch) {
+    /* A newcomer's greeting is dropped. Our next greeting has a later epoch than the newcomer's,
+     * which makes the newcomer greet again. */
+    if (!contains(&group->members, node) || barrier->epoch < group->epoch) {
+        group->next_epoch = MAX(group->next_epoch, barrier->epoch + 1);
         weft_peers_resume(group->peers, node);
         return;
     }
     if (barrier->epoch > group->epoch) {
+        group->next_epoch = MAX(group->next_epoch, barrier->epoch);
         group->invitation = *message;
         group_abandon(group, "node %" PRIu64 " began a new attempt", node);
         return;
     }
-    group->has_arrived[rank_of(group, node)] = true;
+    group->has_arrived[rank_in(&group->members, node)] = true;
     if (barrier->flags != group->view) {
         group_abandon(group, "node %" PRIu64 " sees other members or another snapshot", node);
         usleep(TICK_MS * 1000); /* The lists of members need time to converge. */
-    } else if (barrier->checkpoint < group->minimum) {
-        group->minimum = barrier->checkpoint;
+        return;
     }
+    group->minimum = MIN(group->minimum, barrier->checkpoint);
+}
+
+static void on_node_lost(struct group *group)
+{
+    group->has_lost_node = true;
+    group_abandon(group, "%s", weft_peers_error(group->peers));
 }
 
 /* Handles one message. Returns false if none has arrived within a tick. */
@@ -140,17 +176,16 @@ static bool receive(struct group *group)
     struct weft_message message;
     int result = weft_peers_recv(group->peers, &message);
 
-    if (result == WEFT_AGAIN || *group->is_stopping) {
-        return false;
+    if (result == WEFT_ERROR) {
+        on_node_lost(group);
     }
     if (result != WEFT_OK) {
-        errx(1, "%s", weft_peers_error(group->peers));
+        return false;
     }
     switch (message.kind) {
     case WEFT_MESSAGE_RECORD:
-        if (is_member(group, message.from)) {
-            table_add_all(
-                    &group->inbox, message.record.data, message.record.size / query_info.row_size);
+        if (contains(&group->members, message.from)) {
+            append(&group->inbox, message.record.data, message.record.size);
         }
         break;
     case WEFT_MESSAGE_BARRIER:
@@ -159,7 +194,7 @@ static bool receive(struct group *group)
     case WEFT_MESSAGE_LOST:
     case WEFT_MESSAGE_RESET:
         /* These can follow long after a node has left, and need no second rollback then. */
-        if (is_member(group, message.from)) {
+        if (contains(&group->members, message.from)) {
             group_abandon(group, "a stream of node %" PRIu64 " broke", message.from);
         }
         break;
@@ -181,6 +216,10 @@ static bool check_send(struct group *group, uint64_t node, int result)
     if (result == WEFT_OK) {
         return true;
     }
+    if (result == WEFT_ERROR && errno == ESHUTDOWN) {
+        on_node_lost(group);
+        return false;
+    }
     weft_peers_copy_error(group->peers, reason, sizeof(reason));
     if (should_report_wait(group)) {
         warnx("waiting to send to node %" PRIu64 ": %s", node, reason);
@@ -196,35 +235,24 @@ static bool check_send(struct group *group, uint64_t node, int result)
 
 static void send_outbox(struct group *group, size_t rank)
 {
-    struct table *outbox = &group->outboxes[rank];
-    uint64_t node = group->members[rank];
-    size_t size = outbox->count * query_info.row_size;
+    struct buffer *outbox = &group->outboxes[rank];
+    uint64_t node = group->members.ids[rank];
 
-    while (is_running(group) && outbox->count > 0) {
-        if (check_send(group, node, weft_peers_send_to(group->peers, node, outbox->rows, size))) {
-            table_truncate(outbox);
+    while (is_running(group) && outbox->size > 0) {
+        int result = weft_peers_send_to(group->peers, node, outbox->data, outbox->size);
+
+        if (check_send(group, node, result)) {
+            break;
         }
     }
+    outbox->size = 0;
 }
 
-void group_send(struct group *group, const struct row *row)
+void group_send_to(struct group *group, size_t rank, const void *data, size_t size)
 {
-    if (!is_running(group)) {
-        return;
-    }
-    size_t rank = group_owner(group, row);
-
-    table_add(&group->outboxes[rank], row);
-    if (group->outboxes[rank].count * query_info.row_size >= BATCH_BYTES) {
+    append(&group->outboxes[rank], data, size);
+    if (group->outboxes[rank].size >= BATCH_BYTES) {
         send_outbox(group, rank);
-    }
-}
-
-static void discard_rows(struct group *group)
-{
-    table_clear(&group->inbox);
-    for (size_t rank = 0; rank < MEMBERS_MAX; rank++) {
-        table_clear(&group->outboxes[rank]);
     }
 }
 
@@ -244,14 +272,16 @@ static void send_barrier(struct group *group, uint64_t node, uint64_t value)
 
 bool group_align(struct group *group, uint64_t *value)
 {
-    for (size_t rank = 0; rank < group->size; rank++) {
+    const struct node_list *members = &group->members;
+
+    for (size_t rank = 0; rank < members->count; rank++) {
         send_outbox(group, rank);
-        send_barrier(group, group->members[rank], *value);
+        send_barrier(group, members->ids[rank], *value);
     }
-    for (size_t rank = 0; rank < group->size; rank++) {
+    for (size_t rank = 0; rank < members->count; rank++) {
         while (is_running(group) && !group->has_arrived[rank]) {
             if (!receive(group) && should_report_wait(group)) {
-                warnx("waiting for a barrier from node %" PRIu64, group->members[rank]);
+                warnx("waiting for a barrier from node %" PRIu64, members->ids[rank]);
             }
         }
     }
@@ -264,18 +294,30 @@ bool group_align(struct group *group, uint64_t *value)
     return true;
 }
 
+static void discard_data(struct group *group)
+{
+    free(group->inbox.data);
+    group->inbox = (struct buffer){0};
+    for (size_t rank = 0; rank < MEMBERS_MAX; rank++) {
+        free(group->outboxes[rank].data);
+        group->outboxes[rank] = (struct buffer){0};
+    }
+}
+
 bool group_greet(struct group *group, uint64_t snapshot_hash, uint64_t *attempt)
 {
+    struct node_list *members = &group->members;
+
+    *members = group->present;
+    group->is_greeting = true;
+    group->epoch = group->next_epoch++;
+    group->view = hash_bytes(snapshot_hash, members->ids, members->count * sizeof(uint64_t));
     group->failure[0] = '\0';
-    group->view = hash_bytes(snapshot_hash, group->members, group->size * sizeof(uint64_t));
     if (group->invitation.from != 0) {
-        group->epoch = group->invitation.barrier.epoch;
         on_barrier(group, &group->invitation);
         group->invitation.from = 0;
-    } else {
-        group->epoch = ++group->highest_epoch;
     }
-    while (is_running(group) && !is_member(group, group->self)) {
+    while (is_running(group) && !contains(members, group->self)) {
         if (!receive(group) && should_report_wait(group)) {
             warnx("waiting for the local node to list this copy as a peer");
         }
@@ -286,20 +328,20 @@ bool group_greet(struct group *group, uint64_t snapshot_hash, uint64_t *attempt)
     if (group->failure[0] != '\0' && should_report_wait(group)) {
         warnx("waiting for the copies to agree: %s", group->failure);
     }
-    discard_rows(group); /* Rows that precede a greeting belong to an abandoned attempt. */
+    discard_data(group); /* Data that precedes a greeting belongs to an abandoned attempt. */
+    group->is_greeting = false;
     return has_agreed;
 }
 
-static void await_node(struct group *group)
+void group_await_node(void)
 {
     struct weft_node *node = weft_node_open(NULL);
     int result;
 
     weft_node_set_timeout(node, FIRST_REPORT_MS);
     while ((result = weft_node_wait(node)) == WEFT_AGAIN) {
-        if (should_report_wait(group)) {
-            warnx("waiting for the local node: %s", weft_node_error(node));
-        }
+        warnx("waiting for the local node: %s", weft_node_error(node));
+        weft_node_set_timeout(node, NEXT_REPORT_MS);
     }
     if (result != WEFT_OK) {
         errx(1, "%s", weft_node_error(node));
@@ -307,15 +349,9 @@ static void await_node(struct group *group)
     weft_node_close(node);
 }
 
-void group_open(struct group *group, uint64_t job_id, const volatile sig_atomic_t *is_stopping)
+void group_open(struct group *group, const char *stage, const volatile sig_atomic_t *stop_requests)
 {
-    char stage[32];
-
-    *group = (struct group){.is_stopping = is_stopping, .minimum = UINT64_MAX};
-    await_node(group);
-
-    /* A copy with the wrong store gets another stage, so it cannot stall this job. */
-    snprintf(stage, sizeof(stage), "auctions-%016" PRIx64, job_id);
+    *group = (struct group){.stop_requests = stop_requests, .minimum = UINT64_MAX};
     group->peers = weft_peers_open_with(NULL, stage, WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH);
     if (weft_peers_id(group->peers, &group->self) != WEFT_OK) {
         errx(1, "%s", weft_peers_error(group->peers));
@@ -340,5 +376,5 @@ void group_close(struct group *group)
         warnx("%s", weft_peers_error(group->peers));
     }
     weft_peers_close(group->peers);
-    discard_rows(group);
+    discard_data(group);
 }

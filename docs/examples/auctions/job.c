@@ -12,6 +12,8 @@
 #define READ_AHEAD_MS 60000 /* How far beyond the watermark a copy may begin a round. */
 #define SNAPSHOT_INTERVAL_MS 250
 #define WORK_PER_SNAPSHOT 3 /* The job works at least so many times as long as a snapshot takes. */
+#define DISCOVERY_MS 2000 /* How long gossip may need to tell a new node about running copies. */
+#define RETRY_MS 200
 
 /* Limits the rate with a token bucket, which holds the rows of one second. */
 static void refill_tokens(struct job *job)
@@ -49,32 +51,42 @@ static void send_input(struct job *job, uint64_t watermark)
 /* Passes all rows of a shuffle to the query, and replaces `value` by its minimum in the group. */
 static bool finish_shuffle(struct job *job, uint64_t *value)
 {
-    struct table *inbox = &job->group.inbox;
+    struct buffer *inbox = &job->group.inbox;
 
     if (!group_align(&job->group, value)) {
         return false;
     }
-    for (const struct row *row = table_first(inbox); row; row = table_next(inbox, row)) {
-        query_add(job->state.tables, row);
+    for (size_t offset = 0; offset < inbox->size; offset += query_info.row_size) {
+        query_add(job->state.tables, (const struct row *)(inbox->data + offset));
     }
-    table_truncate(inbox);
+    inbox->size = 0;
     return true;
 }
 
-/* Runs rounds until any copy has reached its deadline. No row is in transit afterwards. */
-static bool run_rounds(struct job *job, uint64_t *watermark, uint64_t deadline_ms)
+/* Returns whether the condition holds in all members, and false if the attempt is abandoned. */
+static bool all_agree(struct job *job, bool condition)
 {
-    uint64_t all_have_time = true;
+    uint64_t value = condition;
 
-    while (all_have_time && *watermark != TIME_END) {
+    return group_align(&job->group, &value) && value != 0;
+}
+
+/* Runs rounds until any copy has reached its deadline or wants a change of the members. No row is
+ * in transit afterwards. */
+static bool run_rounds(struct job *job, uint64_t deadline_ms)
+{
+    uint64_t *watermark = &job->next.watermark;
+    uint64_t may_continue = true;
+
+    while (may_continue && *watermark != TIME_END) {
         send_input(job, *watermark);
         *watermark = input_time(&job->state.input);
         if (!finish_shuffle(job, watermark)) {
             return false;
         }
         query_advance(job->state.tables, *watermark, &job->group);
-        all_have_time = now_ms() < deadline_ms;
-        if (!finish_shuffle(job, &all_have_time)) {
+        may_continue = now_ms() < deadline_ms && !group_wants_change(&job->group);
+        if (!finish_shuffle(job, &may_continue)) {
             return false;
         }
     }
@@ -82,85 +94,134 @@ static bool run_rounds(struct job *job, uint64_t *watermark, uint64_t deadline_m
 }
 
 /* Saves this copy's part of a snapshot, and waits until all parts are durable. */
-static bool save(struct job *job, struct snapshot next)
+static bool save(struct job *job)
 {
-    uint64_t unused = 0;
-
-    if (!state_save(&job->state, &job->store, next, group_rank(&job->group))) {
+    if (!state_save(&job->state, &job->store, job->next, group_rank(&job->group))) {
         group_abandon(&job->group, "other copies have committed a newer snapshot");
     }
-    return group_align(&job->group, &unused);
+    return all_agree(job, true);
 }
 
-/* The lowest member commits and publishes a snapshot, while the others wait for it. */
-static bool commit(struct job *job, struct snapshot head, struct snapshot next)
+/* The lowest member commits and publishes a snapshot. The others learn of a failure in their next
+ * alignment. */
+static void commit(struct job *job)
 {
-    uint64_t unused = 0;
-
     if (group_rank(&job->group) == 0) {
-        const char *failure = store_commit(&job->store, head, next);
+        const char *failure = store_commit(&job->store, job->head, job->next);
 
         if (failure != NULL) {
             group_abandon(&job->group, "%s", failure);
-            return false;
+            return;
         }
-        store_publish(&job->store, next);
+        store_publish(&job->store, job->next);
     }
-    return group_align(&job->group, &unused);
+    job->head = job->next;
 }
 
-/* Continues from `head`, until the job is complete or the attempt is abandoned. */
-static void run_attempt(struct job *job, struct snapshot head, uint64_t attempt)
+/* Works until the job is complete, the members must change, or the attempt is abandoned. */
+static void work(struct job *job, uint64_t attempt)
 {
     uint64_t work_ms = SNAPSHOT_INTERVAL_MS;
 
-    if (!state_restore(&job->state, &job->store, head, &job->group)) {
-        group_abandon(&job->group, "other copies have committed a newer snapshot");
-        return;
-    }
-    warnx("continuing from snapshot %" PRIu64 " as copy %zu of %zu", head.number,
-            group_rank(&job->group) + 1, job->group.size);
-    while (head.watermark != TIME_END) {
-        struct snapshot next = {head.number + 1, attempt, job->group.size, head.watermark};
-
-        if (!run_rounds(job, &next.watermark, now_ms() + work_ms)) {
+    do {
+        job->next = (struct snapshot){
+                .number = job->head.number + 1,
+                .attempt = attempt,
+                .parts = job->group.members.count,
+                .watermark = job->head.watermark,
+        };
+        if (!run_rounds(job, now_ms() + work_ms)) {
             return;
         }
         uint64_t began_ms = now_ms();
 
-        if (!save(job, next)) {
+        if (!save(job)) {
             return;
         }
-        uint64_t save_ms = now_ms() - began_ms;
-
-        if (!commit(job, head, next)) {
-            return;
-        }
-        head = next;
-        work_ms = MAX(SNAPSHOT_INTERVAL_MS, WORK_PER_SNAPSHOT * save_ms);
-    }
+        work_ms = MAX(SNAPSHOT_INTERVAL_MS, WORK_PER_SNAPSHOT * (now_ms() - began_ms));
+        commit(job);
+    } while (all_agree(job, job->head.watermark != TIME_END && !group_wants_change(&job->group)));
 }
 
-void job_run(struct job *job)
+/* Decides whether to start a job that no member is running. Copies that this node does not know yet
+ * may be running it, and a commit from here would discard their work. */
+static bool may_start(struct job *job, struct snapshot head)
 {
-    bool has_begun = false;
+    size_t present = job->group.members.count;
 
+    if (head.number > 0 && now_ms() < job->started_at_ms + DISCOVERY_MS) {
+        return false;
+    }
+    if (present < job->copies && present != job->reported_copies) {
+        warnx("waiting for more copies: %zu of %" PRIu64 " are present", present, job->copies);
+        job->reported_copies = present;
+    }
+    return present >= job->copies;
+}
+
+/* Returns whether the members have agreed to continue from `head` now. */
+static bool agree_to_work(struct job *job, struct snapshot head, uint64_t *attempt)
+{
+    if (!group_greet(&job->group, hash_bytes(0, &head, sizeof(head)), attempt)) {
+        return false;
+    }
+    bool all_are_new = all_agree(job, !job->has_worked);
+
+    if (all_agree(job, !all_are_new || may_start(job, head))) {
+        return true;
+    }
+    if (all_are_new) {
+        usleep(RETRY_MS * 1000);
+    }
+    return false;
+}
+
+static void run_attempt(struct job *job, struct snapshot head, uint64_t attempt)
+{
+    struct group *group = &job->group;
+
+    job->has_worked = true;
+    job->head = head;
+    job->next = head;
+    if (!state_restore(&job->state, &job->store, head, group)) {
+        group_abandon(group, "other copies have committed a newer snapshot");
+        return;
+    }
+    warnx("continuing from snapshot %" PRIu64 " as copy %zu of %zu", head.number,
+            group_rank(group) + 1, group->members.count);
+    work(job, attempt);
+}
+
+/* Reads the head, and publishes its results, because the copy that committed it may have died. */
+static struct snapshot recover(struct job *job)
+{
+    struct snapshot head = store_read_head(&job->store);
+
+    store_publish(&job->store, head);
+    return head;
+}
+
+bool job_run(struct job *job)
+{
+    struct group *group = &job->group;
+
+    job->started_at_ms = now_ms();
     job->refilled_at_ms = now_ms();
-    while (!*job->group.is_stopping) {
-        struct snapshot head = store_read_head(&job->store);
-        uint64_t attempt;
+    struct snapshot head = recover(job);
 
-        store_publish(&job->store, head); /* The copy that committed it may have crashed. */
-        if (head.watermark == TIME_END) {
-            warnx("the job is complete");
-            return;
-        }
-        if (has_begun) {
-            warnx("rolling back: %s", job->group.failure);
-        }
-        has_begun = group_greet(&job->group, hash_bytes(0, &head, sizeof(head)), &attempt);
+    while (head.watermark != TIME_END && !group_is_leaving(group)) {
+        uint64_t attempt;
+        bool has_begun = agree_to_work(job, head, &attempt);
+
         if (has_begun) {
             run_attempt(job, head, attempt);
         }
+        head = recover(job);
+        bool is_committed = head.number == job->next.number && head.attempt == job->next.attempt;
+
+        if (has_begun && !is_committed && group->failure[0] != '\0') {
+            warnx("rolling back: %s", group->failure);
+        }
     }
+    return head.watermark == TIME_END;
 }

@@ -1,68 +1,117 @@
 /* A stream job that publishes each result exactly once while its copies join, leave and crash.
- * docs/learn/auctions.md explains it. Each node runs one copy:
+ * docs/learn/auctions.md explains it. Each node runs one copy.
  *
- *     auctions [--rate ROWS_PER_SECOND] INPUT_DIR STORE_DIR
- *
- * This file reads the arguments, opens the input and the store, and handles signals. */
+ * This file reads the arguments, opens the input and the store, and handles signals. A copy exits
+ * with 0 only if the job is complete. After a signal, it exits with 128 plus the signal's number. */
 #define _GNU_SOURCE
 #include <err.h>
-#include <string.h>
+#include <getopt.h>
+#include <inttypes.h>
 #include <unistd.h>
 
 #include "job.h"
 #include "util.h"
 
+#define USAGE "usage: auctions [--rate ROWS_PER_SECOND] [--copies N] INPUT_DIR STORE_DIR"
+#define STOPPED "stopped by a signal, and the job is incomplete"
+#define STOP_LIMIT_S 20 /* How long a stopping copy waits for a commit. A member may be frozen. */
+
 /* NOLINTNEXTLINE(cppcoreguidelines-avoid-non-const-global-variables) */
-static volatile sig_atomic_t is_stopping;
+static volatile sig_atomic_t stop_requests, stop_signal;
 
 static void exit_now(int number)
 {
-    (void)number;
-    _exit(0);
+    static const char message[] = "auctions: " STOPPED "\n";
+
+    (void)!write(STDERR_FILENO, message, sizeof(message) - 1);
+    _exit(128 + number);
 }
 
+/* The alarm acts as a second request, after which the copy leaves without waiting for a commit. */
 static void request_stop(int number)
 {
-    (void)number;
-    is_stopping = true;
+    if (stop_requests++ == 0) {
+        stop_signal = number;
+        alarm(STOP_LIMIT_S);
+    }
 }
 
-static bool parse_rate(const char *text, uint64_t *rate)
+static uint64_t parse_count(const char *option, const char *text)
 {
-    return scan_number(&text, rate) && *text == '\0' && *rate > 0;
+    const char *rest = text;
+    uint64_t count;
+
+    if (!scan_number(&rest, &count) || *rest != '\0' || count == 0) {
+        errx(2, "%s is \"%s\", and must be a positive whole number", option, text);
+    }
+    return count;
+}
+
+static void parse_options(struct job *job, int argc, char **argv)
+{
+    static const struct option options[] = {
+            {"rate", required_argument, NULL, 'r'},
+            {"copies", required_argument, NULL, 'c'},
+            {0},
+    };
+    int option;
+
+    while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
+        if (option == 'r') {
+            job->rate = parse_count("--rate", optarg);
+        } else if (option == 'c') {
+            job->copies = parse_count("--copies", optarg);
+        } else {
+            errx(2, USAGE);
+        }
+    }
+    if (argc - optind != 2) {
+        errx(2, USAGE);
+    }
+    if (job->copies > MEMBERS_MAX) {
+        errx(2, "--copies is %" PRIu64 ", and must be at most %d", job->copies, MEMBERS_MAX);
+    }
 }
 
 int main(int argc, char **argv)
 {
     struct job job = {0};
     struct input *input = &job.state.input;
-    bool has_rate = argc > 2 && strcmp(argv[1], "--rate") == 0;
+    char stage[32];
 
-    setvbuf(stderr, NULL, _IOLBF, 0); /* Copies that share a terminal must print whole lines. */
-    if (argc != (has_rate ? 5 : 3)) {
-        errx(2, "usage: auctions [--rate ROWS_PER_SECOND] INPUT_DIR STORE_DIR");
-    }
-    if (has_rate && !parse_rate(argv[2], &job.rate)) {
-        errx(2, "--rate is \"%s\", and must be a positive whole number", argv[2]);
-    }
-
-    /* Until this copy has joined the group, it has nothing to finish before it exits. */
+    /* Until this copy has opened the stage, it has nothing to finish before it exits. */
     signal(SIGINT, exit_now);
     signal(SIGTERM, exit_now);
-    store_open(&job.store, argv[argc - 1]);
-    input_open(input, argv[argc - 2]);
+    setvbuf(stderr, NULL, _IOLBF, 0); /* Copies that share a terminal must print whole lines. */
+    parse_options(&job, argc, argv);
+    store_open(&job.store, argv[optind + 1]);
+    input_open(input, argv[optind]);
     if (!store_has_job(&job.store)) {
         input_require_valid(input); /* For later copies, the input's checksum proves this. */
         store_create_job(&job.store, input->checksum);
     }
-    group_open(&job.group, store_join_job(&job.store, input->checksum), &is_stopping);
+    uint64_t job_id = store_join_job(&job.store, input->checksum);
 
+    /* A copy with the wrong store gets another stage, so it cannot stall this job. */
+    snprintf(stage, sizeof(stage), "auctions-2-%016" PRIx64, job_id);
+    group_await_node();
     signal(SIGINT, request_stop);
     signal(SIGTERM, request_stop);
-    job_run(&job);
+    signal(SIGALRM, request_stop);
+    group_open(&job.group, stage, &stop_requests);
+    bool is_complete = job_run(&job);
 
     group_close(&job.group);
     state_clear_tables(&job.state);
     input_close(input);
-    return 0;
+    if (is_complete) {
+        warnx("the job is complete");
+        return 0;
+    }
+    if (stop_signal != 0) {
+        warnx(STOPPED);
+        return 128 + stop_signal;
+    }
+    warnx("the job is incomplete: %s", job.group.failure);
+    return 1;
 }

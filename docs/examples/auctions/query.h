@@ -22,6 +22,8 @@
 #include "table.h"
 
 #define QUERY_TABLES 8
+#define TIME_MAX (UINT64_C(1) << 61) /* The latest time that a row may have. */
+#define TIME_END (UINT64_C(1) << 62) /* The watermark after the last row. */
 
 /* query.c defines this struct, which serves for input, messages and state. It is sent and stored as
  * bytes, so it must not contain pointers. Keep text in arrays of char. */
@@ -50,6 +52,12 @@ uint64_t query_time(const struct row *row);
 /* Returns the row's key, which must not change either. Rows with equal keys meet in the same copy.
  * For text or several fields, return hash_bytes of them, and compare the fields after a lookup. */
 uint64_t query_key(const struct row *row);
+
+/* Sends a row to the copy that owns its key. */
+static inline void group_send(struct group *group, const struct row *row)
+{
+    group_send_to(group, group_owner(group, query_key(row)), row, query_info.row_size);
+}
 
 /* Adds a row from either shuffle to the state. Whatever it stores must have that row's key, but
  * may have another time. To tell the shuffles apart, give the rows a field for their kind. */

@@ -51,7 +51,7 @@ static bool read_table(FILE *file, struct table *table, const struct group *grou
     for (size_t i = 0; is_intact && i < count; i++) {
         const struct row *row = (const struct row *)(rows + i * query_info.row_size);
 
-        if (group_owner(group, row) == rank) {
+        if (group_owner(group, query_key(row)) == rank) {
             table_add(table, row);
         }
     }
@@ -123,7 +123,7 @@ bool state_restore(struct state *state, const struct store *store, struct snapsh
             return false;
         }
     }
-    input_assign(&state->input, group_rank(group), group->size);
+    input_assign(&state->input, group_rank(group), group->members.count);
     return true;
 }
 

@@ -18,19 +18,13 @@ static size_t position_of(const struct table *table, const struct row *row)
     return (size_t)((const char *)row - table->rows) / query_info.row_size;
 }
 
-void table_add_all(struct table *table, const void *rows, size_t count)
-{
-    if (table->count + count > table->capacity) {
-        table->capacity = 2 * (table->count + count);
-        table->rows = resize(table->rows, table->capacity, query_info.row_size);
-    }
-    memcpy(row_at(table, table->count), rows, count * query_info.row_size);
-    table->count += count;
-}
-
 void table_add(struct table *table, const struct row *row)
 {
-    table_add_all(table, row, 1);
+    if (table->count == table->capacity) {
+        table->capacity = 2 * (table->count + 1);
+        table->rows = resize(table->rows, table->capacity, query_info.row_size);
+    }
+    memcpy(row_at(table, table->count++), row, query_info.row_size);
 }
 
 static struct row *scan_from(const struct table *table, const char *bytes)
@@ -127,12 +121,6 @@ void table_compact(struct table *table)
     }
     table->count = kept;
     table->compacted_count = kept;
-}
-
-void table_truncate(struct table *table)
-{
-    table->count = 0;
-    table->bucket_count = 0;
 }
 
 void table_clear(struct table *table)

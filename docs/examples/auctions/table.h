@@ -21,9 +21,8 @@ struct table {
     size_t indexed_count;
 };
 
-/* These store a copy of one row, or of an array of rows. */
+/* Stores a copy of a row. */
 void table_add(struct table *table, const struct row *row);
-void table_add_all(struct table *table, const void *rows, size_t count);
 
 /* These iterate over all rows, and return NULL after the last. */
 struct row *table_first(const struct table *table);
@@ -39,6 +38,5 @@ void table_expire(struct table *table, uint64_t lifetime_ms, uint64_t watermark)
 /* Reclaims the space of expired rows. A query need not call this. */
 void table_compact(struct table *table);
 
-/* Both remove all rows, and table_clear also frees the table's memory. */
-void table_truncate(struct table *table);
+/* Removes all rows, and frees the table's memory. */
 void table_clear(struct table *table);

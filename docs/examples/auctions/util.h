@@ -6,8 +6,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define TIME_MAX (UINT64_C(1) << 61) /* The latest time that a row may have. */
-#define TIME_END (UINT64_C(1) << 62) /* The watermark after the last row. */
 #define TICK_MS 50 /* The longest sleep, and thus the time that it takes to notice a signal. */
 
 uint64_t hash_number(uint64_t bits);
