@@ -125,6 +125,7 @@ static void work(struct job *job, uint64_t attempt)
 
     do {
         job->next = (struct snapshot){
+                .format = STORE_FORMAT,
                 .number = job->head.number + 1,
                 .attempt = attempt,
                 .parts = job->group.members.count,
@@ -180,6 +181,11 @@ static void run_attempt(struct job *job, struct snapshot head, uint64_t attempt)
 {
     struct group *group = &job->group;
 
+    /* If other copies have just swept, this one must not, or the sides of a network split could
+     * keep deleting each other's parts. Only the member that commits needs the head's new name. */
+    if (group_rank(group) == 0 && head.fence == job->head.fence) {
+        store_sweep(&job->store, &head);
+    }
     job->has_worked = true;
     job->head = head;
     job->next = head;
@@ -207,7 +213,8 @@ bool job_run(struct job *job)
 
     job->started_at_ms = now_ms();
     job->refilled_at_ms = now_ms();
-    struct snapshot head = recover(job);
+    job->head = recover(job);
+    struct snapshot head = job->head;
 
     while (head.watermark != TIME_END && !group_is_leaving(group)) {
         uint64_t attempt;

@@ -90,10 +90,10 @@ int main(int argc, char **argv)
         input_require_valid(input); /* For later copies, the input's checksum proves this. */
         store_create_job(&job.store, input->checksum);
     }
-    uint64_t job_id = store_join_job(&job.store, input->checksum);
+    store_join_job(&job.store, input->checksum);
 
     /* A copy with the wrong store gets another stage, so it cannot stall this job. */
-    snprintf(stage, sizeof(stage), "auctions-2-%016" PRIx64, job_id);
+    snprintf(stage, sizeof(stage), "auctions-2-%016" PRIx64, job.store.identity.job_id);
     group_await_node();
     signal(SIGINT, request_stop);
     signal(SIGTERM, request_stop);

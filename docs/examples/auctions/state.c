@@ -62,7 +62,7 @@ static bool read_table(FILE *file, struct table *table, const struct group *grou
 static bool save_results(
         struct state *state, const struct store *store, struct snapshot next, size_t rank)
 {
-    struct name name = store_part_name(next, rank, "results");
+    struct name name = store_part_name(store, next, rank, "results");
     FILE *file = store_create_file(store, name.text);
 
     query_write_results(state->tables, next.watermark, file);
@@ -80,7 +80,7 @@ bool state_save(struct state *state, const struct store *store, struct snapshot 
     if (!save_results(state, store, next, rank)) {
         return false;
     }
-    FILE *file = store_create_file(store, store_part_name(next, rank, "state").text);
+    FILE *file = store_create_file(store, store_part_name(store, next, rank, "state").text);
 
     for (size_t i = rank; i < state->input.count; i += next.parts) {
         write_block(file, &state->input.partitions[i].start, sizeof(struct position));
@@ -102,7 +102,7 @@ bool state_restore(struct state *state, const struct store *store, struct snapsh
         state->input.partitions[i].start = (struct position){0};
     }
     for (size_t rank = 0; rank < head.parts; rank++) {
-        struct name name = store_part_name(head, rank, "state");
+        struct name name = store_part_name(store, head, rank, "state");
         FILE *file = store_open_file(store, name.text);
         bool is_intact = file != NULL;
 

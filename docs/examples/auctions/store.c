@@ -7,19 +7,27 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "query.h"
 #include "util.h"
 
 #define LISTINGS_MAX 100
+#define ABANDONED_MAX 2 /* In a network split, so many snapshots may still be in progress. */
 
-struct identity {
-    uint64_t job_id;
-    uint64_t query_version;
-    uint64_t row_size;
-    uint64_t input_checksum;
+/* A file in the directory `parts` that belongs to this job. */
+struct part {
+    struct name name;
+    uint64_t number;
+    uint64_t attempt;
+};
+
+struct listing {
+    struct part *parts; /* The parts of one snapshot are adjacent. */
+    size_t count;
 };
 
 static struct name format_name(const char *format, ...)
@@ -33,23 +41,43 @@ static struct name format_name(const char *format, ...)
     return name;
 }
 
-static struct name head_name(struct snapshot head)
+static struct name head_name(const struct store *store, struct snapshot head)
 {
-    return format_name("job/head-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64, head.number,
-            head.attempt, head.parts, head.watermark);
+    return format_name("head-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64
+                       "-%" PRIu64,
+            store->identity.job_id, head.format, head.fence, head.number, head.attempt, head.parts,
+            head.watermark);
 }
 
-static bool parse_head_name(const char *name, struct snapshot *head)
+static bool scan_field(const char **text, uint64_t *number)
 {
-    return scan_text(&name, "head-") && scan_number(&name, &head->number) &&
-           scan_text(&name, "-") && scan_number(&name, &head->attempt) && scan_text(&name, "-") &&
-           scan_number(&name, &head->parts) && scan_text(&name, "-") &&
-           scan_number(&name, &head->watermark) && *name == '\0';
+    return scan_text(text, "-") && scan_number(text, number);
 }
 
-struct name store_part_name(struct snapshot snapshot, size_t rank, const char *suffix)
+/* The name of a head ends with the same four fields in both formats. */
+static bool parse_last_fields(const char *text, struct snapshot *head)
 {
-    return format_name("parts/%" PRIu64 "-%" PRIu64 "-%zu.%s", snapshot.number, snapshot.attempt,
+    return scan_field(&text, &head->number) && scan_field(&text, &head->attempt) &&
+           scan_field(&text, &head->parts) && scan_field(&text, &head->watermark) && *text == '\0';
+}
+
+static bool parse_head_name(const char *name, uint64_t *job_id, struct snapshot *head)
+{
+    return scan_text(&name, "head") && scan_field(&name, job_id) &&
+           scan_field(&name, &head->format) && scan_field(&name, &head->fence) &&
+           parse_last_fields(name, head);
+}
+
+static struct name part_prefix(const struct store *store)
+{
+    return format_name("job%" PRIu64 "-", store->identity.job_id);
+}
+
+struct name store_part_name(
+        const struct store *store, struct snapshot snapshot, size_t rank, const char *suffix)
+{
+    return format_name("parts/%s%" PRIu64 "-%" PRIu64 "-%zu.%s",
+            snapshot.format == 1 ? "" : part_prefix(store).text, snapshot.number, snapshot.attempt,
             rank, suffix);
 }
 
@@ -73,6 +101,11 @@ static bool move(const struct store *store, struct name from, struct name to)
     return was_found(store, to.text, renameat(store->fd, from.text, store->fd, to.text));
 }
 
+static bool move_head(const struct store *store, struct name from, struct name to)
+{
+    return move(store, format_name("job/%s", from.text), format_name("job/%s", to.text));
+}
+
 static void make_directory(const struct store *store, const char *name)
 {
     if (mkdirat(store->fd, name, 0777) != 0 && errno != EEXIST) {
@@ -80,22 +113,23 @@ static void make_directory(const struct store *store, const char *name)
     }
 }
 
-static DIR *open_directory(const struct store *store, const char *name)
+/* Returns the number of entries, which are sorted by name. The caller frees each, and the array. */
+static int list_directory(const struct store *store, const char *name, struct dirent ***entries)
 {
-    int fd = openat(store->fd, name, O_RDONLY);
-    DIR *directory = fd < 0 ? NULL : fdopendir(fd);
+    int count = scandirat(store->fd, name, entries, NULL, alphasort);
 
-    if (directory == NULL) {
-        err(1, "cannot open %s/%s", store->path, name);
+    if (count < 0) {
+        err(1, "cannot read %s/%s", store->path, name);
     }
-    return directory;
+    return count;
 }
 
+/* Some shared file systems cannot sync a directory, and report that with EINVAL. */
 void store_sync_directory(const struct store *store, const char *name)
 {
     int fd = openat(store->fd, name, O_RDONLY);
 
-    if (fd < 0 || fsync(fd) != 0 || close(fd) != 0) {
+    if (fd < 0 || (fsync(fd) != 0 && errno != EINVAL) || close(fd) != 0) {
         err(1, "cannot sync %s/%s", store->path, name);
     }
 }
@@ -151,18 +185,19 @@ bool store_has_job(const struct store *store)
     return has_job;
 }
 
-void store_create_job(const struct store *store, uint64_t input_checksum)
+void store_create_job(struct store *store, uint64_t input_checksum)
 {
-    struct identity identity = {
-            random_id(), query_info.version, query_info.row_size, input_checksum};
-    struct name draft = format_name("new-%" PRIu64, identity.job_id);
-    struct name unused = format_name("unused-%" PRIu64, identity.job_id);
+    store->identity =
+            (struct identity){random_id(), query_info.version, query_info.row_size, input_checksum};
+    struct name draft = format_name("new-%" PRIu64, store->identity.job_id);
+    struct name unused = format_name("unused-%" PRIu64, store->identity.job_id);
+    struct name first = head_name(store, (struct snapshot){.format = STORE_FORMAT});
 
     make_directory(store, draft.text);
     FILE *file = store_create_file(store, format_name("%s/identity", draft.text).text);
-    FILE *head = store_create_file(store, format_name("%s/head-0-0-0-0", draft.text).text);
+    FILE *head = store_create_file(store, format_name("%s/%s", draft.text, first.text).text);
 
-    fwrite(&identity, sizeof(identity), 1, file);
+    fwrite(&store->identity, sizeof(store->identity), 1, file);
     store_finish_file(store, file);
     store_finish_file(store, head);
     store_sync_directory(store, draft.text);
@@ -173,91 +208,146 @@ void store_create_job(const struct store *store, uint64_t input_checksum)
     } else if (move(store, draft, unused)) {
         /* NFS may report a successful rename as failed, but the second would then have failed. */
         unlinkat(store->fd, format_name("%s/identity", unused.text).text, 0);
-        unlinkat(store->fd, format_name("%s/head-0-0-0-0", unused.text).text, 0);
+        unlinkat(store->fd, format_name("%s/%s", unused.text, first.text).text, 0);
         unlinkat(store->fd, unused.text, AT_REMOVEDIR);
     }
 }
 
-uint64_t store_join_job(const struct store *store, uint64_t input_checksum)
+void store_join_job(struct store *store, uint64_t input_checksum)
 {
     FILE *file = store_open_file(store, "job/identity");
-    struct identity identity;
+    struct identity *identity = &store->identity;
 
-    if (file == NULL || fread(&identity, sizeof(identity), 1, file) != 1) {
+    if (file == NULL || fread(identity, sizeof(*identity), 1, file) != 1) {
         errx(1, "%s/job/identity is missing or damaged", store->path);
     }
     fclose(file);
-    if (identity.query_version != query_info.version || identity.row_size != query_info.row_size) {
+    if (identity->query_version != query_info.version ||
+            identity->row_size != query_info.row_size) {
         errx(1, "the store %s belongs to another query, of version %" PRIu64 "; use a new store",
-                store->path, identity.query_version);
+                store->path, identity->query_version);
     }
-    if (identity.input_checksum != input_checksum) {
+    if (identity->input_checksum != input_checksum) {
         errx(1, "the store %s belongs to another input; use a new store", store->path);
     }
     make_directory(store, "parts");
     make_directory(store, "output");
     store_sync_directory(store, ".");
-    return identity.job_id;
 }
 
-/* A listing that overlaps a commit can contain both heads or neither, and is then repeated. */
+/* The caller frees the array. Names of format 1 have no prefix, and count as this job's. */
+static struct listing list_parts(const struct store *store)
+{
+    struct dirent **entries;
+    int count = list_directory(store, "parts", &entries);
+    struct listing listing = {.parts = resize(NULL, (size_t)count, sizeof(struct part))};
+
+    for (int i = 0; i < count; i++) {
+        struct part *part = &listing.parts[listing.count];
+        const char *text = entries[i]->d_name;
+
+        scan_text(&text, part_prefix(store).text);
+        if (scan_number(&text, &part->number) && scan_field(&text, &part->attempt)) {
+            part->name = format_name("parts/%s", entries[i]->d_name);
+            listing.count++;
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return listing;
+}
+
+/* Deletes the listed parts of all snapshots up to the given number, except those of `head`. */
+static void delete_parts(
+        const struct store *store, struct listing listing, struct snapshot head, uint64_t last)
+{
+    for (size_t i = 0; i < listing.count; i++) {
+        const struct part *part = &listing.parts[i];
+        bool is_committed = part->number == head.number && part->attempt == head.attempt;
+
+        if (part->number <= last && !is_committed) {
+            unlinkat(store->fd, part->name.text, 0);
+        }
+    }
+}
+
+static void convert_old_head(const struct store *store, const char *name)
+{
+    struct snapshot head = {.format = 1};
+    const char *fields = name;
+
+    if (scan_text(&fields, "head") && parse_last_fields(fields, &head) &&
+            move_head(store, format_name("%s", name), head_name(store, head))) {
+        warnx("converted the store, which the example of Weft 0.12 can no longer use");
+    }
+}
+
+/* Returns the number of heads in one listing. */
+static int find_heads(const struct store *store, uint64_t *job_id, struct snapshot *head)
+{
+    struct dirent **entries;
+    int count = list_directory(store, "job", &entries);
+    int heads = 0;
+
+    for (int i = 0; i < count; i++) {
+        struct snapshot found = {0};
+        uint64_t id;
+
+        if (parse_head_name(entries[i]->d_name, &id, &found)) {
+            *job_id = id;
+            *head = found;
+            heads++;
+        } else {
+            convert_old_head(store, entries[i]->d_name);
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return heads;
+}
+
 struct snapshot store_read_head(const struct store *store)
 {
-    for (int i = 0; i < LISTINGS_MAX; i++) {
-        DIR *directory = open_directory(store, "job");
-        struct snapshot head = {0}, found;
-        int count = 0;
+    struct snapshot head = {0};
+    uint64_t job_id = 0;
 
-        for (struct dirent *entry = readdir(directory); entry; entry = readdir(directory)) {
-            if (parse_head_name(entry->d_name, &found)) {
-                head = found;
-                count++;
-            }
-        }
-        closedir(directory);
-        if (count == 1) {
-            return head;
+    /* A listing that overlaps a commit can contain both heads or neither, and is then repeated. */
+    for (int i = 0; find_heads(store, &job_id, &head) != 1; i++) {
+        if (i == LISTINGS_MAX) {
+            errx(1, "%s/job is damaged: it must contain exactly one head", store->path);
         }
         usleep(TICK_MS * 1000);
     }
-    errx(1, "%s/job is damaged: it must contain exactly one head", store->path);
+    if (job_id != store->identity.job_id) {
+        struct listing listing = list_parts(store);
+
+        delete_parts(store, listing, head, UINT64_MAX);
+        free(listing.parts);
+        errx(1, "the store %s was emptied, and now belongs to another job", store->path);
+    }
+    return head;
 }
 
 const char *store_commit(const struct store *store, struct snapshot head, struct snapshot next)
 {
     for (size_t rank = 0; rank < next.parts; rank++) {
-        if (!exists(store, store_part_name(next, rank, "state").text)) {
+        if (!exists(store, store_part_name(store, next, rank, "state").text)) {
             return "a part is missing, so other copies are ahead or the store is not shared";
         }
     }
     /* This is the fence: once the head has a successor, its old name is gone. On NFS, a rename that
      * reports a failure may still have succeeded, so the loser must not delete its parts. */
-    if (!move(store, head_name(head), head_name(next))) {
+    if (!move_head(store, head_name(store, head), head_name(store, next))) {
         return "other copies have committed first";
     }
     return NULL;
-}
-
-static void delete_older_parts(const struct store *store, struct snapshot head)
-{
-    DIR *directory = open_directory(store, "parts");
-
-    for (struct dirent *entry = readdir(directory); entry; entry = readdir(directory)) {
-        const char *text = entry->d_name;
-        uint64_t number;
-
-        if (scan_number(&text, &number) && number < head.number) {
-            unlinkat(store->fd, format_name("parts/%s", entry->d_name).text, 0);
-        }
-    }
-    closedir(directory);
 }
 
 void store_publish(const struct store *store, struct snapshot head)
 {
     store_sync_directory(store, "job"); /* No result may appear before its commit is durable. */
     for (size_t rank = 0; rank < head.parts; rank++) {
-        struct name results = store_part_name(head, rank, "results");
+        struct name results = store_part_name(store, head, rank, "results");
         struct name output = format_name("output/%010" PRIu64 "-%zu.csv", head.number, rank);
 
         /* If the file is missing, the part has no results, or they are already published. */
@@ -266,5 +356,50 @@ void store_publish(const struct store *store, struct snapshot head)
         }
     }
     store_sync_directory(store, "output");
-    delete_older_parts(store, head);
+    struct listing listing = list_parts(store);
+
+    delete_parts(store, listing, head, head.number);
+    free(listing.parts);
+}
+
+/* Room is short if the store could not hold its present parts a second time. */
+static bool needs_sweep(const struct store *store, struct listing listing, struct snapshot head)
+{
+    uint64_t bytes = 0, attempt = 0;
+    size_t uncommitted = 0;
+    struct statvfs disk;
+
+    for (size_t i = 0; i < listing.count; i++) {
+        const struct part *part = &listing.parts[i];
+        struct stat status;
+
+        if (fstatat(store->fd, part->name.text, &status, 0) == 0) {
+            bytes += (uint64_t)status.st_size;
+        }
+        if (part->number > head.number && part->attempt != attempt) {
+            attempt = part->attempt;
+            uncommitted++;
+        }
+    }
+    bool is_short = fstatvfs(store->fd, &disk) == 0 && disk.f_bavail * disk.f_frsize < bytes;
+
+    return uncommitted > (is_short ? 0 : ABANDONED_MAX);
+}
+
+/* The order matters. Whoever wrote a listed part had read the head before the listing, and cannot
+ * commit once that head has a new name. */
+void store_sweep(const struct store *store, struct snapshot *head)
+{
+    struct listing listing = list_parts(store);
+    struct snapshot fenced = *head;
+
+    fenced.fence = random_id();
+    if (needs_sweep(store, listing, *head) &&
+            move_head(store, head_name(store, *head), head_name(store, fenced))) {
+        *head = fenced;
+        store_sync_directory(store, "job");
+        delete_parts(store, listing, fenced, UINT64_MAX);
+        warnx("deleted the parts of abandoned snapshots");
+    }
+    free(listing.parts);
 }

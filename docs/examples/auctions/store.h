@@ -1,25 +1,41 @@
 /* Snapshots and their atomic commit, in a directory that all copies share.
  *
- *     job/identity                        the job's id, its query and its input
- *     job/head-N-ATTEMPT-PARTS-WATERMARK  an empty file, whose name is the committed snapshot
- *     parts/N-ATTEMPT-RANK.state          one copy's part of snapshot N
- *     parts/N-ATTEMPT-RANK.results        that copy's results, until they are published
- *     output/N-RANK.csv                   published results, which readers may delete
+ *     job/identity                         the job's id, its query and its input
+ *     job/head-ID-...                      an empty file, whose name is the committed snapshot
+ *     parts/jobID-N-ATTEMPT-RANK.state     one copy's part of snapshot N
+ *     parts/jobID-N-ATTEMPT-RANK.results   that copy's results, until they are published
+ *     output/N-RANK.csv                    published results, which readers may delete
  *
  * A commit renames the head. No name ever returns, so each snapshot has exactly one successor,
- * however many groups of copies believe that they run the job. */
+ * however many groups of copies believe that they run the job. The names contain the job's id, so a
+ * copy that wakes after the store was emptied cannot touch the next job's files.
+ *
+ * Format 1, which Weft 0.12 wrote, has no id in its names. Renaming its head converts such a store,
+ * and locks out all old copies. The head's parts keep format 1 until the next commit. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
+#define STORE_FORMAT 2
+
+struct identity {
+    uint64_t job_id;
+    uint64_t query_version;
+    uint64_t row_size;
+    uint64_t input_checksum;
+};
+
 struct store {
     const char *path;
     int fd;
+    struct identity identity;
 };
 
 struct snapshot {
+    uint64_t format; /* The format of the parts. */
+    uint64_t fence; /* A random number if store_sweep has renamed the head, and otherwise 0. */
     uint64_t number;
     uint64_t attempt;
     uint64_t parts;
@@ -27,28 +43,34 @@ struct snapshot {
 };
 
 struct name {
-    char text[128];
+    char text[288];
 };
 
 void store_open(struct store *store, const char *path);
 bool store_has_job(const struct store *store);
 
 /* Of several copies that create a job at once, one succeeds, and the others change nothing. */
-void store_create_job(const struct store *store, uint64_t input_checksum);
+void store_create_job(struct store *store, uint64_t input_checksum);
 
-/* Returns the job's id. Exits if the job has another input or query. */
-uint64_t store_join_job(const struct store *store, uint64_t input_checksum);
+/* Reads the job's identity. Exits if the job has another input or query. */
+void store_join_job(struct store *store, uint64_t input_checksum);
 
+/* Exits if the store now belongs to another job. */
 struct snapshot store_read_head(const struct store *store);
 
 /* Replaces `head` by `next`, whose parts must be durable. Returns NULL, or why it has failed. */
 const char *store_commit(const struct store *store, struct snapshot head, struct snapshot next);
 
-/* Publishes a committed snapshot's results, and deletes older parts. This must precede the next
- * commit. Any copy may repeat it at any later time. */
+/* Publishes a committed snapshot's results, and deletes the parts that it has made obsolete. This
+ * must precede the next commit. Any copy may repeat it at any later time. */
 void store_publish(const struct store *store, struct snapshot head);
 
-struct name store_part_name(struct snapshot snapshot, size_t rank, const char *suffix);
+/* Deletes the parts of uncommitted snapshots if they have piled up or room is short. It renames the
+ * head first, so the commit of every attempt that has already begun will fail. */
+void store_sweep(const struct store *store, struct snapshot *head);
+
+struct name store_part_name(
+        const struct store *store, struct snapshot snapshot, size_t rank, const char *suffix);
 
 /* Returns NULL if the file does not exist. */
 FILE *store_open_file(const struct store *store, const char *name);
