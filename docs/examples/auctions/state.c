@@ -1,11 +1,12 @@
-/* A part contains the position of each of its copy's partitions, and then the size and the rows of
- * each table. A checksum follows each of these blocks. Numbers have the machine's byte order, which
- * all copies must therefore share. */
+/* A part contains the position of each of its copy's partitions, and then the size, the rows and
+ * the horizon of each table. A checksum follows each of these blocks. Numbers have the machine's
+ * byte order, which all copies must therefore share. Format 1 has no horizons. */
 #define _GNU_SOURCE
 #include "state.h"
 
 #include <err.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "util.h"
@@ -35,19 +36,23 @@ static void write_table(FILE *file, struct table *table)
 
     write_block(file, &count, sizeof(count));
     write_block(file, table->rows, count * query_info.row_size);
+    write_block(file, &table->horizon, sizeof(table->horizon));
 }
 
-static bool read_table(FILE *file, struct table *table, const struct group *group)
+static bool read_table(FILE *file, uint64_t format, struct table *table, const struct group *group)
 {
     size_t rank = group_rank(group);
-    uint64_t count;
+    uint64_t count, horizon = 0;
 
     if (!read_block(file, &count, sizeof(count))) {
         return false;
     }
     char *rows = resize(NULL, count, query_info.row_size);
-    bool is_intact = read_block(file, rows, count * query_info.row_size);
+    bool is_intact = read_block(file, rows, count * query_info.row_size) &&
+                     (format == 1 || read_block(file, &horizon, sizeof(horizon)));
 
+    /* The parts normally have the same horizon. If they differ, the lowest hides no part's rows. */
+    table->horizon = table->count == 0 ? horizon : MIN(table->horizon, horizon);
     for (size_t i = 0; is_intact && i < count; i++) {
         const struct row *row = (const struct row *)(rows + i * query_info.row_size);
 
@@ -111,7 +116,7 @@ bool state_restore(struct state *state, const struct store *store, struct snapsh
                     read_block(file, &state->input.partitions[i].start, sizeof(struct position));
         }
         for (size_t i = 0; is_intact && i < QUERY_TABLES; i++) {
-            is_intact = read_table(file, &state->tables[i], group);
+            is_intact = read_table(file, head.format, &state->tables[i], group);
         }
         if (file != NULL) {
             fclose(file);

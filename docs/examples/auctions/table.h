@@ -1,7 +1,8 @@
 /* A hash table of rows, in which keys may repeat and rows expire. A zeroed table is empty.
- * A pointer to a row is valid until rows are added to its table or removed from it. */
+ * A pointer to a row is valid until the next table_add or table_expire on its table. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -9,6 +10,7 @@ struct row;
 
 struct table {
     char *rows; /* One array, which a snapshot can write at once. */
+    bool *is_removed; /* A removed row keeps its place until the next compaction. */
     size_t count;
     size_t capacity;
     uint64_t horizon; /* Rows with earlier times have expired, and await the next compaction. */
@@ -21,8 +23,11 @@ struct table {
     size_t indexed_count;
 };
 
-/* Stores a copy of a row. */
+/* Stores a copy of a row. Exits with a message if rows of that time have already expired. */
 void table_add(struct table *table, const struct row *row);
+
+/* Removes a row of the table. The row stays readable, and an iteration can continue from it. */
+void table_remove(struct table *table, const struct row *row);
 
 /* These iterate over all rows, and return NULL after the last. */
 struct row *table_first(const struct table *table);
@@ -32,10 +37,10 @@ struct row *table_next(const struct table *table, const struct row *row);
 struct row *table_find(struct table *table, uint64_t key);
 struct row *table_find_next(const struct table *table, const struct row *row);
 
-/* Removes the rows for which time + lifetime_ms <= watermark. Do not add such rows afterwards. */
+/* Removes the rows for which time + lifetime_ms <= watermark. */
 void table_expire(struct table *table, uint64_t lifetime_ms, uint64_t watermark);
 
-/* Reclaims the space of expired rows. A query need not call this. */
+/* Reclaims the space of expired and removed rows. A query need not call this. */
 void table_compact(struct table *table);
 
 /* Removes all rows, and frees the table's memory. */
