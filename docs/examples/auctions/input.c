@@ -8,33 +8,63 @@
 #include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
 
 #include "query.h"
 #include "util.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define TAIL_BYTES 256
 
 static _Noreturn void reject_line(const struct partition *partition, const char *expected)
 {
     errx(1, "%s:%" PRIu64 ": expected %s", partition->path, partition->end.lines, expected);
 }
 
-/* Returns the next line without its line break, or NULL at the end of the file. */
-static const char *read_line(struct input *input, struct partition *partition)
+static _Noreturn void reject_rewrite(const struct partition *partition)
+{
+    errx(1,
+            "%s has changed in the part that the job has already read; restore the file, or use a "
+            "new store",
+            partition->path);
+}
+
+static void seek(const struct partition *partition, uint64_t bytes)
+{
+    if (fseeko(partition->file, (off_t)bytes, SEEK_SET) != 0) {
+        err(1, "cannot seek in %s", partition->path);
+    }
+}
+
+/* Reads a line with its line break into input->line. Returns its length, or 0 at the file's end. */
+static size_t read_bytes(struct input *input, const struct partition *partition)
 {
     ssize_t length = getline(&input->line, &input->line_capacity, partition->file);
+
+    if (length < 0 && !feof(partition->file)) {
+        err(1, "cannot read %s", partition->path);
+    }
+    return length < 0 ? 0 : (size_t)length;
+}
+
+/* Returns the next line without its line break, or NULL if there is none. In followed input, a line
+ * without a line break is still being written. */
+static const char *read_line(struct input *input, struct partition *partition)
+{
+    size_t length = read_bytes(input, partition);
     const char *line = input->line;
 
     partition->start = partition->end;
-    if (length < 0) {
-        if (!feof(partition->file)) {
-            err(1, "cannot read %s", partition->path);
-        }
+    if (length == 0 || (input->is_followed && line[length - 1] != '\n')) {
         return NULL;
     }
-    partition->end.bytes += (uint64_t)length;
+    partition->end.bytes += length;
     partition->end.lines++;
-    if (strlen(line) != (size_t)length) {
+    if (input->is_followed) {
+        partition->end.checksum = hash_bytes(partition->end.checksum, line, length);
+    }
+    if (strlen(line) != length) {
         reject_line(partition, "text in UTF-8, but found a zero byte");
     }
     while (length > 0 && (line[length - 1] == '\n' || line[length - 1] == '\r')) {
@@ -57,6 +87,32 @@ static bool is_blank(const char *line)
     return *line == '\0';
 }
 
+static uint64_t hash_tail(const struct partition *partition)
+{
+    char tail[TAIL_BYTES];
+    size_t size = MIN(sizeof(tail), partition->end.bytes);
+    ssize_t result =
+            pread(fileno(partition->file), tail, size, (off_t)(partition->end.bytes - size));
+
+    if (result < 0) {
+        err(1, "cannot read %s", partition->path);
+    }
+    if ((size_t)result < size) {
+        reject_rewrite(partition);
+    }
+    return hash_bytes(0, tail, size);
+}
+
+static void on_end_of_file(const struct input *input, struct partition *partition)
+{
+    if (input->is_followed) {
+        partition->is_idle = true;
+        partition->tail_checksum = hash_tail(partition);
+    } else {
+        partition->start.time = TIME_END;
+    }
+}
+
 static void read_row(struct input *input, struct partition *partition)
 {
     enum line_kind kind = LINE_IGNORED;
@@ -65,7 +121,7 @@ static void read_row(struct input *input, struct partition *partition)
         const char *line = read_line(input, partition);
 
         if (line == NULL) {
-            partition->time = TIME_END;
+            on_end_of_file(input, partition);
             return;
         }
         if (!is_blank(line)) {
@@ -81,58 +137,75 @@ static void read_row(struct input *input, struct partition *partition)
     if (time > TIME_MAX) {
         reject_line(partition, "a time of at most 2^61 milliseconds");
     }
-    if (time < partition->time) {
+    if (time < partition->end.time) {
         reject_line(partition, "rows in order of time, but this one is older than the previous");
     }
-    partition->time = time;
+    partition->start.time = time;
+    partition->end.time = time;
 }
 
-static void seek(struct input *input, struct partition *partition, struct position position)
+static void read_from(struct input *input, struct partition *partition, struct position position)
 {
-    if (fseeko(partition->file, (off_t)position.bytes, SEEK_SET) != 0) {
-        err(1, "cannot seek in %s", partition->path);
-    }
+    seek(partition, position.bytes);
     partition->end = position;
-    partition->time = 0;
+    partition->is_idle = false;
     read_row(input, partition);
 }
 
-static void add_partition(struct input *input, const char *directory, const char *name)
+static void add_partition(struct input *input, const char *name)
 {
     struct partition *partition = &input->partitions[input->count++];
-    size_t path_size = strlen(directory) + strlen(name) + sizeof("/");
-    char block[65536];
-    size_t size;
+    size_t path_size = strlen(input->directory) + strlen(name) + sizeof("/");
 
     *partition = (struct partition){
             .path = resize(NULL, path_size, 1),
             .row = resize(NULL, 1, query_info.row_size),
     };
-    snprintf(partition->path, path_size, "%s/%s", directory, name);
+    snprintf(partition->path, path_size, "%s/%s", input->directory, name);
     partition->file = fopen(partition->path, "r");
     if (partition->file == NULL || fstat(fileno(partition->file), &partition->status) != 0) {
         err(1, "cannot open %s", partition->path);
     }
     __fsetlocking(partition->file, FSETLOCKING_BYCALLER); /* This saves a lock for each line. */
-    input->checksum = hash_bytes(input->checksum, name, strlen(name));
+}
+
+static uint64_t hash_file(uint64_t seed, const struct partition *partition, const char *name)
+{
+    uint64_t hash = hash_bytes(seed, name, strlen(name));
+    char block[65536];
+    size_t size;
+
     do {
         size = fread(block, 1, sizeof(block), partition->file);
-        input->checksum = hash_bytes(input->checksum, block, size);
+        hash = hash_bytes(hash, block, size);
     } while (size == sizeof(block));
     if (ferror(partition->file)) {
         err(1, "cannot read %s", partition->path);
     }
+    return hash;
 }
 
-static int is_partition(const struct dirent *entry)
+static bool matches(const char *pattern, const char *name)
 {
-    return fnmatch("*.[cC][sS][vV]", entry->d_name, FNM_PERIOD) == 0;
+    return fnmatch(pattern, name, FNM_PERIOD | FNM_CASEFOLD) == 0;
 }
 
-void input_open(struct input *input, const char *directory)
+static int looks_like_input(const struct dirent *entry)
 {
-    struct dirent **entries;
-    int count = scandir(directory, &entries, is_partition, alphasort);
+    static const char *const patterns[] = {"*.csv", "*.csv.*", "*.tsv", "*.gz", "*.zst", "*.zip"};
+
+    for (size_t i = 0; i < sizeof(patterns) / sizeof(*patterns); i++) {
+        if (matches(patterns[i], entry->d_name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the number of partitions. The caller frees each entry, and the array. */
+static size_t list_partitions(const char *directory, struct dirent ***entries)
+{
+    int count = scandir(directory, entries, looks_like_input, alphasort);
 
     if (count < 0) {
         err(1, "cannot open the input directory %s", directory);
@@ -140,12 +213,38 @@ void input_open(struct input *input, const char *directory)
     if (count == 0) {
         errx(1, "the input directory %s contains no .csv files", directory);
     }
-    *input = (struct input){
-            .partitions = resize(NULL, (size_t)count, sizeof(struct partition)),
-            .heap = resize(NULL, (size_t)count, sizeof(struct partition *)),
-    };
     for (int i = 0; i < count; i++) {
-        add_partition(input, directory, entries[i]->d_name);
+        const char *name = (*entries)[i]->d_name;
+
+        if (!matches("*.csv", name)) {
+            errx(1,
+                    "%s/%s looks like input, but only .csv files are read; convert it, or move it "
+                    "away",
+                    directory, name);
+        }
+    }
+    return (size_t)count;
+}
+
+void input_open(struct input *input, const char *directory, bool is_followed)
+{
+    struct dirent **entries;
+    size_t count = list_partitions(directory, &entries);
+
+    *input = (struct input){
+            .directory = directory,
+            .is_followed = is_followed,
+            .partitions = resize(NULL, count, sizeof(struct partition)),
+            .heap = resize(NULL, count, sizeof(struct partition *)),
+    };
+    for (size_t i = 0; i < count; i++) {
+        const char *name = entries[i]->d_name;
+
+        add_partition(input, name);
+        input->names_checksum = hash_bytes(input->names_checksum, name, strlen(name));
+        if (!is_followed) {
+            input->seal = hash_file(input->seal, &input->partitions[i], name);
+        }
         free(entries[i]);
     }
     free(entries);
@@ -166,25 +265,63 @@ void input_close(struct input *input)
 void input_require_valid(struct input *input)
 {
     for (size_t i = 0; i < input->count; i++) {
-        seek(input, &input->partitions[i], (struct position){0});
-        while (input->partitions[i].time != TIME_END) {
+        read_from(input, &input->partitions[i], (struct position){0});
+        while (input->partitions[i].start.time != TIME_END) {
             read_row(input, &input->partitions[i]);
         }
     }
 }
 
-void input_require_unchanged(const struct input *input)
+void input_require_same_past(struct input *input)
 {
-    for (size_t i = 0; i < input->heap_size; i++) {
-        const struct partition *partition = input->heap[i];
-        const struct stat *old = &partition->status;
-        struct stat now;
+    for (size_t i = 0; i < input->count; i++) {
+        const struct partition *partition = &input->partitions[i];
+        uint64_t checksum = 0;
 
-        if (fstat(fileno(partition->file), &now) != 0 || now.st_size != old->st_size ||
-                now.st_mtime != old->st_mtime || now.st_mtim.tv_nsec != old->st_mtim.tv_nsec) {
-            errx(1, "%s has changed while the job was running", partition->path);
+        seek(partition, 0);
+        for (uint64_t line = 0; line < partition->start.lines; line++) {
+            size_t length = read_bytes(input, partition);
+
+            checksum = hash_bytes(checksum, input->line, length);
+        }
+        if (checksum != partition->start.checksum) {
+            reject_rewrite(partition);
         }
     }
+}
+
+static void require_same_file(const struct input *input, const struct partition *partition)
+{
+    const struct stat *old = &partition->status;
+    struct stat now;
+
+    if (stat(partition->path, &now) != 0 || now.st_ino != old->st_ino) {
+        errx(1, "%s was replaced or removed while the job was running", partition->path);
+    }
+    if (!input->is_followed && (now.st_size != old->st_size || now.st_mtime != old->st_mtime ||
+                                       now.st_mtim.tv_nsec != old->st_mtim.tv_nsec)) {
+        errx(1, "%s has changed while the job was running", partition->path);
+    }
+}
+
+void input_require_unchanged(const struct input *input)
+{
+    struct dirent **entries;
+    size_t count = list_partitions(input->directory, &entries);
+
+    for (size_t i = 0; i < input->count; i++) {
+        require_same_file(input, &input->partitions[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        const char *name = entries[i]->d_name;
+
+        if (i == input->count || strcmp(name, strrchr(input->partitions[i].path, '/') + 1) != 0) {
+            errx(1, "%s/%s is new, but a job's files are fixed when it begins; move the file away",
+                    input->directory, name);
+        }
+        free(entries[i]);
+    }
+    free(entries);
 }
 
 static void sift_down(struct input *input, size_t parent)
@@ -193,10 +330,10 @@ static void sift_down(struct input *input, size_t parent)
     struct partition *sinking = heap[parent];
 
     for (size_t child = 2 * parent + 1; child < input->heap_size; child = 2 * parent + 1) {
-        if (child + 1 < input->heap_size && heap[child + 1]->time < heap[child]->time) {
+        if (child + 1 < input->heap_size && heap[child + 1]->start.time < heap[child]->start.time) {
             child++;
         }
-        if (sinking->time <= heap[child]->time) {
+        if (sinking->start.time <= heap[child]->start.time) {
             break;
         }
         heap[parent] = heap[child];
@@ -209,7 +346,7 @@ void input_assign(struct input *input, size_t rank, size_t copies)
 {
     input->heap_size = 0;
     for (size_t i = rank; i < input->count; i += copies) {
-        seek(input, &input->partitions[i], input->partitions[i].start);
+        read_from(input, &input->partitions[i], input->partitions[i].start);
         input->heap[input->heap_size++] = &input->partitions[i];
     }
     for (size_t i = input->heap_size; i > 0; i--) {
@@ -219,16 +356,37 @@ void input_assign(struct input *input, size_t rank, size_t copies)
 
 uint64_t input_time(const struct input *input)
 {
-    return input->heap_size > 0 ? input->heap[0]->time : TIME_END;
+    return input->heap_size > 0 ? input->heap[0]->start.time : TIME_END;
 }
 
-const struct row *input_peek(const struct input *input)
+const struct row *input_peek(struct input *input)
 {
-    return input->heap[0]->row;
+    while (input_time(input) != TIME_END) {
+        struct partition *oldest = input->heap[0];
+
+        if (!oldest->is_idle) {
+            return oldest->row;
+        }
+        /* A file that was truncated and written again must not be read on from the old position. */
+        if (hash_tail(oldest) != oldest->tail_checksum) {
+            reject_rewrite(oldest);
+        }
+        read_from(input, oldest, oldest->end);
+        if (oldest->is_idle) {
+            return NULL;
+        }
+        sift_down(input, 0);
+    }
+    return NULL;
 }
 
 void input_advance(struct input *input)
 {
     read_row(input, input->heap[0]);
     sift_down(input, 0);
+}
+
+const char *input_awaited_path(const struct input *input)
+{
+    return input->heap_size > 0 && input->heap[0]->is_idle ? input->heap[0]->path : NULL;
 }

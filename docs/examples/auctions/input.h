@@ -1,7 +1,11 @@
-/* Replayable input. Each .csv file of a directory is a partition, which is ordered by time and
- * never changes. Of N copies, each reads every Nth partition, and merges them by time. */
+/* Replayable input. Each .csv file of a directory is a partition, which is ordered by time. Of N
+ * copies, each reads every Nth partition, and merges them by time.
+ *
+ * Fixed input never changes, and one checksum covers all of it. Followed input may grow, so each
+ * position has a checksum of the lines before it. The set of files is fixed in both cases. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -9,40 +13,54 @@
 struct position {
     uint64_t bytes;
     uint64_t lines;
+    uint64_t checksum; /* Valid only for followed input. */
+    uint64_t time; /* No row after this position is older. TIME_END means that there is none. */
 };
 
 struct partition {
     char *path;
     FILE *file;
-    struct stat status; /* The size and age of the file when it was opened. */
+    struct stat status; /* The inode, size and age of the file when it was opened. */
     struct row *row; /* The first row that has not been sent. */
-    uint64_t time; /* The time of that row, or TIME_END if there is none. */
     struct position start; /* Where that row begins, which is what a snapshot stores. */
     struct position end;
+    bool is_idle; /* The partition is followed, and its next row has not been written yet. */
+    uint64_t tail_checksum; /* Covers the last bytes before `end`. Valid only if is_idle is set. */
 };
 
 struct input {
+    const char *directory;
+    bool is_followed;
     struct partition *partitions;
     size_t count;
-    uint64_t checksum; /* Covers the names and contents of all partitions. */
+    uint64_t names_checksum;
+    uint64_t seal; /* A checksum of the names and contents, or 0 if the input is followed. */
     struct partition **heap; /* This copy's partitions, as a binary min-heap by time. */
     size_t heap_size;
     char *line;
     size_t line_capacity;
 };
 
-void input_open(struct input *input, const char *directory);
+void input_open(struct input *input, const char *directory, bool is_followed);
 void input_close(struct input *input);
 
-/* These exit with a message if any line is invalid, or if a file has changed since input_open. */
+/* Each of these exits with a message if its check fails. They check that all lines are valid, that
+ * the lines before each `start` match its checksum, and that the files are still those that
+ * input_open has found. */
 void input_require_valid(struct input *input);
+void input_require_same_past(struct input *input);
 void input_require_unchanged(const struct input *input);
 
 /* Selects this copy's partitions, and continues to read each from its `start`. */
 void input_assign(struct input *input, size_t rank, size_t copies);
 
-/* Returns the time of this copy's oldest row, or TIME_END. Unless it is TIME_END, input_peek
- * returns that row, and input_advance consumes it. */
+/* Returns a time that none of this copy's remaining rows precedes, or TIME_END after the last. */
 uint64_t input_time(const struct input *input);
-const struct row *input_peek(const struct input *input);
+
+/* Returns this copy's oldest row, which input_advance consumes. Returns NULL after the last row,
+ * and while the oldest partition is idle. */
+const struct row *input_peek(struct input *input);
 void input_advance(struct input *input);
+
+/* Returns the path of the oldest partition if that partition is idle, and otherwise NULL. */
+const char *input_awaited_path(const struct input *input);

@@ -14,6 +14,21 @@
 #define WORK_PER_SNAPSHOT 3 /* The job works at least so many times as long as a snapshot takes. */
 #define DISCOVERY_MS 2000 /* How long gossip may need to tell a new node about running copies. */
 #define RETRY_MS 200
+#define IDLE_REPORT_MS 5000
+
+/* What a member wants after a round. The group follows the lowest wish. */
+enum wish {
+    WISH_SNAPSHOT,
+    WISH_ROUND,
+    WISH_SLEEP
+};
+
+/* How a member wants to read the input. The group chooses the lowest mode. */
+enum mode {
+    MODE_FOLLOW,
+    MODE_FIXED,
+    MODE_ANY
+};
 
 /* Limits the rate with a token bucket, which holds the rows of one second. */
 static void refill_tokens(struct job *job)
@@ -32,20 +47,28 @@ static void refill_tokens(struct job *job)
     job->refilled_at_ms = now;
 }
 
-static void send_input(struct job *job, uint64_t watermark)
+/* Returns whether this copy has input to work on. */
+static bool send_input(struct job *job, uint64_t watermark)
 {
     struct input *input = &job->state.input;
 
     /* A copy that is far ahead waits for the others, because its rows would fill the state. */
-    if (input_time(input) >= watermark + READ_AHEAD_MS) {
-        return;
+    if (input_time(input) >= watermark + READ_AHEAD_MS || input_peek(input) == NULL) {
+        return false;
     }
     refill_tokens(job);
-    for (int i = 0; i < ROUND_ROWS && job->tokens >= 1 && input_time(input) != TIME_END; i++) {
-        group_send(&job->group, input_peek(input));
+    for (int i = 0; i < ROUND_ROWS && job->tokens >= 1; i++) {
+        const struct row *row = input_peek(input);
+
+        if (row == NULL) {
+            break;
+        }
+        group_send(&job->group, row);
         input_advance(input);
         job->tokens--;
+        job->has_unsaved_rows = true;
     }
+    return true;
 }
 
 /* Passes all rows of a shuffle to the query, and replaces `value` by its minimum in the group. */
@@ -71,24 +94,48 @@ static bool all_agree(struct job *job, bool condition)
     return group_align(&job->group, &value) && value != 0;
 }
 
+/* Names the file that holds back the watermark, once each time that the watermark stands still. */
+static void report_idle_file(struct job *job, uint64_t old_watermark, uint64_t watermark)
+{
+    const struct input *input = &job->state.input;
+    const char *path = input_awaited_path(input);
+
+    if (path == NULL || watermark != old_watermark || input_time(input) != watermark) {
+        job->report_at_ms = now_ms() + IDLE_REPORT_MS;
+    } else if (now_ms() >= job->report_at_ms) {
+        warnx("results wait until %s has a row after the time %" PRIu64, path, watermark);
+        job->report_at_ms = UINT64_MAX;
+    }
+}
+
 /* Runs rounds until any copy has reached its deadline or wants a change of the members. No row is
  * in transit afterwards. */
 static bool run_rounds(struct job *job, uint64_t deadline_ms)
 {
-    uint64_t *watermark = &job->next.watermark;
-    uint64_t may_continue = true;
+    uint64_t wish = WISH_ROUND;
 
-    while (may_continue && *watermark != TIME_END) {
-        send_input(job, *watermark);
-        *watermark = input_time(&job->state.input);
-        if (!finish_shuffle(job, watermark)) {
+    while (wish != WISH_SNAPSHOT && job->next.watermark != TIME_END) {
+        if (wish == WISH_SLEEP) {
+            usleep(TICK_MS * 1000);
+        }
+        wish = send_input(job, job->next.watermark) ? WISH_ROUND : WISH_SLEEP;
+        uint64_t watermark = input_time(&job->state.input);
+
+        if (!finish_shuffle(job, &watermark)) {
             return false;
         }
-        query_advance(job->state.tables, *watermark, &job->group);
-        may_continue = now_ms() < deadline_ms && !group_wants_change(&job->group);
-        if (!finish_shuffle(job, &may_continue)) {
+        query_advance(job->state.tables, watermark, &job->group);
+        if (watermark != job->next.watermark) {
+            wish = WISH_ROUND; /* A copy that was far ahead may now be able to continue. */
+        }
+        if (now_ms() >= deadline_ms || group_wants_change(&job->group)) {
+            wish = WISH_SNAPSHOT;
+        }
+        if (!finish_shuffle(job, &wish)) {
             return false;
         }
+        report_idle_file(job, job->next.watermark, watermark);
+        job->next.watermark = watermark;
     }
     return true;
 }
@@ -96,10 +143,15 @@ static bool run_rounds(struct job *job, uint64_t deadline_ms)
 /* Saves this copy's part of a snapshot, and waits until all parts are durable. */
 static bool save(struct job *job)
 {
+    uint64_t began_ms = now_ms();
+
     if (!state_save(&job->state, &job->store, job->next, group_rank(&job->group))) {
         group_abandon(&job->group, "other copies have committed a newer snapshot");
     }
-    return all_agree(job, true);
+    bool is_saved = all_agree(job, true);
+
+    job->save_ms = now_ms() - began_ms;
+    return is_saved;
 }
 
 /* The lowest member commits and publishes a snapshot. The others learn of a failure in their next
@@ -116,32 +168,35 @@ static void commit(struct job *job)
         store_publish(&job->store, job->next);
     }
     job->head = job->next;
+    job->has_unsaved_rows = false;
 }
 
-/* Works until the job is complete, the members must change, or the attempt is abandoned. */
-static void work(struct job *job, uint64_t attempt)
+/* Works for a while, and commits that work. Returns whether the attempt continues. */
+static bool work(struct job *job, uint64_t attempt)
 {
-    uint64_t work_ms = SNAPSHOT_INTERVAL_MS;
+    job->next = (struct snapshot){
+            .format = STORE_FORMAT,
+            .seal = job->state.input.seal,
+            .number = job->head.number + 1,
+            .attempt = attempt,
+            .parts = job->group.members.count,
+            .watermark = job->head.watermark,
+    };
+    if (!run_rounds(job, now_ms() + MAX(SNAPSHOT_INTERVAL_MS, WORK_PER_SNAPSHOT * job->save_ms))) {
+        return false;
+    }
+    input_require_unchanged(&job->state.input);
+    uint64_t is_idle = !job->has_unsaved_rows && job->next.watermark == job->head.watermark;
 
-    do {
-        job->next = (struct snapshot){
-                .format = STORE_FORMAT,
-                .number = job->head.number + 1,
-                .attempt = attempt,
-                .parts = job->group.members.count,
-                .watermark = job->head.watermark,
-        };
-        if (!run_rounds(job, now_ms() + work_ms)) {
-            return;
-        }
-        uint64_t began_ms = now_ms();
-
-        if (!save(job)) {
-            return;
-        }
-        work_ms = MAX(SNAPSHOT_INTERVAL_MS, WORK_PER_SNAPSHOT * (now_ms() - began_ms));
+    if (!group_align(&job->group, &is_idle)) {
+        return false;
+    }
+    if (is_idle) {
+        job->next = job->head;
+    } else if (save(job)) {
         commit(job);
-    } while (all_agree(job, job->head.watermark != TIME_END && !group_wants_change(&job->group)));
+    }
+    return all_agree(job, job->head.watermark != TIME_END && !group_wants_change(&job->group));
 }
 
 /* Decides whether to start a job that no member is running. Copies that this node does not know yet
@@ -160,6 +215,20 @@ static bool may_start(struct job *job, struct snapshot head)
     return present >= job->copies;
 }
 
+/* Exits if this copy disagrees about --follow with those that are running the job. If none is, a
+ * copy that follows wins, because completing the job cannot be undone. */
+static void require_same_mode(struct job *job, bool all_are_new)
+{
+    uint64_t own = job->follows ? MODE_FOLLOW : MODE_FIXED;
+    uint64_t chosen = all_are_new || job->has_worked ? own : MODE_ANY;
+
+    if (group_align(&job->group, &chosen) && chosen != own) {
+        group_close(&job->group);
+        errx(1, "other copies run this job %s --follow; stop them first, or do the same",
+                job->follows ? "without" : "with");
+    }
+}
+
 /* Returns whether the members have agreed to continue from `head` now. */
 static bool agree_to_work(struct job *job, struct snapshot head, uint64_t *attempt)
 {
@@ -168,6 +237,7 @@ static bool agree_to_work(struct job *job, struct snapshot head, uint64_t *attem
     }
     bool all_are_new = all_agree(job, !job->has_worked);
 
+    require_same_mode(job, all_are_new);
     if (all_agree(job, !all_are_new || may_start(job, head))) {
         return true;
     }
@@ -187,15 +257,20 @@ static void run_attempt(struct job *job, struct snapshot head, uint64_t attempt)
         store_sweep(&job->store, &head);
     }
     job->has_worked = true;
+    job->save_ms = 0;
     job->head = head;
     job->next = head;
+    job->has_unsaved_rows = false;
+    job->report_at_ms = now_ms() + IDLE_REPORT_MS;
     if (!state_restore(&job->state, &job->store, head, group)) {
         group_abandon(group, "other copies have committed a newer snapshot");
         return;
     }
     warnx("continuing from snapshot %" PRIu64 " as copy %zu of %zu", head.number,
             group_rank(group) + 1, group->members.count);
-    work(job, attempt);
+    while (work(job, attempt)) {
+        /* The attempt ends with the input, a change of the members, or a failure. */
+    }
 }
 
 /* Reads the head, and publishes its results, because the copy that committed it may have died. */
@@ -204,6 +279,7 @@ static struct snapshot recover(struct job *job)
     struct snapshot head = store_read_head(&job->store);
 
     store_publish(&job->store, head);
+    store_require_seal(&job->store, head.seal, &job->state.input);
     return head;
 }
 

@@ -12,6 +12,7 @@
 struct job {
     uint64_t rate; /* Rows per second, or 0 for no limit. */
     uint64_t copies; /* So many copies must be present before the first of them begins to work. */
+    bool follows;
 
     struct group group;
     struct store store;
@@ -19,9 +20,13 @@ struct job {
 
     struct snapshot head; /* The snapshot from which this copy has last continued. */
     struct snapshot next; /* The snapshot that will contain the work since then. */
+    uint64_t save_ms; /* How long the last snapshot of this attempt has taken. */
+    bool has_unsaved_rows;
     bool has_worked;
     uint64_t started_at_ms;
     size_t reported_copies; /* The number of copies in the last message about a wait for more. */
+
+    uint64_t report_at_ms; /* When to name the file that holds back the watermark. */
 
     double tokens; /* The number of rows that the rate allows at present. */
     uint64_t refilled_at_ms;

@@ -12,7 +12,7 @@
 #include "job.h"
 #include "util.h"
 
-#define USAGE "usage: auctions [--rate ROWS_PER_SECOND] [--copies N] INPUT_DIR STORE_DIR"
+#define USAGE "usage: auctions [--rate ROWS_PER_SECOND] [--copies N] [--follow] INPUT_DIR STORE_DIR"
 #define STOPPED "stopped by a signal, and the job is incomplete"
 #define STOP_LIMIT_S 20 /* How long a stopping copy waits for a commit. A member may be frozen. */
 
@@ -52,6 +52,7 @@ static void parse_options(struct job *job, int argc, char **argv)
     static const struct option options[] = {
             {"rate", required_argument, NULL, 'r'},
             {"copies", required_argument, NULL, 'c'},
+            {"follow", no_argument, NULL, 'f'},
             {0},
     };
     int option;
@@ -61,6 +62,8 @@ static void parse_options(struct job *job, int argc, char **argv)
             job->rate = parse_count("--rate", optarg);
         } else if (option == 'c') {
             job->copies = parse_count("--copies", optarg);
+        } else if (option == 'f') {
+            job->follows = true;
         } else {
             errx(2, USAGE);
         }
@@ -85,12 +88,15 @@ int main(int argc, char **argv)
     setvbuf(stderr, NULL, _IOLBF, 0); /* Copies that share a terminal must print whole lines. */
     parse_options(&job, argc, argv);
     store_open(&job.store, argv[optind + 1]);
-    input_open(input, argv[optind]);
+    input_open(input, argv[optind], job.follows);
     if (!store_has_job(&job.store)) {
-        input_require_valid(input); /* For later copies, the input's checksum proves this. */
-        store_create_job(&job.store, input->checksum);
+        if (!job.follows) {
+            input_require_valid(input); /* For later copies, the seal proves this. */
+        }
+        store_create_job(&job.store, input);
     }
-    store_join_job(&job.store, input->checksum);
+    store_join_job(&job.store, input);
+    state_check_input(&job.state, &job.store);
 
     /* A copy with the wrong store gets another stage, so it cannot stall this job. */
     snprintf(stage, sizeof(stage), "auctions-2-%016" PRIx64, job.store.identity.job_id);

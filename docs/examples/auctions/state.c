@@ -1,6 +1,7 @@
 /* A part contains the position of each of its copy's partitions, and then the size, the rows and
  * the horizon of each table. A checksum follows each of these blocks. Numbers have the machine's
- * byte order, which all copies must therefore share. Format 1 has no horizons. */
+ * byte order, which all copies must therefore share. Format 1 has no horizons, and only the first
+ * two fields of a position. */
 #define _GNU_SOURCE
 #include "state.h"
 
@@ -81,7 +82,6 @@ static bool save_results(
 
 bool state_save(struct state *state, const struct store *store, struct snapshot next, size_t rank)
 {
-    input_require_unchanged(&state->input);
     if (!save_results(state, store, next, rank)) {
         return false;
     }
@@ -99,25 +99,36 @@ bool state_save(struct state *state, const struct store *store, struct snapshot 
     return is_saved;
 }
 
-bool state_restore(struct state *state, const struct store *store, struct snapshot head,
+/* Reads the positions, and also the tables unless `group` is NULL. */
+static bool read_part(FILE *file, struct state *state, struct snapshot head, size_t rank,
         const struct group *group)
 {
-    state_clear_tables(state);
+    size_t size = head.format == 1 ? offsetof(struct position, checksum) : sizeof(struct position);
+
+    for (size_t i = rank; i < state->input.count; i += head.parts) {
+        if (!read_block(file, &state->input.partitions[i].start, size)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; group != NULL && i < QUERY_TABLES; i++) {
+        if (!read_table(file, head.format, &state->tables[i], group)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool read_snapshot(struct state *state, const struct store *store, struct snapshot head,
+        const struct group *group)
+{
     for (size_t i = 0; i < state->input.count; i++) {
         state->input.partitions[i].start = (struct position){0};
     }
     for (size_t rank = 0; rank < head.parts; rank++) {
         struct name name = store_part_name(store, head, rank, "state");
         FILE *file = store_open_file(store, name.text);
-        bool is_intact = file != NULL;
+        bool is_intact = file != NULL && read_part(file, state, head, rank, group);
 
-        for (size_t i = rank; is_intact && i < state->input.count; i += head.parts) {
-            is_intact =
-                    read_block(file, &state->input.partitions[i].start, sizeof(struct position));
-        }
-        for (size_t i = 0; is_intact && i < QUERY_TABLES; i++) {
-            is_intact = read_table(file, head.format, &state->tables[i], group);
-        }
         if (file != NULL) {
             fclose(file);
         }
@@ -128,8 +139,35 @@ bool state_restore(struct state *state, const struct store *store, struct snapsh
             return false;
         }
     }
+    return true;
+}
+
+bool state_restore(struct state *state, const struct store *store, struct snapshot head,
+        const struct group *group)
+{
+    state_clear_tables(state);
+    if (!read_snapshot(state, store, head, group)) {
+        return false;
+    }
     input_assign(&state->input, group_rank(group), group->members.count);
     return true;
+}
+
+void state_check_input(struct state *state, const struct store *store)
+{
+    struct snapshot head = store_read_head(store);
+
+    while (head.seal == 0 && !read_snapshot(state, store, head, NULL)) {
+        head = store_read_head(store);
+    }
+    store_require_seal(store, head.seal, &state->input);
+    if (head.seal != 0) {
+        return;
+    }
+    input_require_same_past(&state->input);
+    if (!state->input.is_followed) {
+        input_require_valid(&state->input); /* Once the input is sealed, nobody can correct it. */
+    }
 }
 
 void state_clear_tables(struct state *state)

@@ -17,4 +17,8 @@ bool state_save(struct state *state, const struct store *store, struct snapshot 
 bool state_restore(struct state *state, const struct store *store, struct snapshot head,
         const struct group *group);
 
+/* Exits unless the input can continue the committed snapshot. This may read all of the input, so a
+ * copy does it before it joins the others. */
+void state_check_input(struct state *state, const struct store *store);
+
 void state_clear_tables(struct state *state);

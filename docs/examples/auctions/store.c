@@ -44,9 +44,9 @@ static struct name format_name(const char *format, ...)
 static struct name head_name(const struct store *store, struct snapshot head)
 {
     return format_name("head-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64
-                       "-%" PRIu64,
-            store->identity.job_id, head.format, head.fence, head.number, head.attempt, head.parts,
-            head.watermark);
+                       "-%" PRIu64 "-%" PRIu64,
+            store->identity.job_id, head.format, head.fence, head.seal, head.number, head.attempt,
+            head.parts, head.watermark);
 }
 
 static bool scan_field(const char **text, uint64_t *number)
@@ -65,7 +65,7 @@ static bool parse_head_name(const char *name, uint64_t *job_id, struct snapshot 
 {
     return scan_text(&name, "head") && scan_field(&name, job_id) &&
            scan_field(&name, &head->format) && scan_field(&name, &head->fence) &&
-           parse_last_fields(name, head);
+           scan_field(&name, &head->seal) && parse_last_fields(name, head);
 }
 
 static struct name part_prefix(const struct store *store)
@@ -185,13 +185,16 @@ bool store_has_job(const struct store *store)
     return has_job;
 }
 
-void store_create_job(struct store *store, uint64_t input_checksum)
+void store_create_job(struct store *store, const struct input *input)
 {
+    uint64_t input_checksum = input->is_followed ? input->names_checksum : input->seal;
+
     store->identity =
             (struct identity){random_id(), query_info.version, query_info.row_size, input_checksum};
     struct name draft = format_name("new-%" PRIu64, store->identity.job_id);
     struct name unused = format_name("unused-%" PRIu64, store->identity.job_id);
-    struct name first = head_name(store, (struct snapshot){.format = STORE_FORMAT});
+    struct name first =
+            head_name(store, (struct snapshot){.format = STORE_FORMAT, .seal = input->seal});
 
     make_directory(store, draft.text);
     FILE *file = store_create_file(store, format_name("%s/identity", draft.text).text);
@@ -213,7 +216,60 @@ void store_create_job(struct store *store, uint64_t input_checksum)
     }
 }
 
-void store_join_job(struct store *store, uint64_t input_checksum)
+void store_require_seal(const struct store *store, uint64_t seal, const struct input *input)
+{
+    if (seal == 0 || seal == input->seal) {
+        return;
+    }
+    if (input->is_followed) {
+        errx(1, "the job in %s has already run without --follow, so its input cannot grow",
+                store->path);
+    }
+    errx(1, "the store %s belongs to another input; use a new store", store->path);
+}
+
+/* Returns the number of heads in one listing. */
+static int find_heads(const struct store *store, uint64_t *job_id, struct snapshot *head)
+{
+    struct dirent **entries;
+    int count = list_directory(store, "job", &entries);
+    int heads = 0;
+
+    for (int i = 0; i < count; i++) {
+        struct snapshot found = {0};
+        uint64_t id;
+
+        if (parse_head_name(entries[i]->d_name, &id, &found)) {
+            *job_id = id;
+            *head = found;
+            heads++;
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return heads;
+}
+
+/* Renames a head of format 1. That fails if old copies have committed since the listing. */
+static void convert_old_head(const struct store *store)
+{
+    struct dirent **entries;
+    int count = list_directory(store, "job", &entries);
+
+    for (int i = 0; i < count; i++) {
+        struct snapshot head = {.format = 1, .seal = store->identity.input_checksum};
+        const char *fields = entries[i]->d_name;
+
+        if (scan_text(&fields, "head") && parse_last_fields(fields, &head) &&
+                move_head(store, format_name("%s", entries[i]->d_name), head_name(store, head))) {
+            warnx("converted the store, which the example of Weft 0.12 can no longer use");
+        }
+        free(entries[i]);
+    }
+    free(entries);
+}
+
+void store_join_job(struct store *store, const struct input *input)
 {
     FILE *file = store_open_file(store, "job/identity");
     struct identity *identity = &store->identity;
@@ -227,8 +283,16 @@ void store_join_job(struct store *store, uint64_t input_checksum)
         errx(1, "the store %s belongs to another query, of version %" PRIu64 "; use a new store",
                 store->path, identity->query_version);
     }
-    if (identity->input_checksum != input_checksum) {
-        errx(1, "the store %s belongs to another input; use a new store", store->path);
+    if (identity->input_checksum != input->names_checksum &&
+            identity->input_checksum != input->seal) {
+        errx(1, "the store %s belongs to another input%s; use a new store", store->path,
+                input->is_followed ? ", or to a job that began without --follow" : "");
+    }
+    struct snapshot head;
+    uint64_t job_id;
+
+    for (int i = 0; i < LISTINGS_MAX && find_heads(store, &job_id, &head) == 0; i++) {
+        convert_old_head(store);
     }
     make_directory(store, "parts");
     make_directory(store, "output");
@@ -269,41 +333,6 @@ static void delete_parts(
             unlinkat(store->fd, part->name.text, 0);
         }
     }
-}
-
-static void convert_old_head(const struct store *store, const char *name)
-{
-    struct snapshot head = {.format = 1};
-    const char *fields = name;
-
-    if (scan_text(&fields, "head") && parse_last_fields(fields, &head) &&
-            move_head(store, format_name("%s", name), head_name(store, head))) {
-        warnx("converted the store, which the example of Weft 0.12 can no longer use");
-    }
-}
-
-/* Returns the number of heads in one listing. */
-static int find_heads(const struct store *store, uint64_t *job_id, struct snapshot *head)
-{
-    struct dirent **entries;
-    int count = list_directory(store, "job", &entries);
-    int heads = 0;
-
-    for (int i = 0; i < count; i++) {
-        struct snapshot found = {0};
-        uint64_t id;
-
-        if (parse_head_name(entries[i]->d_name, &id, &found)) {
-            *job_id = id;
-            *head = found;
-            heads++;
-        } else {
-            convert_old_head(store, entries[i]->d_name);
-        }
-        free(entries[i]);
-    }
-    free(entries);
-    return heads;
 }
 
 struct snapshot store_read_head(const struct store *store)

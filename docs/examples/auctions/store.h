@@ -18,13 +18,16 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "input.h"
+
 #define STORE_FORMAT 2
 
 struct identity {
     uint64_t job_id;
     uint64_t query_version;
     uint64_t row_size;
-    uint64_t input_checksum;
+    uint64_t
+            input_checksum; /* The seal, or the checksum of the names if the job began to follow. */
 };
 
 struct store {
@@ -36,6 +39,7 @@ struct store {
 struct snapshot {
     uint64_t format; /* The format of the parts. */
     uint64_t fence; /* A random number if store_sweep has renamed the head, and otherwise 0. */
+    uint64_t seal; /* The checksum of the whole input, or 0 while the input may grow. */
     uint64_t number;
     uint64_t attempt;
     uint64_t parts;
@@ -50,10 +54,13 @@ void store_open(struct store *store, const char *path);
 bool store_has_job(const struct store *store);
 
 /* Of several copies that create a job at once, one succeeds, and the others change nothing. */
-void store_create_job(struct store *store, uint64_t input_checksum);
+void store_create_job(struct store *store, const struct input *input);
 
-/* Reads the job's identity. Exits if the job has another input or query. */
-void store_join_job(struct store *store, uint64_t input_checksum);
+/* Reads the job's identity, and converts format 1. Exits if the job has another input or query. */
+void store_join_job(struct store *store, const struct input *input);
+
+/* Exits if the input does not match the seal. A seal of 0 matches any input. */
+void store_require_seal(const struct store *store, uint64_t seal, const struct input *input);
 
 /* Exits if the store now belongs to another job. */
 struct snapshot store_read_head(const struct store *store);
