@@ -178,9 +178,11 @@ def bench_resize(rounds: int) -> None:
     for load in RESIZED_LOADS:
         with tempfile.TemporaryDirectory() as folder:
             source = auctions.Input(folder, load)
-            runs = [auctions.measure_pauses(source) for _ in range(rounds)]
-        for event, pauses in zip(auctions.EVENTS, zip(*runs)):
+            runs = [auctions.measure_resizes(source) for _ in range(rounds)]
+        for event in auctions.EVENTS:
+            pauses, repeats = zip(*(run[event] for run in runs))
             rows.tell(f"{load.open_auctions:,} auctions, pause, {event}", max(pauses), "s")
+            rows.tell(f"{load.open_auctions:,} auctions, read again, {event}", max(repeats), "rows")
 
 
 def bench_auctions(rounds: int) -> None:

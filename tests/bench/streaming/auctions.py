@@ -1,4 +1,4 @@
-"""Runs the unchanged example docs/examples/auctions, and times its output while it is resized."""
+"""Runs the example docs/examples/auctions, and times its output while it is resized."""
 
 import collections
 import contextlib
@@ -6,6 +6,7 @@ import os
 import pathlib
 import random
 import signal
+import sys
 import time
 from collections.abc import Callable
 from typing import NamedTuple
@@ -64,12 +65,13 @@ class Input:
 class AuctionsJob(Job):
     """Starts three copies, beside nodes with the default failure detector."""
 
-    def __init__(self, source: Input) -> None:
+    def __init__(self, source: Input, program: str = "auctions") -> None:
         from support import cluster as e2e  # The module reads WEFT when it is imported.
 
-        super().__init__(1)
+        super().__init__(2)
         e2e.VERBOSE = False
-        self.source, self.store = source, self.folders[0]
+        self.source, self.program = source, PROGRAMS / program
+        self.store, self.counter = self.folders[0], self.folders[1] / "counter"
         self.settings = {"gossip.interval": "500ms"}
         self.cluster = self.enter_context(contextlib.closing(e2e.Cluster(e2e.DEFAULT_PHI)))
         for node in self.cluster.start(COPIES, **self.settings):
@@ -78,8 +80,12 @@ class AuctionsJob(Job):
     def start_copy(self, node) -> None:
         rate = ["--rate", self.source.load.rate] if self.source.load.rate else []
         self.pids.append(node.process.pid)
-        self.start(PROGRAMS / "auctions", *rate, self.source.folder, self.store,
-                   env={**os.environ, "WEFT_NODE_SOCKET": node.socket})
+        self.start(self.program, "--copies", COPIES, *rate, self.source.folder, self.store,
+                   env={**os.environ, "WEFT_NODE_SOCKET": node.socket,
+                        "AUCTIONS_COUNTER": str(self.counter)})
+
+    def repeated_rows(self) -> int:
+        return int.from_bytes(self.counter.read_bytes()[:8], sys.byteorder)
 
     def output(self) -> list[pathlib.Path]:
         return list(self.store.glob("output/*.csv"))
@@ -118,32 +124,38 @@ class AuctionsJob(Job):
         self.start_copy(self.cluster.node(COPIES + 1, **self.settings).start())
 
     def shrink(self) -> None:
-        self.programs[0].terminate()
-        os.waitid(os.P_PID, self.programs[0].pid, os.WEXITED | os.WNOWAIT)
+        copy = self.programs.pop(0)
+        self.pids.remove(copy.pid)
+        copy.terminate()
+        assert copy.wait() == 128 + signal.SIGTERM, self.log.read_text()
         self.cluster.nodes[0].signal(signal.SIGTERM)
 
     def lose_machine(self) -> None:
         """A frozen node is silent. A killed one would close its connections, which is noticed."""
         self.cluster.nodes[1].freeze()
-        self.programs[1].send_signal(signal.SIGSTOP)
+        self.programs[0].send_signal(signal.SIGSTOP)
 
 
-def measure_pauses(source: Input) -> tuple[float, ...]:
-    """Returns the longest time without new results between each of the EVENTS and the next."""
-    with AuctionsJob(source) as job:
+def measure_resizes(source: Input) -> dict[str, tuple[float, int]]:
+    """Returns, for the time from each event to the next, the longest time without new results and
+    the number of rows that the job has read again."""
+    with AuctionsJob(source, "auctions-counted") as job:
         job.wait_while_running(lambda: job.windows() >= OPEN_WINDOWS)
-        events = [time.time()]
+        times, counts = [time.time()], [job.repeated_rows()]
         job.await_output(3)
-        events.append(job.resize(job.grow, COPIES + 1))
-        events.append(job.resize(job.shrink, COPIES))
-        events.append(job.resize(job.lose_machine, COPIES - 1))
+        for change, copies in ((job.grow, COPIES + 1), (job.shrink, COPIES),
+                               (job.lose_machine, COPIES - 1)):
+            counts.append(job.repeated_rows())
+            times.append(job.resize(change, copies))
         job.finish()
-        events.append(time.time())
+        times.append(time.time())
+        counts.append(job.repeated_rows())
         # The rename that publishes a file sets its ctime.
         published = sorted(path.stat().st_ctime for path in job.output())
-    return tuple(max(after - before for before, after in zip(published, published[1:])
-                     if begin < after <= end)
-                 for begin, end in zip(events, events[1:]))
+    return {event: (max(after - before for before, after in zip(published, published[1:])
+                        if times[index] < after <= times[index + 1]),
+                    counts[index + 1] - counts[index])
+            for index, event in enumerate(EVENTS)}
 
 
 def measure_cost(source: Input) -> tuple[float, float]:

@@ -1,6 +1,7 @@
 /* The baseline of the auctions example: its own reader, query and tables in a single process,
  * without Weft, snapshots, or the first pass that validates the input. It prints the results. */
 #include <err.h>
+#include <string.h>
 
 #include "docs/examples/auctions/input.h"
 #include "docs/examples/auctions/query.h"
@@ -8,9 +9,24 @@
 
 #define ROUND_ROWS 20000
 
-void group_send(struct group *group, const struct row *row)
+size_t group_owner(const struct group *group, uint64_t key)
 {
-    table_add(&group->inbox, row);
+    (void)group;
+    (void)key;
+    return 0;
+}
+
+void group_send_to(struct group *group, size_t rank, const void *data, size_t size)
+{
+    struct buffer *inbox = &group->inbox;
+
+    (void)rank;
+    if (inbox->size + size > inbox->capacity) {
+        inbox->capacity = 2 * (inbox->size + size);
+        inbox->data = resize(inbox->data, inbox->capacity, 1);
+    }
+    memcpy(inbox->data + inbox->size, data, size);
+    inbox->size += size;
 }
 
 int main(int argc, char **argv)
@@ -18,12 +34,12 @@ int main(int argc, char **argv)
     struct input input = {0};
     struct group group = {0};
     struct table tables[QUERY_TABLES] = {0};
-    struct table *inbox = &group.inbox;
+    struct buffer *inbox = &group.inbox;
 
     if (argc != 2) {
         errx(2, "usage: auctions-alone INPUT_DIR");
     }
-    input_open(&input, argv[1]);
+    input_open(&input, argv[1], false);
     input_assign(&input, 0, 1);
     while (input_time(&input) != TIME_END) {
         for (int i = 0; i < ROUND_ROWS && input_time(&input) != TIME_END; i++) {
@@ -31,10 +47,10 @@ int main(int argc, char **argv)
             input_advance(&input);
         }
         query_advance(tables, input_time(&input), &group);
-        for (const struct row *row = table_first(inbox); row; row = table_next(inbox, row)) {
-            query_add(tables, row);
+        for (size_t offset = 0; offset < inbox->size; offset += query_info.row_size) {
+            query_add(tables, (const struct row *)(inbox->data + offset));
         }
-        table_clear(inbox);
+        inbox->size = 0;
         query_write_results(tables, input_time(&input), stdout);
     }
     input_close(&input);

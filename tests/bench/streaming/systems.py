@@ -17,9 +17,11 @@ def build_for_weft(library: pathlib.Path) -> None:
     PROGRAMS.mkdir(parents=True, exist_ok=True)
     examples = ROOT / "docs/examples"
     query = [examples / f"auctions/{name}.c" for name in ("input", "query", "table", "util")]
+    counter = [SOURCES / "auctions_counter.c", "-Wl,--wrap=input_advance"]
     for name, files in (("loads", [SOURCES / "loads.c"]),
                         ("groupby", examples.glob("groupby/*.c")),
                         ("auctions", examples.glob("auctions/*.c")),
+                        ("auctions-counted", [*examples.glob("auctions/*.c"), *counter]),
                         ("auctions-alone", [SOURCES / "auctions_alone.c", *query])):
         subprocess.run(["cc", "-O2", "-pthread", f"-I{ROOT}", f"-I{ROOT}/clients/c",
                         *files, "-o", PROGRAMS / name, f"-L{library}", "-lweft",
