@@ -32,8 +32,9 @@ services:
     command: run -- auctions --rate ${RATE:-5000} /data/input /data/store
     deploy:
       replicas: 2
-    restart: on-failure # The copies exit with 0 when the job is complete.
-    stop_grace_period: 15s # A node leaves within 8 seconds after its program has exited.
+    restart: on-failure # A copy exits with 0 only if the job is complete.
+    # A copy waits up to 20 seconds for a commit, and leaves within 4 more. Its node then needs 8.
+    stop_grace_period: 35s
     depends_on:
       setup: {condition: service_completed_successfully}
     read_only: true

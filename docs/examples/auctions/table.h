@@ -23,7 +23,8 @@ struct table {
     size_t indexed_count;
 };
 
-/* Stores a copy of a row. Exits with a message if rows of that time have already expired. */
+/* Stores a copy of a row, which must not lie in this table itself. Exits with a message if rows of
+ * that time have already expired. */
 void table_add(struct table *table, const struct row *row);
 
 /* Removes a row of the table. The row stays readable, and an iteration can continue from it. */
