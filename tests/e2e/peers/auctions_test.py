@@ -4,16 +4,24 @@ import collections
 import contextlib
 import os
 import pathlib
+import re
 import shutil
 import signal
 import sqlite3
 import subprocess
+import sys
+import threading
+import time
+import typing
 
 from support import ROOT
 from support.c_programs import compile_sources
 from support.cluster import LIMIT_S, ClusterTest, wait_until
+from support.machine import needs
+from support.released import V0_12
 
 EXAMPLE = pathlib.Path(ROOT, "docs/examples/auctions")
+COUNTER = pathlib.Path(ROOT, "tests/bench/streaming/auctions_counter.c")
 ROWS, RATE = 100_000, 1000
 
 QUERY = """
@@ -44,11 +52,33 @@ TRAPS = r"""
 """
 
 # Without the fence, the last writer wins: a commit replaces whichever head it finds.
-FENCE = "!move(store, head_name(head), head_name(next))"
-NO_FENCE = f"{FENCE} && !move(store, head_name(store_read_head(store)), head_name(next))"
+FENCE = "!move_head(store, head_name(store, head), head_name(store, next))"
+NO_FENCE = f"{FENCE} && {FENCE.replace('store, head)', 'store, store_read_head(store))')}"
+
+# Like some shared folders, this file system cannot sync a directory.
+NO_DIRECTORY_SYNC = r"""
+    #include <errno.h>
+    #include <stdio.h>
+    #include <sys/stat.h>
+
+    int __wrap_fsync(int fd)
+    {
+        struct stat status;
+
+        if (fstat(fd, &status) == 0 && S_ISDIR(status.st_mode)) {
+            fputs("a directory was not synced\n", stderr);
+            errno = EINVAL;
+            return -1;
+        }
+        return 0;
+    }
+"""
 
 
 class Auctions(ClusterTest):
+    programs: typing.ClassVar = {}  # Compiling takes longer than most tests.
+    usual_seconds = 30
+
     def setUp(self):
         super().setUp()
         self.folder = pathlib.Path(self.path("auctions"))
@@ -61,8 +91,19 @@ class Auctions(ClusterTest):
         self.results = collections.Counter()
 
     def compile(self, *flags):
-        compile_sources(self.folder / "auctions", "-Wl,--wrap=renameat", *flags,
-                        *self.folder.glob("*.c"))
+        sources, program = sorted(self.folder.glob("*.c")), self.folder / "auctions"
+        key = (*flags, *(source.read_text() for source in sources))
+        if key not in self.programs:
+            compile_sources(program, "-Wl,--wrap=renameat,--wrap=input_advance", "-I", ROOT,
+                            COUNTER, *flags, *sources)
+            self.programs[key] = program.read_bytes()
+        program.write_bytes(self.programs[key])
+        program.chmod(0o755)
+
+    def edit(self, name, old, new):
+        source = self.folder / name
+        self.assertIn(old, source.read_text())
+        source.write_text(source.read_text().replace(old, new))
 
     def generate(self):
         subprocess.run([EXAMPLE / "generate", self.input, str(ROWS), "5"], check=True)
@@ -75,15 +116,26 @@ class Auctions(ClusterTest):
             self.expected = collections.Counter(
                 ",".join(map(str, row)) for row in database.execute(QUERY))
 
-    def start(self, node, rate=RATE):
+    def start(self, node, *options, rate=RATE, program="./auctions"):
         path = pathlib.Path(node.dir, "auctions.log")
-        options = ["--rate", str(rate)] if rate else []
+        options += ("--rate", str(rate)) if rate else ()
         with path.open("wb") as log:
-            copy = self.start_process(["./auctions", *options, "input", "store"],
-                                      {"WEFT_NODE_SOCKET": node.socket},
-                                      cwd=self.folder, stderr=log)
+            copy = self.start_process(
+                [program, *options, "input", "store"],
+                {"WEFT_NODE_SOCKET": node.socket, "AUCTIONS_COUNTER": "counter"},
+                cwd=self.folder, stderr=log)
         copy.said = path.read_text
         return copy
+
+    def repeated_rows(self):
+        return int.from_bytes((self.folder / "counter").read_bytes()[:8], sys.byteorder)
+
+    def await_message(self, copy, text):
+        wait_until(f"a copy says {text!r}", lambda: text in copy.said())
+
+    def assert_fails(self, copy, cause):
+        self.assertEqual(copy.wait(LIMIT_S), 1, copy.said())
+        self.assertIn(cause, copy.said())
 
     def consume(self):
         """Reads and deletes the output, as a reader may. Returns whether there was any."""
@@ -95,7 +147,8 @@ class Auctions(ClusterTest):
 
     def await_work(self, copies):
         wait_until(f"{len(copies)} copies share the job", lambda: all(
-            copy.said().endswith(f" of {len(copies)}\n") for copy in copies))
+            re.findall(r"as copy \d+ of (\d+)", copy.said())[-1:] == [str(len(copies))]
+            for copy in copies))
         self.consume()
         wait_until("they publish results", self.consume)
 
@@ -106,8 +159,11 @@ class Auctions(ClusterTest):
 
     def stop(self, copy, number=signal.SIGTERM):
         copy.send_signal(number)
-        self.assertEqual(copy.wait(LIMIT_S), 0, copy.said())
-        self.assertNotIn("complete", copy.said())
+        self.assert_stopped(copy, number)
+
+    def assert_stopped(self, copy, number=signal.SIGTERM):
+        self.assertEqual(copy.wait(LIMIT_S), 128 + number, copy.said())
+        self.assertIn("the job is incomplete", copy.said())
 
     def finish(self, nodes):
         for copy in [self.start(node, rate=None) for node in nodes]:
@@ -120,21 +176,52 @@ class Auctions(ClusterTest):
 
 
 class Rescaling(Auctions):
-    def test_results_are_exact_while_copies_join_crash_and_leave(self):
+    def setUp(self):
+        super().setUp()
         self.compile()
         self.generate()
-        nodes = self.cluster.start(3)
-        copies = [self.start(nodes[0])]
+        self.nodes = self.cluster.start(3)
+
+    def test_planned_changes_repeat_no_row(self):
+        first, second, third = self.nodes
+        copies = [self.start(first, "--copies", "2")]
+        self.await_message(copies[0], "waiting for more copies: 1 of 2")
+        self.assertNotIn("continuing", copies[0].said())
+        copies.append(self.start(second, "--copies", "2"))
         self.await_work(copies)
-        copies += [self.start(node) for node in nodes[1:]]
+
+        # While the members are busy, one newcomer gives up, and another dies.
+        self.trap(copies[0], "commit")
+        for number in signal.SIGTERM, signal.SIGKILL:
+            newcomer = self.start(third)
+            self.await_message(newcomer, "waiting for a barrier")
+            newcomer.send_signal(number)
+            self.assertIn(newcomer.wait(LIMIT_S), (128 + signal.SIGTERM, -signal.SIGKILL))
+        copies[0].send_signal(signal.SIGCONT)
+
+        copies.append(self.start(third, "--copies", "9"))  # A running job ignores the option.
+        self.await_work(copies)
+        self.stop(copies.pop(0), signal.SIGINT)
+        self.await_work(copies)
+        self.stop(copies.pop())
+        self.await_work(copies)
+        self.stop(copies[0])
+        self.assertNotIn("rolling back", copies[0].said())
+        self.finish([first])
+        self.assert_exact()
+        self.assertEqual(self.repeated_rows(), 0)
+        self.assertEqual(self.start(first, "--copies", "9").wait(LIMIT_S), 0)
+
+    def test_results_are_exact_while_copies_crash_and_nodes_stop(self):
+        nodes = self.nodes
+        copies = [self.start(node) for node in nodes]
         self.await_work(copies)
 
         self.trap(copies[0], "commit")
-        wait_until("the others report their wait", lambda: all(
-            copy.said().endswith("waiting for a barrier from node 1\n") for copy in copies[1:]))
         copies[0].kill()
         copies[0] = self.start(nodes[0])
         self.await_work(copies)
+        self.assertGreater(self.repeated_rows(), 0)
 
         self.trap(copies[0], "publish")
         copies.pop(0).kill()
@@ -144,12 +231,200 @@ class Rescaling(Auctions):
         copies.append(self.start(nodes[-1]))
         self.await_work(copies)
 
-        self.stop(copies.pop(), signal.SIGINT)
+        nodes.pop().signal(signal.SIGTERM)
+        self.assert_fails(copies.pop(), "the job is incomplete")
         self.await_work(copies)
+
+        # A second signal ends the wait for a frozen member.
+        self.trap(copies[0], "commit")
+        copies[1].terminate()
+        self.await_message(copies[1], "waiting for a barrier from node 2")
+        self.stop(copies[1])
+        copies[0].send_signal(signal.SIGCONT)
+        self.stop(copies[0])
+        self.finish(nodes)
+        self.assert_exact()
+
+
+class Following(Auctions):
+    def setUp(self):
+        super().setUp()
+        self.compile()
+        self.generate()
+        self.unwritten = {path: path.read_bytes() for path in self.input.iterdir()}
+        for path in self.unwritten:
+            path.write_bytes(b"")
+
+    def append(self, size):
+        """Adds so many bytes to each file, which usually ends it in the middle of a line."""
+        for path, data in self.unwritten.items():
+            with path.open("ab") as file:
+                file.write(data[:size])
+            self.unwritten[path] = data[size:]
+
+    @contextlib.contextmanager
+    def growing_input(self):
+        def grow():
+            while not done.wait(0.02):
+                self.append(101)
+
+        done, writer = threading.Event(), threading.Thread(target=grow)
+        writer.start()
+        try:
+            yield
+        finally:
+            done.set()
+            writer.join()
+
+    def test_results_are_exact_while_copies_join_stop_crash_and_freeze(self):
+        nodes = self.cluster.start(3)
+        with self.growing_input():
+            copies = [self.start(nodes[0], "--follow", rate=None)]
+            self.await_work(copies)
+            copies += [self.start(node, "--follow", rate=None) for node in nodes[1:]]
+            self.await_work(copies)
+            self.stop(copies.pop())
+            self.await_work(copies)
+            self.assertEqual(self.repeated_rows(), 0)
+
+            self.trap(copies[0], "commit")
+            copies[0].kill()
+            copies[0] = self.start(nodes[0], "--follow", rate=None)
+            self.await_work(copies)
+
+            self.trap(copies[0], "commit")
+            nodes[0].freeze()
+            self.await_work(copies[1:])
+            nodes[0].signal(signal.SIGCONT)
+            copies[0].send_signal(signal.SIGCONT)
+            self.await_message(copies[0], "rolling back")
+            self.await_work(copies)
+        self.assertGreater(self.repeated_rows(), 0)
+
+        self.append(sys.maxsize)
+        self.assert_fails(self.start(nodes[2]), "other copies run this job with --follow")
         for copy in copies:
             self.stop(copy)
         self.finish(nodes)
         self.assert_exact()
+        self.assert_fails(self.start(nodes[0], "--follow"), "has already run without --follow")
+
+    def test_idle_job_names_the_file_and_writes_nothing(self):
+        node = self.cluster.node(1).start()
+        self.append(50_000)
+        del self.unwritten[self.input / "3.csv"]
+        self.append(50_000)
+        copy = self.start(node, "--follow", rate=None)
+        self.await_message(copy, "results wait until input/3.csv has a row after")
+        self.assertTrue(self.consume())
+        self.assertEqual(self.results - self.expected, {})
+
+        # The message has taken five seconds, in which the last commit must not have been repeated.
+        for folder in "job", "parts":
+            self.assertGreater(time.time() - (self.store / folder).stat().st_mtime, 1)
+
+    def test_changes_other_than_growth_are_refused(self):
+        node = self.cluster.node(1).start()
+        path, new = self.input / "a.csv", self.input / "b.csv"
+        for other in self.unwritten:
+            other.unlink()
+        rows = b"0,auction,1,7\n1,bid,1,5\n20000,bid,1,6\n"
+        path.write_bytes(rows)
+
+        def start():
+            copy = self.start(node, "--follow")
+            self.await_message(copy, "continuing")
+            return copy
+
+        copy = start()
+        wait_until("the copy publishes a result", self.consume)
+        path.write_bytes(rows.replace(b",5", b",9") + b"30000,bid,1,1\n")
+        self.assert_fails(copy, "a.csv has changed in the part that the job has already read")
+        for options in ["--follow"], []:
+            self.assert_fails(self.start(node, *options), "a.csv has changed in the part")
+        path.write_bytes(rows + b"20001,bid,1,10")
+
+        copy = start()
+        new.touch()
+        self.assert_fails(copy, "b.csv is new")
+        self.assert_fails(self.start(node, "--follow"), "belongs to another input")
+        new.unlink()
+        self.finish([node])
+        self.assertCountEqual(self.results.elements(), ["0,7,1,5", "20000,7,2,16"])
+
+
+class Store(Auctions):
+    def setUp(self):
+        super().setUp()
+        self.compile()
+        self.generate()
+        self.nodes = [self.cluster.node(number, seeds=[]).start() for number in (1, 2)]
+
+    def test_copy_that_wakes_in_an_emptied_store_leaves_the_new_job_alone(self):
+        old = self.start(self.nodes[0])
+        self.await_work([old])
+        self.trap(old, "publish")
+        for folder in self.store.iterdir():
+            shutil.rmtree(folder)
+        self.results.clear()
+        new = self.start(self.nodes[1])
+        self.await_work([new])
+        self.stop(new)
+        files = set(self.store.rglob("*"))
+
+        old.send_signal(signal.SIGCONT)
+        self.assert_fails(old, "now belongs to another job")
+        self.assertEqual(set(self.store.rglob("*")), files)
+        self.finish(self.nodes[1:])
+        self.assert_exact()
+
+    def test_abandoned_snapshots_are_deleted_behind_a_fence(self):
+        sleeper = self.start(self.nodes[0])
+        self.await_work([sleeper])
+        self.trap(sleeper, "commit")
+        for _ in range(2):
+            copy = self.start(self.nodes[1])
+            self.trap(copy, "commit")
+            copy.kill()
+        self.assertEqual(len(list(self.store.glob("parts/*.state"))), 4)
+
+        sweeper = self.start(self.nodes[1], rate=1)
+        self.await_message(sweeper, "deleted the parts of abandoned snapshots")
+        sweeper.kill()
+        self.assertLessEqual(len(list(self.store.glob("parts/*.state"))), 2)
+        sleeper.send_signal(signal.SIGCONT)
+        self.await_message(sleeper, "rolling back: other copies have committed first")
+        self.stop(sleeper)
+        self.finish(self.nodes[:1])
+        self.assert_exact()
+
+    @needs(V0_12)
+    def test_job_of_release_0_12_is_finished_and_its_frozen_copy_is_locked_out(self):
+        sources = self.folder / "old"
+        sources.mkdir()
+        archive = subprocess.check_output(
+            ["git", "-C", ROOT, "archive", f"{V0_12}:docs/examples/auctions"])
+        subprocess.run(["tar", "x", "-C", sources], input=archive, check=True)
+        compile_sources(sources / "auctions", "-Wl,--wrap=renameat", self.folder / "traps.c",
+                        *sources.glob("*.c"))
+        shutil.copy(sources / "query.c", self.folder)  # Users keep their own query.
+        self.compile()
+
+        nodes = [self.nodes[0], self.cluster.node(3).start()]
+        old = [self.start(node, program="old/auctions") for node in nodes]
+        self.await_work(old)
+        self.trap(old[0], "publish")
+        old[1].kill()
+        self.assert_fails(self.start(self.nodes[1], "--follow"), "began without --follow")
+        new = self.start(self.nodes[1])
+        self.await_message(new, "converted the store")
+        old[0].send_signal(signal.SIGCONT)
+        self.await_work([new])
+        self.assert_fails(old[0], "it must contain exactly one head")
+        self.stop(new)
+        self.finish(self.nodes[1:])
+        self.assert_exact()
+        self.assertEqual(len(list(self.store.glob("parts/*"))), 1)
 
 
 class Fence(Auctions):
@@ -180,9 +455,7 @@ class Fence(Auctions):
         self.assertIn("rolling back: other copies have committed first", said)
 
     def test_results_are_repeated_without_the_fence(self):
-        source = self.folder / "store.c"
-        self.assertIn(FENCE, source.read_text())
-        source.write_text(source.read_text().replace(FENCE, NO_FENCE))
+        self.edit("store.c", FENCE, NO_FENCE)
         self.wake_outdated_commit()
         self.assertGreater(max(self.results.values()), 1)
 
@@ -194,9 +467,46 @@ class Mistakes(Auctions):
         self.node = self.cluster.node(1).start()
 
     def assert_refused(self, cause):
+        self.assert_fails(self.start(self.node), cause)
+
+    def test_compressed_file_among_the_input_is_refused(self):
+        for name in "1.csv", "README", "3.csv.gz":
+            (self.input / name).touch()
+        self.assert_refused("input/3.csv.gz looks like input")
+
+    def test_store_that_cannot_sync_directories_works(self):
+        (self.folder / "sync.c").write_text(NO_DIRECTORY_SYNC)
+        self.compile("-Wl,--wrap=fsync")
+        (self.input / "a.csv").write_text("0,auction,1,7\n1,bid,1,5\n")
         copy = self.start(self.node)
-        self.assertEqual(copy.wait(LIMIT_S), 1, copy.said())
-        self.assertIn(cause, copy.said())
+        self.assertEqual(copy.wait(LIMIT_S), 0, copy.said())
+        self.assertIn("a directory was not synced", copy.said())
+        self.consume()
+        self.assertCountEqual(self.results.elements(), ["0,7,1,5"])
+
+    def test_expired_row_fails_the_job_also_after_a_restart(self):
+        self.edit("query.c", "row->time - row->time % WINDOW_MS", "match->time")
+        self.compile()
+        path = self.input / "a.csv"
+        path.write_text("0,auction,1,7\n1,bid,1,5\n20000,auction,2,7\n")
+        copy = self.start(self.node, "--follow")
+        wait_until("the copy publishes a result", self.consume)
+        self.stop(copy)
+        with path.open("a") as file:
+            file.write("30000,bid,1,5\n")
+        self.assert_refused("a row with the time 0 to a table whose rows before 10001 have expired")
+
+    def test_query_that_replaces_its_rows_is_exact(self):
+        self.edit("query.c", """old->sum.total += row->sum.total;
+        return;""", """old->sum.total += row->sum.total;
+        table_remove(sums, old);
+        struct row replacement = *old;
+        table_add(sums, &replacement);
+        return;""")
+        self.compile()
+        self.generate()
+        self.finish([self.node])
+        self.assert_exact()
 
     def test_fractional_rate_is_refused_with_the_reason(self):
         copy = self.start(self.node, rate=1.5)
