@@ -232,7 +232,7 @@ struct shuffle_process_progress shuffle_progress_of_process(
     uint64_t number = sink->progress.latest.process;
 
     for (const struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
-        if (s == sink || number == 0 || s->progress.latest.process != number) {
+        if (s == sink || !shuffle_sink_is_handle(s) || s->progress.latest.process != number) {
             continue;
         }
         process.moved_ms = MAX(process.moved_ms, moved_ms(s));

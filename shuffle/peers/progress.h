@@ -48,7 +48,7 @@ struct shuffle_process_progress {
 };
 
 /* Combines the progress of all handles in the process of this one. Libraries before release 0.12 do
- * not identify their process, so each of their handles counts alone. */
+ * not identify their process, so their handles on a node count as one process. */
 struct shuffle_process_progress shuffle_progress_of_process(
         const struct shuffle_streams *st, const struct shuffle_sink *sink, uint64_t now_ms);
 

@@ -76,13 +76,13 @@ static struct link wait_of(const struct pipeline_stage *stage, const struct pipe
 /* Lets the peer's progress count in the other stages of its process. */
 static void share_progress(const struct pipeline_view *view, const struct pipeline_peer *peer)
 {
-    if (peer == NULL || peer->process == 0) {
+    if (peer == NULL || !peer->has_process) {
         return;
     }
     for (size_t i = 0; i < view->stages_count; i++) {
         struct pipeline_peer *sibling = pipeline_find_peer(view->stages[i], peer->node);
 
-        if (sibling != NULL && sibling->process == peer->process) {
+        if (sibling != NULL && sibling->has_process && sibling->process == peer->process) {
             sibling->quiet_ms = MIN(sibling->quiet_ms, peer->quiet_ms);
         }
     }

@@ -196,7 +196,7 @@ static void read_progress(struct pipeline_peer *peer, struct json_object *own)
     peer->wait = json_number(own, "wait");
     peer->silent_ms = json_number(own, "silent_ms");
     peer->read_ms = json_number(own, "read_ms");
-    (void)bytes_to_u64(json_text(own, "process"), &peer->process);
+    peer->has_process = bytes_to_u64(json_text(own, "process"), &peer->process);
     if (json_field(own, "quiet_ms") != NULL) {
         /* Release 0.12 has only `quiet_ms`, which counts any work in other stages. */
         peer->quiet_ms = MAX(json_number(own, "quiet_ms"), json_number(own, "worked_ms"));

@@ -102,7 +102,8 @@ struct pipeline_peer {
     uint64_t silent_ms; /* How long the peer has left its delivered messages unread. */
     uint64_t read_ms; /* How long ago it last read a message of this stage. */
     uint64_t quiet_ms; /* How long ago it last made progress, as peer_states.h defines that. */
-    uint64_t process; /* The same for the peers of one process on a node, or 0 if it is unknown. */
+    bool has_process; /* Nodes before release 0.13 do not report `process`. */
+    uint64_t process; /* The same for the peers of one process, and 0 for libraries before 0.12. */
     uint64_t receiver; /* The node for whose credit it is waiting, or 0. */
     const struct pipeline_stage *waits_in; /* Another stage in which its process waits, or NULL. */
     bool has_sender;

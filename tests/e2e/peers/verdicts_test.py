@@ -70,6 +70,9 @@ TOLERATED_KILL = Row("job that tolerates a killed peer", incidents.tolerated_kil
 HANG_IN_SNAPSHOTS = Row("all peers hang before resume",
                         beside("hang_before_resume", "hang_before_resume"),
                         STALLED, ALARM, PASSES, STALL | STUCK, "resume its senders")
+HOT_KEY = Row("hot key in the first of two shuffles",
+              programs("two_shuffles 0", "two_shuffles 9000"),
+              HEALTHY, GREEN, PASSES, QUIET, SLOW_PEER)
 
 # These rows also run with five peers, and with earlier libraries.
 HIDDEN_FAULTS = [
@@ -113,8 +116,7 @@ TABLE = [
 
     Row("back-pressure", programs("flood", "read 0.5"),
         HEALTHY, GREEN, PASSES, QUIET, SLOW_PEER),
-    Row("hot key in the first of two shuffles", programs("two_shuffles 0", "two_shuffles 9000"),
-        HEALTHY, GREEN, PASSES, QUIET, SLOW_PEER),
+    HOT_KEY,
     Row("short rounds with a slow peer", programs("rounds", "rounds 0.1"),
         HEALTHY, GREEN, PASSES, QUIET, SLOW_PEER),
     Row("full link", incidents.full_link,
@@ -323,4 +325,7 @@ class LibraryOfV0_12(Verdicts):
 
 
 class LibraryOfV0_11(LibraryOfV0_12):
+    """This library does not identify its process, but its work in another stage must count."""
+
     release = V0_11
+    table = (*LibraryOfV0_12.table, HOT_KEY)
