@@ -183,7 +183,10 @@ static bool may_list_voter(const struct node *n, const struct local_forget *forg
 }
 
 /* Checks a command that will only dismiss members, and leave the voters as they are. A node without
- * a data directory refers the operator to a node that can change the voters, if there is one. */
+ * a data directory refers the operator to a node that can change the voters, if there is one.
+ *
+ * A node with a data directory accepts even a member that seems to be running, as all releases have
+ * done, because a script may forget a member that it has only just killed. */
 static int check_dismissal(
         const struct node *n, const struct local_forget *forget, struct error *err)
 {
@@ -192,6 +195,9 @@ static int check_dismissal(
     size_t next = 0;
     uint64_t id;
 
+    if (n->options.checkpoint.has_disk) {
+        return 0;
+    }
     for (size_t i = 0; i < forget->command.count; i++) {
         if (node_is_running(n, forget->command.ids[i])) {
             return error_set(err, ERR_INVALID, "node %" PRIu64 " is running; stop it first",

@@ -100,7 +100,7 @@ class Forget(VotersTest):
         self.wait_until_reported_dead(survivors, 2, 4, 5)
         self.assert_refused(diskless, ("2", "4"), NO, "run the command on node 1 (n1)")
         self.assert_refused(with_disk, ("2",), NO, "add --force")
-        self.assert_refused(with_disk, ("3",), NO, "node 3 is running")
+        self.assertEqual(self.forget(with_disk, "3")[0], DONE)  # It is running, but has no vote.
         self.assertEqual(self.forget(diskless, "4")[0], DONE)
         self.assertEqual(self.forget(with_disk, "5")[0], DONE)
         self.wait_until_reported_dead(survivors, 2)
