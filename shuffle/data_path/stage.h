@@ -54,6 +54,7 @@ struct shuffle_peer_run {
     uint64_t sink_number;
     uint64_t opened_ms;
     uint64_t closed_ms; /* When the peer stopped on purpose, or 0. */
+    bool has_succeeded; /* A launcher has reported that the program exited with 0. */
 };
 
 /* The rest of a message that begins with "the peer on node N". */

@@ -42,6 +42,9 @@ static void end_peer_run(struct node *n, struct shuffle_stage *stage)
         node_add_crashes(n, stage->name, run->opened_ms, stage->new_crashes,
                 &(struct request_end){.exit_code = 0});
         run->state = SHUFFLE_RUN_CRASHED;
+        if (run->has_succeeded) {
+            node_note_planned_end(n, stage->name);
+        }
     } else if (run->state == SHUFFLE_RUN_OPEN) {
         run->state = SHUFFLE_RUN_CLOSED;
         run->closed_ms = n->now_ms;
@@ -62,7 +65,8 @@ static void update_peer_run(struct node *n, struct shuffle_stage *stage)
     if (sink == NULL || sink->number != run->sink_number) {
         end_peer_run(n, stage);
         if (sink != NULL && shuffle_sink_is_handle(sink)) {
-            *run = (struct shuffle_peer_run){SHUFFLE_RUN_OPEN, sink->number, n->now_ms, 0};
+            *run = (struct shuffle_peer_run){
+                    .state = SHUFFLE_RUN_OPEN, .sink_number = sink->number, .opened_ms = n->now_ms};
             n->runs.has_opened_stage = true;
         }
     }
@@ -159,9 +163,25 @@ static void note_requested_stop(struct node *n)
     for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
         struct shuffle_peer_run *run = &stage->peer_run;
 
+        if (run->state == SHUFFLE_RUN_CRASHED) {
+            node_note_planned_end(n, stage->name);
+        }
         if (run->state == SHUFFLE_RUN_OPEN || run->state == SHUFFLE_RUN_CRASHED) {
             node_close_crashes(n, stage->name, 0);
             run->state = SHUFFLE_RUN_REPORTED;
+        }
+    }
+}
+
+/* A program that exits with 0 but does not close its handle can crash, but needs no replacement.
+ * The disconnect of that handle may come before or after the launcher's report. */
+static void note_success(struct node *n)
+{
+    node_note_later_run(n, "", n->runs.launched_ms, true);
+    for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
+        stage->peer_run.has_succeeded = true;
+        if (stage->peer_run.state == SHUFFLE_RUN_CRASHED) {
+            node_note_planned_end(n, stage->name);
         }
     }
 }
@@ -170,7 +190,7 @@ void node_note_program_end(struct node *n, const struct request_end *end)
 {
     node_update_runs(n);
     if (end->exit_code == 0 && end->signal == 0) {
-        node_note_later_run(n, "", n->runs.launched_ms, true);
+        note_success(n);
     } else if (end->was_stopped) {
         note_requested_stop(n);
     } else {

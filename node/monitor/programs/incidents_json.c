@@ -63,9 +63,13 @@ static uint64_t joined_ms(const struct node_incident *crash)
     return MAX(crash->joined_ms, crash->run);
 }
 
-/* Peers that ran at the same time are copies of a job, and not its restarts. */
+/* Peers that ran at the same time are copies of a job, and not its restarts. Planned ends under
+ * different names are the work of an autoscaler or a rollout. */
 static bool follows(const struct node_incident *later, const struct node_incident *earlier)
 {
+    if ((later->is_planned || earlier->is_planned) && !are_repeated(later, earlier)) {
+        return false;
+    }
     return (later->node == earlier->node || joined_ms(later) >= earlier->unix_ms) &&
            is_peer_crash(later, earlier->stage) && is_peer_crash(earlier, later->stage);
 }
@@ -223,6 +227,7 @@ static void merge_details(
     known->successor = MAX(known->successor, row->successor);
     known->joined_ms = MAX(known->joined_ms, row->joined_ms);
     known->is_closed |= row->is_closed;
+    known->is_planned |= row->is_planned;
     known->is_repaired |= row->is_repaired;
     if (row->exit_code > known->exit_code || row->signal > known->signal) {
         known->exit_code = MAX(known->exit_code, row->exit_code);
@@ -423,6 +428,19 @@ void node_note_good_end(struct node *n, const char *stage, uint64_t ended_ms)
     }
 }
 
+void node_note_planned_end(struct node *n, const char *stage)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        struct node_incident *row = &n->incidents.items[i];
+
+        if (row->origin == n->options.id && row->run == n->incidents.run &&
+                is_peer_crash(row, stage)) {
+            row->is_closed = true;
+            row->is_planned = true;
+        }
+    }
+}
+
 void node_close_crashes(struct node *n, const char *stage, uint64_t age_ms)
 {
     for (size_t i = 0; i < n->incidents.count; i++) {
@@ -458,6 +476,9 @@ static struct json_object *write_row(const struct node_incident *row)
     json_add_number(object, "unix_ms", row->unix_ms);
     if (row->is_closed) {
         json_add_flag(object, "is_closed", true);
+    }
+    if (row->is_planned) {
+        json_add_flag(object, "is_planned", true);
     }
     if (row->is_repaired) {
         json_add_flag(object, "is_repaired", true);
@@ -509,6 +530,7 @@ static void merge_row(struct node *n, struct json_object *object)
             .exit_code = MIN(json_number(object, "exit_code"), UINT8_MAX),
             .signal = MIN(json_number(object, "signal"), UINT8_MAX),
             .is_closed = json_flag(object, "is_closed"),
+            .is_planned = json_flag(object, "is_planned"),
             .is_repaired = json_flag(object, "is_repaired")};
 
     if (!read_subject(&row, object) || row.unix_ms >= node_incidents_now_ms(n) + NODE_INCIDENT_MS) {

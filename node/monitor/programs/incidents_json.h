@@ -42,6 +42,7 @@ struct node_incident {
     uint64_t signal;
     uint64_t successor; /* The node with the same id or name on which the program ran again. */
     bool is_closed;
+    bool is_planned; /* A launcher has stopped the program, or has seen it exit with 0. */
     bool is_repaired; /* A later run has lasted for a minute, or has ended well. */
 };
 
@@ -73,6 +74,9 @@ void node_note_group_run(struct node *n, struct bytes name, uint64_t began_ms, b
 
 /* Closes the crashes that the local peer had survived when it ended well. */
 void node_note_good_end(struct node *n, const char *stage, uint64_t ended_ms);
+
+/* Closes the latest crash of the local peer, and marks it as planned. */
+void node_note_planned_end(struct node *n, const char *stage);
 
 /* Closes the crashes of the stage's peers that are at least `age_ms` old. */
 void node_close_crashes(struct node *n, const char *stage, uint64_t age_ms);

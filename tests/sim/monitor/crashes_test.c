@@ -160,6 +160,47 @@ TEST(crash_of_a_program_that_was_asked_to_stop_is_closed)
     story_end(w);
 }
 
+TEST(crash_of_a_program_that_exits_with_0_is_closed_whichever_is_reported_first)
+{
+    struct world *w = begin_cluster(2);
+    struct library *l;
+
+    launch(w, 2);
+    run_peer(w, 2, true);
+    report(w, 2, EXIT_0);
+    expect_failing(w, 15000, false);
+    launch(w, 2);
+    l = open_peer(w, 2);
+    report(w, 2, EXIT_0);
+    library_close(l, true);
+    expect_failing(w, 15000, false);
+    expect_crashes(w, 2, false);
+    run_peer(w, 2, true);
+    expect_failing(w, 15000, true);
+    story_end(w);
+}
+
+TEST(planned_ends_under_different_names_are_no_loop)
+{
+    static const char *const names[] = {"first", "second", "third"};
+    static const char *const ends[] = {STOPPED, EXIT_0};
+
+    for (size_t i = 0; i < COUNT_OF(ends); i++) {
+        struct world *w = begin_cluster(2);
+
+        for (uint64_t run = 1; run <= 3; run++) {
+            end_node(w, 2, WORLD_STOP);
+            w->nodes[2]->settings.name = names[run - 1];
+            start_node(w, 2, 10 + run);
+            launch(w, 2);
+            run_peer(w, 2, true);
+            report(w, 2, ends[i]);
+            expect_crashes(w, run, false);
+        }
+        story_end(w);
+    }
+}
+
 TEST(crash_is_not_open_beside_a_release_that_cannot_close_it)
 {
     struct world *w = begin_cluster(3);
