@@ -1,10 +1,10 @@
-"""C programs and groups during a rolling upgrade from release 0.9 or 0.10."""
+"""C programs and groups during a rolling upgrade from release 0.9 or later."""
 
 import subprocess
 
 import weft
 from support.c_programs import build
-from support.cluster import LIMIT_S, ClusterTest, agree
+from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.groups import joined, together
 from support.programs import FAST
 from support.released import V0_9, V0_10, V0_11, V0_12, released_libweft, released_weft
@@ -96,6 +96,10 @@ class PreviousRelease(ClusterTest):
             for group in groups:
                 self.assertRaisesRegex(weft.GroupError, reason, group.barrier, 1)
                 group.close()
+        wait_until("the failures have reached an older node",
+                   lambda: '"group":"mixed"' in (self.nodes[3].get("load:incidents", 1) or ""))
+        shown = self.nodes[3].json("stages")
+        self.assertEqual((shown["stages"], shown.get("crashed_programs", [])), ([], []))
         groups = joined(self.nodes, "mixed")
         self.assertEqual(together(lambda group: group.allreduce(1), groups), [4] * 4)
         together(lambda group: group.finish(), groups)

@@ -177,6 +177,10 @@ peers.recv()
     def test_each_release_shows_the_crashes_and_stalls_of_the_other(self):
         nodes = [self.start_node(1), self.start_node(2, weft=released_weft(self.release))]
         agree(nodes, [1, 2])
+        sleeper = weft.connect(nodes[1].socket).peers("snapshot", LIMIT_S, align=True)
+        self.addCleanup(sleeper.close)
+        sleeper.fan_out_barrier([2], 1)
+        sleeper.recv()
         for stage, (here, there) in ("old-blocks", nodes), ("new-blocks", nodes[::-1]):
             waiter = weft.connect(here.socket).peers(stage, LIMIT_S, align=True)
             self.addCleanup(waiter.close)
@@ -190,8 +194,13 @@ peers.recv()
 
         expected = {"old-blocks": ["waiting", "blocking"], "new-blocks": ["blocking", "waiting"],
                     self.stage(): ["crashed", "crashed"]}
-        wait_until("both nodes show all faults",
-                   lambda: all(shown(node, "state") == expected for node in nodes))
+        # The older node does not know the code with which this library reports a missing resume.
+        wait_until("both nodes show all faults", lambda: all(
+            shown(node, "state") == {**expected, "snapshot": [state]}
+            for node, state in zip(nodes, ("blocking", "waiting"))))
+        sleeper.resume()
+        sleeper.send_to(2, b"x")
+        self.assertEqual(sleeper.recv().record, b"x")
         for node in nodes:
             self.assertEqual(shown(node, "crashes")[self.stage()], [1, 1])
 
