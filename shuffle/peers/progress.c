@@ -224,6 +224,15 @@ static bool waits_for_others(
     return wait == SHUFFLE_PEER_WAIT_PEERS;
 }
 
+/* True if the program owes the stage at most a barrier, which it may send after its other work. */
+static bool is_caught_up(const struct shuffle_sink *sink, uint64_t now_ms)
+{
+    uint8_t wait = shuffle_progress_wait(sink, now_ms);
+
+    return has_read_all(sink) &&
+           (wait == SHUFFLE_PEER_WAIT_NONE || wait == SHUFFLE_PEER_WAIT_BARRIER);
+}
+
 struct shuffle_process_progress shuffle_progress_of_process(
         const struct shuffle_streams *st, const struct shuffle_sink *sink, uint64_t now_ms)
 {
@@ -240,6 +249,9 @@ struct shuffle_process_progress shuffle_progress_of_process(
         if (waits_for_others(st, s, now_ms)) {
             process.waits_in = s->stage;
         }
+    }
+    if (is_caught_up(sink, now_ms)) {
+        process.worked_ms = process.moved_ms;
     }
     return process;
 }

@@ -42,7 +42,8 @@ bool shuffle_progress_is_blocked(const struct shuffle_sink *sink, uint64_t now_m
 
 struct shuffle_process_progress {
     uint64_t moved_ms; /* When the process last opened a stage, or read or sent a message. */
-    /* Like `moved_ms`, but another stage counts only when the process reads a backlog there. */
+    /* Like `moved_ms`. But while the program has unread messages in this stage, owes it a resume or
+     * waits for its peers to join, another stage counts only when it reads a backlog there. */
     uint64_t worked_ms;
     const struct shuffle_stage *waits_in; /* Another stage in which it waits for peers, or NULL. */
 };

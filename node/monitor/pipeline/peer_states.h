@@ -4,9 +4,10 @@
  * 1. A stage is stalled if somebody has waited five seconds for credit or a barrier, and the chain
  *    of waits leads to no program that makes progress. The chain can pass through other stages. It
  *    ends at a program, at an absent peer, or in a cycle.
- * 2. A peer makes progress when it reads or sends a message of its stage. Its work in another stage
- *    counts only if its process is awaited or held back there, or reads a backlog there, so a
- *    heartbeat cannot hide a hang.
+ * 2. A peer makes progress when it reads or sends a message of its stage. If it has read everything
+ *    and owes at most a barrier, any work in another stage counts too. Otherwise that work counts
+ *    only if its process is awaited or held back there, or reads a backlog there, so a heartbeat
+ *    cannot hide a hang that leaves messages unread.
  * 3. A wait for a barrier is excused by any progress of the awaited peer. A wait for credit is
  *    excused only if that peer reads the same stage. A forgotten `resume` that holds back messages
  *    is never excused.

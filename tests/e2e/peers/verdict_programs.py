@@ -149,6 +149,15 @@ def with_heartbeats(hangs):
         rounds()
 
 
+def transfer(delays_barrier):
+    """Keeps sending in a second stage. A peer that delays its barrier still reads all messages."""
+    threading.Thread(target=send_heartbeats, daemon=True).start()
+    if delays_barrier:
+        omit_barrier()
+    else:
+        rounds()
+
+
 def hang_with_unread_message():
     with join() as peers:
         peers.send_to(peers.id, b"row")

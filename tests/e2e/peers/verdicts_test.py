@@ -117,6 +117,8 @@ TABLE = [
     Row("back-pressure", programs("flood", "read 0.5"),
         HEALTHY, GREEN, PASSES, QUIET, SLOW_PEER),
     HOT_KEY,
+    Row("barrier after long work in another stage", beside("transfer 0", "transfer 1"),
+        HEALTHY, GREEN, PASSES, QUIET, SLOW_PEER),
     Row("short rounds with a slow peer", programs("rounds", "rounds 0.1"),
         HEALTHY, GREEN, PASSES, QUIET, SLOW_PEER),
     Row("full link", incidents.full_link,
