@@ -338,7 +338,7 @@ struct node;
 typedef void node_crash_listener(struct node *n, uint64_t node, const char *name, const char *stage,
         uint64_t exit_code, uint64_t signal, uint64_t age_ms);
 
-/* The crashes and losses of peers (node/monitor/programs/incidents_json.c). */
+/* The crashes and losses of peers (node/monitor/programs/incidents.c). */
 struct node_incidents {
     struct node_incident *items; /* The newest comes first. */
     size_t count;

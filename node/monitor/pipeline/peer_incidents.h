@@ -1,4 +1,4 @@
-/* The recent crashes and lost messages (incidents_json.h), as they appear in the rows of peers. */
+/* The recent crashes and lost messages (incidents.h), as they appear in the rows of peers. */
 #pragma once
 
 #include "node/core/state/state.h"
