@@ -13,15 +13,22 @@ enum {
     OPEN_CRASH_MS = 10000, /* A supervisor needs about this long to restart a program. */
 };
 
+static uint64_t to_unix_ms(const struct node *n, uint64_t node_ms)
+{
+    return node_ms + n->incidents.clock_offset_ms;
+}
+
 uint64_t node_incidents_now_ms(const struct node *n)
 {
-    return n->now_ms + n->incidents.clock_offset_ms;
+    return to_unix_ms(n, n->now_ms);
 }
 
 uint64_t node_incident_age_ms(const struct node *n, const struct node_incident *incident)
 {
     return node_incidents_now_ms(n) - MIN(incident->unix_ms, node_incidents_now_ms(n));
 }
+
+/* --- loops and open crashes --- */
 
 static bool is_peer_crash(const struct node_incident *row, const char *stage)
 {
@@ -172,6 +179,8 @@ struct node_crash_total node_sum_crashes(const struct node *n, const struct node
     return total;
 }
 
+/* --- the table --- */
+
 /* A node's first generation is the Unix time of its start. */
 void node_incidents_init(struct node *n, node_crash_listener *on_crash)
 {
@@ -185,8 +194,6 @@ void node_incidents_close(struct node *n)
     free(n->incidents.items);
     n->incidents = (struct node_incidents){.count = 0};
 }
-
-/* --- the table --- */
 
 /* Returns the index of the row, or the length of the table. */
 static size_t find(const struct node_incidents *table, const struct node_incident *row)
@@ -292,7 +299,7 @@ void node_add_crashes(struct node *n, const char *stage, uint64_t began_ms, uint
             (struct node_incident){.node = n->options.id,
                     .is_crash = true,
                     .count = count,
-                    .joined_ms = began_ms + n->incidents.clock_offset_ms,
+                    .joined_ms = to_unix_ms(n, began_ms),
                     .exit_code = end->exit_code,
                     .signal = end->signal});
 }
@@ -319,7 +326,7 @@ void node_add_group_failure(struct node *n, struct bytes name, uint64_t began_ms
             .is_crash = true, .is_group = true, .count = 1, .unix_ms = node_incidents_now_ms(n)};
 
     if (known != NULL) {
-        if (known->unix_ms > began_ms + n->incidents.clock_offset_ms) {
+        if (known->unix_ms > to_unix_ms(n, began_ms)) {
             return;
         }
         row.count += known->count;
@@ -335,6 +342,8 @@ void node_add_remote_crash(struct node *n, const struct node_incident *crash)
         node_store_incident(n, crash);
     }
 }
+
+/* --- closing and repairing crashes --- */
 
 static bool has_own_name(const struct node *n, const struct node_incident *row)
 {
@@ -366,7 +375,7 @@ void node_note_later_run(struct node *n, const char *stage, uint64_t began_ms, b
     for (size_t i = 0; i < n->incidents.count; i++) {
         struct node_incident *row = &n->incidents.items[i];
 
-        if (!is_peer_crash(row, stage) || row->unix_ms > began_ms + n->incidents.clock_offset_ms) {
+        if (!is_peer_crash(row, stage) || row->unix_ms > to_unix_ms(n, began_ms)) {
             continue;
         }
         row->is_closed = true;
@@ -383,7 +392,7 @@ void node_note_group_run(struct node *n, struct bytes name, uint64_t began_ms, b
 {
     struct node_incident *row = find_group(n, name);
 
-    if (row != NULL && row->unix_ms <= began_ms + n->incidents.clock_offset_ms) {
+    if (row != NULL && row->unix_ms <= to_unix_ms(n, began_ms)) {
         row->is_closed = true;
         row->is_repaired |= is_good;
     }
@@ -408,7 +417,7 @@ static bool has_given_up(const struct node *n, const char *stage, uint64_t ended
 
 void node_note_good_end(struct node *n, const char *stage, uint64_t ended_ms)
 {
-    uint64_t ended_unix_ms = ended_ms + n->incidents.clock_offset_ms;
+    uint64_t ended_unix_ms = to_unix_ms(n, ended_ms);
 
     if (has_given_up(n, stage, ended_unix_ms)) {
         return;
@@ -443,6 +452,8 @@ void node_close_crashes(struct node *n, const char *stage, uint64_t age_ms)
         row->is_closed |= node_incident_age_ms(n, row) >= age_ms && is_peer_crash(row, stage);
     }
 }
+
+/* --- losses and expiry --- */
 
 void node_collect_losses(struct node *n, struct shuffle_stage *stage)
 {
