@@ -24,7 +24,7 @@ def block(text):
 class Readme(dev_test.DevTest):
     def setUp(self):
         super().setUp()
-        for name in "hello.c", "weft.ini":
+        for name in "hello.c", "hello.py", "weft.ini":
             (self.dir / name).write_text(saved_file("README.md", name))
         build = os.path.dirname(dev_test.PROGRAM)
         if os.path.exists(f"{build}/libweft.so"):  # Otherwise Weft is installed.
@@ -32,6 +32,11 @@ class Readme(dev_test.DevTest):
         if is_sanitized(dev_test.PROGRAM):
             self.env["BASH_FUNC_cc%%"] = \
                 '() { command cc "$@" -fsanitize=address,undefined -static-libasan; }'
+
+    def test_each_copy_of_the_first_program_prints_three_greetings(self):
+        output = self.shell("weft dev -- python3 -B hello.py 2> errors.txt | sort")
+        self.assertEqual(output.splitlines(),
+                         [f"hello from node {node}" for node in (1, 2, 3) for _ in range(3)])
 
     def test_quick_start_can_be_repeated_on_a_terminal(self):
         count = block("weft recv") + "until (($(jobs -pr | wc -l) == 1)); do sleep 0.1; done\n"
