@@ -10,7 +10,7 @@
 #   terminate NODE            sends it SIGTERM
 #   await_exit NODE           waits for its exit, and succeeds if that was clean
 #   start_on_port NODE PORT   starts it again with another TCP port
-#   show_settings NODE        prints its configuration
+#   show_settings NODE        prints its seeds and addresses
 #   log_of NODE               prints its log
 # and then call `begin_demo [FILE...]`. $work is theirs too, and goes away at the end.
 
@@ -146,6 +146,11 @@ show_contact_with_gamma() {
     address=$(address_of c)
     eventually "alpha has logged no contact with $address" contact_with "$address"
     show "alpha logs" "$(contact_with "$address" | tail -n 1)"
+}
+
+# show_addresses FILE: prints the seeds and the ports in a configuration, each after its section.
+show_addresses() {
+    awk '/^\[/ { section = $0 } /^(seed|bind) *=/ { printf "    %-10s %s\n", section, $0 }' "$1"
 }
 
 show_gossip() {
