@@ -195,7 +195,7 @@ static bool receive(struct group *group)
     case WEFT_MESSAGE_RESET:
         /* These can follow long after a node has left, and need no second rollback then. */
         if (contains(&group->members, message.from)) {
-            group_abandon(group, "a stream of node %" PRIu64 " broke", message.from);
+            group_abandon(group, "lost the connection to the copy on node %" PRIu64, message.from);
         }
         break;
     case WEFT_MESSAGE_JOINED:
@@ -256,6 +256,7 @@ void group_send_to(struct group *group, size_t rank, const void *data, size_t si
     }
 }
 
+/* Weft does not interpret the three numbers of a barrier, so two carry the value and the view. */
 static void send_barrier(struct group *group, uint64_t node, uint64_t value)
 {
     struct weft_barrier barrier = {

@@ -44,7 +44,7 @@ struct group {
 
     bool is_greeting;
     uint64_t epoch;
-    uint64_t next_epoch;
+    uint64_t next_epoch; /* Not below an invitation, and above every greeting that was dropped. */
     uint64_t view; /* A hash of the members and the snapshot, which all barriers must carry. */
     char failure[256]; /* Why the attempt was abandoned, or empty. */
     struct weft_message invitation; /* A greeting of a later epoch, unless its `from` is 0. */

@@ -86,7 +86,8 @@ static bool finish_shuffle(struct job *job, uint64_t *value)
     return true;
 }
 
-/* Returns whether the condition holds in all members, and false if the attempt is abandoned. */
+/* Returns whether the condition holds in all members. Returns false if the attempt is abandoned,
+ * and so does every further call until the next greeting. */
 static bool all_agree(struct job *job, bool condition)
 {
     uint64_t value = condition;
@@ -94,13 +95,14 @@ static bool all_agree(struct job *job, bool condition)
     return group_align(&job->group, &value) && value != 0;
 }
 
-/* Names the file that holds back the watermark, once each time that the watermark stands still. */
+/* Names the file that holds back the watermark, once for each wait. */
 static void report_idle_file(struct job *job, uint64_t old_watermark, uint64_t watermark)
 {
     const struct input *input = &job->state.input;
-    const char *path = input_awaited_path(input);
+    const char *path = input_time(input) == watermark ? input_awaited_path(input) : NULL;
 
-    if (path == NULL || watermark != old_watermark || input_time(input) != watermark) {
+    if (path == NULL || path != job->awaited_path || watermark != old_watermark) {
+        job->awaited_path = path;
         job->report_at_ms = now_ms() + IDLE_REPORT_MS;
     } else if (now_ms() >= job->report_at_ms) {
         warnx("results wait until %s has a row after the time %" PRIu64, path, watermark);
@@ -154,8 +156,8 @@ static bool save(struct job *job)
     return is_saved;
 }
 
-/* The lowest member commits and publishes a snapshot. The others learn of a failure in their next
- * alignment. */
+/* The lowest member commits and publishes a snapshot. The others assume that it succeeds, because
+ * a failure abandons the attempt before they can continue. */
 static void commit(struct job *job)
 {
     if (group_rank(&job->group) == 0) {
@@ -204,8 +206,9 @@ static bool work(struct job *job, uint64_t attempt)
 static bool may_start(struct job *job, struct snapshot head)
 {
     size_t present = job->group.members.count;
+    bool is_new_job = head.number == 0 && head.seal == job->state.input.seal;
 
-    if (head.number > 0 && now_ms() < job->started_at_ms + DISCOVERY_MS) {
+    if (!is_new_job && now_ms() < job->started_at_ms + DISCOVERY_MS) {
         return false;
     }
     if (present < job->copies && present != job->reported_copies) {
@@ -251,9 +254,10 @@ static void run_attempt(struct job *job, struct snapshot head, uint64_t attempt)
 {
     struct group *group = &job->group;
 
-    /* If other copies have just swept, this one must not, or the sides of a network split could
-     * keep deleting each other's parts. Only the member that commits needs the head's new name. */
-    if (group_rank(group) == 0 && head.fence == job->head.fence) {
+    /* If other copies have swept since this copy's last attempt, they get their turn. Otherwise, the
+     * sides of a network split could keep deleting each other's parts. A sweep renames the head,
+     * but only the member that commits needs that name. */
+    if (group_rank(group) == 0 && head.sweep_id == job->head.sweep_id) {
         store_sweep(&job->store, &head);
     }
     job->has_worked = true;
@@ -261,7 +265,6 @@ static void run_attempt(struct job *job, struct snapshot head, uint64_t attempt)
     job->head = head;
     job->next = head;
     job->has_unsaved_rows = false;
-    job->report_at_ms = now_ms() + IDLE_REPORT_MS;
     if (!state_restore(&job->state, &job->store, head, group)) {
         group_abandon(group, "other copies have committed a newer snapshot");
         return;

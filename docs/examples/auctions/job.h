@@ -26,7 +26,8 @@ struct job {
     uint64_t started_at_ms;
     size_t reported_copies; /* The number of copies in the last message about a wait for more. */
 
-    uint64_t report_at_ms; /* When to name the file that holds back the watermark. */
+    const char *awaited_path; /* This copy's file that holds back the watermark, or NULL. */
+    uint64_t report_at_ms; /* When to name that file. */
 
     double tokens; /* The number of rows that the rate allows at present. */
     uint64_t refilled_at_ms;

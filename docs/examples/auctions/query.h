@@ -39,7 +39,7 @@ extern const struct query_info query_info;
 
 enum line_kind {
     LINE_ROW,
-    LINE_IGNORED, /* For example, a header, or a row that the query filters out. */
+    LINE_IGNORED, /* For example, a header. Such a line does not advance the watermark. */
     LINE_INVALID
 };
 

@@ -45,8 +45,8 @@ static struct name head_name(const struct store *store, struct snapshot head)
 {
     return format_name("head-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64
                        "-%" PRIu64 "-%" PRIu64,
-            store->identity.job_id, head.format, head.fence, head.seal, head.number, head.attempt,
-            head.parts, head.watermark);
+            store->identity.job_id, head.format, head.sweep_id, head.seal, head.number,
+            head.attempt, head.parts, head.watermark);
 }
 
 static bool scan_field(const char **text, uint64_t *number)
@@ -64,7 +64,7 @@ static bool parse_last_fields(const char *text, struct snapshot *head)
 static bool parse_head_name(const char *name, uint64_t *job_id, struct snapshot *head)
 {
     return scan_text(&name, "head") && scan_field(&name, job_id) &&
-           scan_field(&name, &head->format) && scan_field(&name, &head->fence) &&
+           scan_field(&name, &head->format) && scan_field(&name, &head->sweep_id) &&
            scan_field(&name, &head->seal) && parse_last_fields(name, head);
 }
 
@@ -225,7 +225,8 @@ void store_require_seal(const struct store *store, uint64_t seal, const struct i
         errx(1, "the job in %s has already run without --follow, so its input cannot grow",
                 store->path);
     }
-    errx(1, "the store %s belongs to another input; use a new store", store->path);
+    errx(1, "the store %s belongs to another input; restore its files, or use a new store",
+            store->path);
 }
 
 /* Returns the number of heads in one listing. */
@@ -285,8 +286,8 @@ void store_join_job(struct store *store, const struct input *input)
     }
     if (identity->input_checksum != input->names_checksum &&
             identity->input_checksum != input->seal) {
-        errx(1, "the store %s belongs to another input%s; use a new store", store->path,
-                input->is_followed ? ", or to a job that began without --follow" : "");
+        errx(1, "the store %s belongs to another input%s; restore its files, or use a new store",
+                store->path, input->is_followed ? ", or to a job that began without --follow" : "");
     }
     struct snapshot head;
     uint64_t job_id;
@@ -422,7 +423,7 @@ void store_sweep(const struct store *store, struct snapshot *head)
     struct listing listing = list_parts(store);
     struct snapshot fenced = *head;
 
-    fenced.fence = random_id();
+    fenced.sweep_id = random_id();
     if (needs_sweep(store, listing, *head) &&
             move_head(store, head_name(store, *head), head_name(store, fenced))) {
         *head = fenced;

@@ -38,7 +38,7 @@ struct store {
 
 struct snapshot {
     uint64_t format; /* The format of the parts. */
-    uint64_t fence; /* A random number if store_sweep has renamed the head, and otherwise 0. */
+    uint64_t sweep_id; /* Random if store_sweep has renamed the head, and otherwise 0. */
     uint64_t seal; /* The checksum of the whole input, or 0 while the input may grow. */
     uint64_t number;
     uint64_t attempt;

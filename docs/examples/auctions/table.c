@@ -87,7 +87,9 @@ static void update_index(struct table *table)
         size_t *bucket = bucket_of(table, query_key(row_at(table, i)));
 
         table->links[i] = *bucket;
-        *bucket = i;
+        if (!table->is_removed[i]) {
+            *bucket = i;
+        }
     }
     table->indexed_count = table->count;
 }

@@ -27,7 +27,8 @@ struct table {
  * that time have already expired. */
 void table_add(struct table *table, const struct row *row);
 
-/* Removes a row of the table. The row stays readable, and an iteration can continue from it. */
+/* Removes a row of the table. The row stays readable, and an iteration can continue from it. To
+ * change a row's time, as when a session grows, remove the row and add a changed copy. */
 void table_remove(struct table *table, const struct row *row);
 
 /* These iterate over all rows, and return NULL after the last. */
@@ -38,7 +39,8 @@ struct row *table_next(const struct table *table, const struct row *row);
 struct row *table_find(struct table *table, uint64_t key);
 struct row *table_find_next(const struct table *table, const struct row *row);
 
-/* Removes the rows for which time + lifetime_ms <= watermark. */
+/* Removes the rows for which time + lifetime_ms <= watermark. From then on, the table refuses rows
+ * with such times. */
 void table_expire(struct table *table, uint64_t lifetime_ms, uint64_t watermark);
 
 /* Reclaims the space of expired and removed rows. A query need not call this. */
