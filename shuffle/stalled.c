@@ -28,6 +28,7 @@ enum {
     SUSPECT_LINK_MS = 2000, /* how long they must stand still before their link is suspected */
     OVERDUE_MS = 2000, /* how long a commit may take beyond its interval */
     END_MS = 3000, /* how long records must move before a reported stall is over */
+    UNREAD_MS = 2000, /* how long a sink must leave records unread before its windows widen */
 };
 
 static bool is_stalled_since(const struct shuffle_streams *st, uint64_t progress_ms)
@@ -333,11 +334,24 @@ static bool find_stuck_alignment(const struct shuffle_streams *st, const struct 
            shuffle_network_describe(st, SHUFFLE_PATH_STUCK, awaited, why);
 }
 
+/* A program may begin to read only once its senders have sent a whole batch. If it relies on the
+ * buffering of the default window, the smaller window of a slow link would stall it for good. */
+static void widen_windows_if_unread(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->mode->is_exactly_once || shuffle_progress_silent_ms(sink, st->now_ms) < UNREAD_MS) {
+        return;
+    }
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        shuffle_instream_widen(st, in);
+    }
+}
+
 static void update_sink(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct stage_reasons *found)
 {
     struct shuffle_reason why;
 
+    widen_windows_if_unread(st, sink);
     if (sink->mode->is_exactly_once) {
         shuffle_sink_update(st, sink);
         if (shuffle_job_why_waiting(st, sink, &why) && why.code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {

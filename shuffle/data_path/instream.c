@@ -310,6 +310,14 @@ void shuffle_instream_acked(
     }
 }
 
+void shuffle_instream_widen(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->state == SHUFFLE_IN_OPEN && in->link != 0 && !shuffle_instream_has_credit(in) &&
+            shuffle_window_widen(st, in)) {
+        grant(st, in);
+    }
+}
+
 /* True if the GRANT can wait for the next iteration of the event loop, because data is still
  * arriving and the source has enough credit for another record. */
 static bool may_delay_grant(const struct shuffle_instream *in)

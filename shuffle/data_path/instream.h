@@ -189,6 +189,9 @@ void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records);
 void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_fail *fail);
 
+/* Grants the default window to a source that has used up the smaller window of a slow link. */
+void shuffle_instream_widen(struct shuffle_streams *st, struct shuffle_instream *in);
+
 /* Notes that the sink has acknowledged `records` more records. `bytes` is the size of the
  * deliveries that are now fully acknowledged. Sends GRANT at once if a quarter of the window is
  * free. */

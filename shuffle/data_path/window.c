@@ -270,26 +270,42 @@ static size_t update_limit(
     return MAX(usual, (size_t)stretched);
 }
 
-void shuffle_window_note_use(
-        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes)
+/* Grows the window to `window` bytes if memory is plentiful. Returns true if it has grown. */
+static bool grow_to(struct shuffle_streams *st, struct shuffle_instream *in, size_t window)
 {
     struct budget *budget = st->options.budget;
     size_t left = budget->max_bytes - budget->used_bytes;
-    size_t limit = update_limit(st, in, bytes);
-    size_t window = MIN(2 * in->window_bytes, limit);
     size_t more = reservation_bytes(window) - in->reserved_bytes;
+
+    /* Leave `max_frame_bytes` free, because some nodes send frames without asking for credit. */
+    return window > in->window_bytes && 4 * more <= left &&
+           more + st->options.max_frame_bytes <= left && reserve_window(st, in, budget, window);
+}
+
+void shuffle_window_note_use(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes)
+{
+    size_t limit = update_limit(st, in, bytes);
 
     if (st->now_ms >= in->period_ms + SHUFFLE_WINDOW_PERIOD_MS) {
         in->period_ms = st->now_ms;
         in->period_bytes = 0;
     }
     in->period_bytes += bytes;
-    /* Leave `max_frame_bytes` free, because some nodes send frames without asking for credit. */
-    if (in->period_bytes >= in->window_bytes / 2 && window > in->window_bytes && 4 * more <= left &&
-            more + st->options.max_frame_bytes <= left) {
-        (void)reserve_window(st, in, budget, window);
+    if (in->period_bytes >= in->window_bytes / 2) {
+        (void)grow_to(st, in, MIN(2 * in->window_bytes, limit));
     }
     shrink_to(st, in, limit);
+}
+
+bool shuffle_window_widen(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->window_limit.bytes >= SHUFFLE_DEFAULT_WINDOW_BYTES ||
+            !grow_to(st, in, SHUFFLE_DEFAULT_WINDOW_BYTES)) {
+        return false;
+    }
+    shuffle_window_limit_reset(&in->window_limit);
+    return true;
 }
 
 void shuffle_window_fit_credit(struct shuffle_streams *st, struct shuffle_instream *in)

@@ -63,6 +63,10 @@ void shuffle_window_drop(struct shuffle_instream *in);
 void shuffle_window_note_use(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes);
 
+/* Returns a window that a slow link has limited to the default size, if memory is plentiful.
+ * Returns true if the window has grown. */
+bool shuffle_window_widen(struct shuffle_streams *st, struct shuffle_instream *in);
+
 /* Shrinks the window after the source has returned unused credit. */
 void shuffle_window_fit_credit(struct shuffle_streams *st, struct shuffle_instream *in);
 

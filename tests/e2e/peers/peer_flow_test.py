@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import os
 import signal
+import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
@@ -12,7 +13,7 @@ from unittest import mock
 import weft
 import weft.aio
 from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
-from support.machine import needs
+from support.machine import isolate_network, needs
 from support.peers import Handles, records, send_until_held
 from support.ports import free_port
 from support.programs import FAST, Shared
@@ -99,6 +100,32 @@ class SlowNeighbours(ClusterTest, Handles):
         one.send_to(2, bytes(2_000_000))
         self.assertRaises(TimeoutError, two.recv, timeout=8)
         self.assertEqual(len(records(two, 1)[0]), 2_000_000)
+
+
+@needs("hosts")
+class SlowLink(ClusterTest, Handles):
+    is_release_check = True
+    usual_seconds = 15
+
+    def test_window_that_has_shrunk_still_buffers_for_a_peer_that_reads_later(self):
+        isolate_network()
+        for command in ("ip link set lo mtu 1500 gso_max_segs 2",
+                        "tc qdisc add dev lo root tbf rate 8mbit burst 16000 latency 50ms"):
+            subprocess.run(command.split(), check=True)
+        sender, receiver = (self.open(node) for node in self.cluster.start(2))
+        sender.list(2)
+        record = bytes(10_000)
+
+        def send(count):
+            for _ in range(count):
+                sender.send_to(2, record)
+
+        with ThreadPoolExecutor() as pool:
+            sending = pool.submit(send, 600)
+            for _ in range(600):
+                receiver.recv()
+            sending.result()
+        send(240)  # The smallest window and the sender's queue hold only 100 of these records.
 
 
 class Alignment(Shared, Handles):
