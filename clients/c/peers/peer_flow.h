@@ -33,7 +33,7 @@
  *
  * After a loan, the sender waits until the program has read the backlog. If the handle has no
  * options, or the call was blocked on another handle, the senders instead continue at half of the
- * program's reading rate. docs/reference/peers.md lists the times after which a call gives up.
+ * program's reading rate. docs/internals/local.md lists the times after which a call gives up.
  *
  * This policy is complete, although it does not suit every program. A relay sees the same events
  * when its worker has paused as when it is part of a deadlocked batch, so no local rule can serve

@@ -254,9 +254,9 @@ static void run_attempt(struct job *job, struct snapshot head, uint64_t attempt)
 {
     struct group *group = &job->group;
 
-    /* If other copies have swept since this copy's last attempt, they get their turn. Otherwise, the
-     * sides of a network split could keep deleting each other's parts. A sweep renames the head,
-     * but only the member that commits needs that name. */
+    /* If other copies have swept since this copy's last attempt, they get their turn. Otherwise,
+     * the sides of a network split could keep deleting each other's parts. A sweep renames the
+     * head, but only the member that commits needs that name. */
     if (group_rank(group) == 0 && head.sweep_id == job->head.sweep_id) {
         store_sweep(&job->store, &head);
     }

@@ -2,7 +2,7 @@
  * docs/learn/auctions.md explains it. Each node runs one copy.
  *
  * This file reads the arguments, opens the input and the store, and handles signals. A copy exits
- * with 0 only if the job is complete. After a signal, it exits with 128 plus the signal's number. */
+ * with 0 only if the job is complete. After a signal, it exits with 128 plus its number. */
 #define _GNU_SOURCE
 #include <err.h>
 #include <getopt.h>
