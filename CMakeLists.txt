@@ -176,8 +176,9 @@ set(console_scripts dom.js format.js api.js rates.js timeline.js layout.js graph
     peers.js groups.js cluster.js verdict.js main.js)
 list(TRANSFORM console_scripts PREPEND node/http/console/)
 weft_embed(console.js ${console_scripts})
-set_source_files_properties(node/http/resource.c cli/run/cmd_version_uv.c PROPERTIES
-    INCLUDE_DIRECTORIES ${PROJECT_BINARY_DIR})
+weft_embed(commands.mdoc cli/commands.mdoc)
+set_source_files_properties(node/http/resource.c cli/run/cmd_version_uv.c cli/common/cli_manual.c
+    PROPERTIES INCLUDE_DIRECTORIES ${PROJECT_BINARY_DIR})
 
 set_source_files_properties(node/core/version.c PROPERTIES COMPILE_DEFINITIONS
     "WEFT_VERSION=\"${PROJECT_VERSION}\"")

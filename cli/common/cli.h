@@ -154,7 +154,6 @@ struct cli_flag {
     enum cli_kind kind;
     uint64_t min; /* bounds for CLI_NUMBER and CLI_FIELD */
     uint64_t max;
-    const char *help;
 };
 
 struct cli_value {

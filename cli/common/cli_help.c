@@ -1,13 +1,14 @@
-/* Prints the help, and command lines for messages, from the tables of commands and flags. */
+/* Prints the help, and command lines for messages, from the tables of commands and flags.
+ * The descriptions come from the man page. */
 #include "cli/common/cli.h"
 
 #include <assert.h>
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/text/format.h"
 #include "base/xmalloc.h"
+#include "cli/common/cli_manual.h"
 #include "cli/common/cli_verbs.h"
 
 enum {
@@ -81,8 +82,9 @@ static void print_summary(FILE *out, const struct cli_verb *verb)
     (void)fprintf(out, "  %-*s %s\n", VERB_COLUMN, verb->name, verb->summary);
 }
 
-static void print_flag(FILE *out, const struct cli_flag *flag)
+static void print_flag(FILE *out, const char *command, const struct cli_flag *flag)
 {
+    struct cli_manual_text description;
     char left[64];
     int width = 0;
 
@@ -97,27 +99,26 @@ static void print_flag(FILE *out, const struct cli_flag *flag)
     } else {
         (void)fprintf(out, "  %s%*s ", left, FLAG_COLUMN - width, "");
     }
-    print_wrapped(out, flag->help, FLAG_COLUMN + 3);
+    print_wrapped(out, cli_manual_flag(&description, command, flag->name), FLAG_COLUMN + 3);
 }
 
-static void print_flags(FILE *out, const struct cli_flag_list *list)
+static void print_flags(FILE *out, const char *command, const struct cli_flag_list *list)
 {
     if (list->count > 0) {
         (void)fprintf(out, "\n%s:\n", list->heading);
     }
     for (size_t i = 0; i < list->count; i++) {
-        print_flag(out, &cli_flags[list->ids[i]]);
+        print_flag(out, command, &cli_flags[list->ids[i]]);
     }
 }
 
 static void print_program(FILE *out)
 {
     print_wrapped(out,
-            "Weft is a node that finds other nodes by gossip, and carries records and barriers "
-            "between programs. Peers send to a node, the members of a group send to a rank in "
-            "rounds, and sources send to the sink that owns a key, which can commit each record "
-            "exactly once. Peers and groups use the C or Python library. To try Weft out, run "
-            "weft dev.",
+            "Weft connects the copies of your program across machines, without a broker. Peers "
+            "send to a node, the members of a group send to a rank in rounds, and sources send to "
+            "the sink that owns a key, which can commit each record exactly once. Peers and groups "
+            "use the C or Python library. To try Weft out, run weft dev.",
             0);
     (void)fputs("\nusage: weft COMMAND [ARGUMENT…] [FLAG…]\n", out);
     for (enum cli_section section = 0; section < CLI_SECTIONS; section++) {
@@ -128,12 +129,13 @@ static void print_program(FILE *out)
             }
         }
     }
-    print_flags(out, &cli_common_flags);
-    print_flag(out, &cli_flags[CLI_PROGRAM_VERSION]);
+    print_flags(out, NULL, &cli_common_flags);
+    print_flag(out, NULL, &cli_flags[CLI_PROGRAM_VERSION]);
     print_wrapped(out,
             "\nFlags may come before or after the arguments. Everything after "
             "-- is an argument. Run weft COMMAND --help for the details of a "
-            "command.\n\n"
+            "command. The .md files that it mentions are pages of the manual, and man weft says "
+            "where they are.\n\n"
             "The exit code is 0 for success, 1 for failure or a negative "
             "answer, 2 for incorrect usage, 3 if no node answers, 5 after a "
             "timeout, and 78 if the configuration is invalid.",
@@ -164,16 +166,13 @@ static void print_verb(FILE *out, enum cli_verb_id id)
     const struct cli_verb *verb = &cli_verbs[id];
     /* Flags after `--` would be passed to the program. */
     bool has_program = cli_verb_has_argument(id, CLI_ARG_PROGRAM);
+    struct cli_manual_text description;
 
-    (void)fprintf(out, "usage: weft %s%s%s%s\n\n%c%s.\n", verb->name,
-            *verb->arguments == '\0' ? "" : " ", verb->arguments, has_program ? "" : " [FLAG…]",
-            toupper((unsigned char)verb->summary[0]), verb->summary + 1);
-    if (*verb->detail != '\0') {
-        (void)fputc('\n', out);
-        print_wrapped(out, verb->detail, 0);
-    }
+    (void)fprintf(out, "usage: weft %s%s%s%s\n\n", verb->name, *verb->arguments == '\0' ? "" : " ",
+            verb->arguments, has_program ? "" : " [FLAG…]");
+    print_wrapped(out, cli_manual_command(&description, verb->name), 0);
     for (size_t i = 0; i < CLI_FLAG_LISTS_MAX; i++) {
-        print_flags(out, &verb->flags[i]);
+        print_flags(out, verb->name, &verb->flags[i]);
     }
     (void)fprintf(out, "\nexample: %s\n", verb->example);
 }

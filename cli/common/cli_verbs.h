@@ -1,8 +1,8 @@
 /* The table of commands.
  *
  * A row contains everything that the shared code needs to know about one command: how to parse it,
- * what to request from the node, what it waits for, and its help. A row omits the fields that do
- * not apply to it, except for the texts of the help. */
+ * what to request from the node, and what it waits for. A row omits the fields that do not apply to
+ * it, except for the texts of the help. The command's description is in cli/commands.mdoc. */
 #pragma once
 
 #include "api/request.h"
@@ -90,7 +90,6 @@ struct cli_verb {
 
     enum cli_section section;
     const char *summary; /* One line for the list of commands. */
-    const char *detail; /* Paragraphs, which the help wraps, or "". */
     const char *example; /* A command line that works. */
 };
 

@@ -125,7 +125,7 @@ def section(title: str, heading: str = "##") -> str:
 
 
 def commands() -> str:
-    text = "# Commands\n\nThis page is generated from the man page, which `man weft` shows.\n\n"
+    text = "# Commands\n\nThis page is generated from `man weft`.\n\n"
     text += section("COMMANDS")
     for title in ("COMMON FLAGS", "ENVIRONMENT", "FILES", "EXIT STATUS"):
         text += f"## {title.capitalize()}\n\n{section(title, '###')}"

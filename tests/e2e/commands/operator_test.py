@@ -3,12 +3,14 @@
 import contextlib
 import fcntl
 import os
+import re
 import resource
 import signal
 import socket
 import subprocess
 import time
 
+from support import ROOT
 from support.cluster import LIMIT_S, WEFT, ClusterTest, wait_until, with_growing_timeout
 
 OK, NO, USAGE, NO_NODE, TIMED_OUT, CONFIG = 0, 1, 2, 3, 5, 78
@@ -32,6 +34,11 @@ def cpu_seconds(pid):
     with open(f"/proc/{pid}/stat", encoding="utf-8") as f:
         fields = f.read().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def without_markup(text):
+    text = re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", text)
+    return " ".join(re.sub(r'[`"\\]|\*\*', "", text).split())
 
 
 class MixedUpOperator(ClusterTest):
@@ -91,6 +98,19 @@ class MixedUpOperator(ClusterTest):
         self.assertEqual(alone.returncode, USAGE)
         self.assertEqual(alone.stdout, weft("--help").stdout)
         self.assertEqual(alone.stderr, b"")
+
+    def test_the_help_of_each_command_has_the_words_of_the_man_page(self):
+        # Another program converts the man page to commands.md, and the lint keeps it current.
+        with open(os.path.join(ROOT, "docs/reference/commands.md"), encoding="utf-8") as f:
+            entries = dict(re.findall(r"### weft (.*)\n\n.*\n((?:(?!#).*\n)*)", f.read()))
+        commands = re.findall(r"^  ([a-z-]+(?: [a-z]+)?) +[a-z]", weft().stdout.decode(), re.M)
+        self.assertEqual(len(entries), len(commands))
+        for command, entry in entries.items():
+            text = without_markup(weft(*command.split(), "--help").stdout.decode())
+            # The help has its own layout for flags and tables.
+            entry = re.sub(r"^- `-.*?`: |^\| Event .*\n.*", "", entry, flags=re.M)
+            for part in re.split(r"[\n|]", entry):
+                self.assertIn(without_markup(part), text, command)
 
     def test_v_is_version(self):
         self.assertEqual(weft("-v").returncode, 0)

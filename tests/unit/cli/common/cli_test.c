@@ -167,9 +167,9 @@ static const struct refused refused[] = {
         {"weft info -o yaml", "text or json"},
         {"weft info --timeout 5", "duration"},
         {"weft info --timeout 0", "duration"},
-        {"weft kv get", "weft kv get KEY"},
+        {"weft kv get", "weft kv get NAME"},
         {"weft kv get \xFF", "must be valid UTF-8"},
-        {"weft kv set k", "weft kv set KEY VALUE|-"},
+        {"weft kv set k", "weft kv set NAME VALUE|-"},
         {"weft kv set k -5", "no flag -5"},
         {"weft kv get k --node 0", "from 1 to"},
         {"weft kv get k --node 18446744073709551616", "must be a number"},
@@ -355,7 +355,7 @@ TEST(every_verb_has_an_example_that_parses)
     }
 }
 
-static char help[8192];
+static char help[16384];
 
 /* Stores the help for a command line in `help`. */
 static void read_help(const char *text)
@@ -409,7 +409,7 @@ TEST(the_help_of_a_verb_lists_its_flags_only)
     assert_contains(help, "example: weft members");
     assert_null(strstr(help, "--ttl"));
     read_help("weft kv get -h");
-    assert_contains(help, "usage: weft kv get KEY [FLAG");
+    assert_contains(help, "usage: weft kv get NAME [FLAG");
 }
 
 TEST(the_help_of_a_group_lists_its_verbs)
@@ -451,14 +451,17 @@ static size_t column_of(const char *text)
 TEST(flag_descriptions_are_aligned)
 {
     read_help("weft sim --help");
-    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
-        if (cli_verb_takes(CLI_SIM, id)) {
-            char start[32]; /* the rest may be wrapped */
+    assert_int_equal(column_of("Run the scenario N times."), 31);
+    assert_int_equal(column_of("Select the output format."), 31);
+}
 
-            (void)snprintf(start, sizeof(start), "%.31s", cli_flags[id].help);
-            assert_int_equal(column_of(start), 31);
-        }
-    }
+TEST(a_flag_is_described_for_the_command_that_accepts_it)
+{
+    read_help("weft send --help");
+    assert_contains(help, "With --from, keep running");
+    read_help("weft pipe --help");
+    assert_contains(help, "Keep running after the sources finish.");
+    assert_contains(help, "Store pending input and output in DIR.");
 }
 
 TEST(every_flag_belongs_to_a_command_and_every_command_has_help)

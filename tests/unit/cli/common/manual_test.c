@@ -1,7 +1,5 @@
-/* The man page contains every command and flag, and docs/reference/counters.md every counter. The
- * settings are generated from their table. */
+/* docs/reference/counters.md contains every counter. */
 #include "base/macros.h"
-#include "cli/common/cli_verbs.h"
 #include "gossip/wire/counters.h"
 #include "shuffle/wire/drop_counters.h"
 #include "tests/cmocka.h"
@@ -22,15 +20,6 @@ static void read_page(struct manual *manual, const char *path)
     manual->text[size] = '\0';
 }
 
-static int read_manual(void **state)
-{
-    static struct manual manual;
-
-    read_page(&manual, "cli/commands.mdoc");
-    *state = &manual;
-    return 0;
-}
-
 static void expect(
         const struct manual *manual, const char *start, const char *name, const char *end)
 {
@@ -39,22 +28,6 @@ static void expect(
     (void)snprintf(wanted, sizeof(wanted), "%s%s%s", start, name, end);
     print_message("%s\n", name);
     assert_contains(manual->text, wanted);
-}
-
-TEST(every_command_is_in_the_manual)
-{
-    for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
-        expect(*state, "\n.It Cm ", cli_verbs[id].name, "");
-    }
-}
-
-TEST(every_flag_is_in_the_manual)
-{
-    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
-        const char *start = cli_flags[id].letter == 0 ? "Fl -" : ", -";
-
-        expect(*state, start, cli_flags[id].name, "");
-    }
 }
 
 TEST(every_counter_is_in_the_manual)
@@ -80,5 +53,5 @@ TEST(every_counter_is_in_the_manual)
 
 int main(void)
 {
-    return tests_run(read_manual, NULL);
+    return tests_run(NULL, NULL);
 }
