@@ -161,7 +161,7 @@ enum weft_peers_option {
     WEFT_PEERS_WATCH = 2,
     /* Senders get only about 0.4 seconds of this program's work ahead, instead of a few MiB each,
      * so that barriers and a leave stay quick under back-pressure. If your batches each take a
-     * fixed time, the limit is three times that time. */
+     * fixed time, the limit is at least three times that time. */
     WEFT_PEERS_PACE = 4
 };
 
