@@ -270,15 +270,26 @@ static void convert_old_head(const struct store *store)
     free(entries);
 }
 
-void store_join_job(struct store *store, const struct input *input)
+static bool read_identity(const struct store *store, struct identity *identity)
 {
     FILE *file = store_open_file(store, "job/identity");
+
+    if (file == NULL) {
+        return false;
+    }
+    bool is_whole = fread(identity, sizeof(*identity), 1, file) == 1;
+
+    fclose(file);
+    return is_whole;
+}
+
+void store_join_job(struct store *store, const struct input *input)
+{
     struct identity *identity = &store->identity;
 
-    if (file == NULL || fread(identity, sizeof(*identity), 1, file) != 1) {
+    if (!read_identity(store, identity)) {
         errx(1, "%s/job/identity is missing or damaged", store->path);
     }
-    fclose(file);
     if (identity->query_version != query_info.version ||
             identity->row_size != query_info.row_size) {
         errx(1, "the store %s belongs to another query, of version %" PRIu64 "; use a new store",
@@ -300,19 +311,22 @@ void store_join_job(struct store *store, const struct input *input)
     store_sync_directory(store, ".");
 }
 
-/* The caller frees the array. Names of format 1 have no prefix, and count as this job's. */
+/* The caller frees the array. Names of format 1 have no prefix, so they count only if the store
+ * still belongs to this job after they were listed. */
 static struct listing list_parts(const struct store *store)
 {
     struct dirent **entries;
     int count = list_directory(store, "parts", &entries);
     struct listing listing = {.parts = resize(NULL, (size_t)count, sizeof(struct part))};
+    struct identity owner;
+    bool owns_store = read_identity(store, &owner) && owner.job_id == store->identity.job_id;
 
     for (int i = 0; i < count; i++) {
         struct part *part = &listing.parts[listing.count];
         const char *text = entries[i]->d_name;
+        bool is_own = scan_text(&text, part_prefix(store).text) || owns_store;
 
-        scan_text(&text, part_prefix(store).text);
-        if (scan_number(&text, &part->number) && scan_field(&text, &part->attempt)) {
+        if (is_own && scan_number(&text, &part->number) && scan_field(&text, &part->attempt)) {
             part->name = format_name("parts/%s", entries[i]->d_name);
             listing.count++;
         }

@@ -26,8 +26,8 @@ struct identity {
     uint64_t job_id;
     uint64_t query_version;
     uint64_t row_size;
-    uint64_t
-            input_checksum; /* The seal, or the checksum of the names if the job began to follow. */
+    /* The seal, or the checksum of the names if the job began with --follow. */
+    uint64_t input_checksum;
 };
 
 struct store {

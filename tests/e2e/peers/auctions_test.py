@@ -370,6 +370,7 @@ class Store(Auctions):
         new = self.start(self.nodes[1])
         self.await_work([new])
         self.stop(new)
+        (self.store / "parts/1-7-0.state").touch()  # A job of release 0.12 names its parts so.
         files = set(self.store.rglob("*"))
 
         old.send_signal(signal.SIGCONT)
