@@ -69,7 +69,8 @@ static void name_column(struct json_object *rows, const char *field, struct json
 
 static bool is_dead(struct json_object *member)
 {
-    if (json_flag(member, "live") || bytes_equal_text(json_text(member, "state"), "left")) {
+    if (json_flag(member, "live") || json_flag(member, "dismissed") ||
+            bytes_equal_text(json_text(member, "state"), "left")) {
         return false;
     }
     return json_field(member, "last_heard_ms") == NULL ||

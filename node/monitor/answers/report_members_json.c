@@ -12,6 +12,7 @@
 #include "base/xmalloc.h"
 #include "commit/policy/voters.h"
 #include "node/core/cluster/member_view.h"
+#include "node/monitor/health/dead_members.h"
 
 enum {
     ENTRY_FIELDS_BYTES = 128, /* The room for an entry's JSON, apart from its name and value. */
@@ -62,6 +63,9 @@ static void add_liveness(
     json_add_flag(object, "self", m->is_self);
     json_add(object, "phi", suspicion);
     json_add(object, "last_heard_ms", silence);
+    if (m->is_dead && node_is_dismissed(n, m)) {
+        json_add_flag(object, "dismissed", true);
+    }
 }
 
 static void add_zone(

@@ -210,6 +210,17 @@ class DeadNodes(StagesTest):
         agree([one, self.start_node(3)], (1, 3))
         self.assertNotIn("is dead", self.text(one))
 
+    def test_forgotten_node_is_no_longer_named(self):
+        one, two, three = self.start_nodes(3)
+        self.start(one.command("recv", "s", "--follow"))
+        three.kill()
+        for node in one, two:
+            wait_until("the death is shown", lambda n=node: "node 3 (n3) is dead" in self.text(n))
+        self.assertEqual(one.run("forget", "node", "3").returncode, 0)
+        for node in one, two:
+            wait_until("the node is dismissed", lambda n=node: n.members()["3"].get("dismissed"))
+            self.assertNotIn("is dead", self.text(node))
+
 
 class UnevenKeys(StagesTest):
     def run_job(self, vnodes, count):
