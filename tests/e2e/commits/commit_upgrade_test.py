@@ -152,6 +152,7 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
     is_release_check = True
     release = V0_12
     usual_seconds = 100
+    slots = 5
     NUMBERS = range(1, 13)
     SINKS, SOURCES = (2, 7, 9), (3, 8)
     IDLE_S = 6  # Upgraded nodes without a program have stepped aside from cuts after this time.

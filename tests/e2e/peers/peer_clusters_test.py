@@ -144,6 +144,7 @@ class BusyPeer(ClusterTest, Handles):
 class ThirtyNodes(ClusterTest, Handles):
     is_release_check = True
     usual_seconds = 30
+    slots = 5
 
     def test_aligned_peers_that_send_ahead_stay_within_the_default_budget(self):
         allow_files(self, 4096)

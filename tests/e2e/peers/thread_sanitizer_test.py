@@ -11,6 +11,7 @@ FLAGS = ["-g", "-fsanitize=thread"]
 class MovingHandles(ClusterTest):
     is_release_check = True
     usual_seconds = 60
+    slots = 5
 
     def build(self):
         folder, program = self.path("build"), self.path("moving_handles")

@@ -1,13 +1,16 @@
 """Lists the end-to-end tests for CMake, which runs each class as one ctest test.
 
 Each line of the output has these fields, separated by "|": the name for ctest, the set, the cost,
-the labels and the arguments for run.py. The tests that basic.txt names form the set `basic`, and
-most others the set `extended`. The set `release`, which only .ci/release runs, has the tests that
-need a release before the latest, and the classes that set `is_release_check`. A class with
-tests in several sets becomes one ctest test for each.
+the slots, the labels and the arguments for run.py. The tests that basic.txt names form the set
+`basic`, and most others the set `extended`. The set `release`, which only .ci/release runs, has the
+tests that need a release before the latest, and the classes that set `is_release_check`. A class
+with tests in several sets becomes one ctest test for each.
 
 The cost is the class's `usual_seconds`. Classes that take longer than most set it, so that
 they start first. A class that sets `needs_idle_machine` is omitted; .ci/release runs it alone.
+
+./dev gives ctest six slots for each processor, and most tests take one. A class that keeps a
+processor busy sets `slots`, so that fewer tests run beside it.
 """
 
 import collections
@@ -53,6 +56,11 @@ def set_of(test, basic):
     return "extended"
 
 
+def slots_of(cls, test_set, tools):
+    # PostgreSQL and its workers compute much more than nodes do.
+    return getattr(cls, "slots", 2 if "postgresql" in tools and test_set != "basic" else 1)
+
+
 def main():
     modules = [f"{path.parent.name}.{path.stem}" for path in sorted(FOLDER.glob("*/*_test.py"))]
     for path in FOLDER.glob("*_test.py"):
@@ -69,7 +77,8 @@ def main():
         tools = {machine.NEEDS[name].tool for test in tests for name in machine.needs_of(test)}
         labels = [f"e2e/{folder}", *(f"tool:{tool}" for tool in sorted(tools) if tool)]
         print(f"e2e_{file}_{cls.__name__}{suffix}", test_set, getattr(cls, "usual_seconds", 0),
-              " ".join(labels), " ".join(test.id() for test in tests), sep="|")
+              slots_of(cls, test_set, tools), " ".join(labels),
+              " ".join(test.id() for test in tests), sep="|")
 
 
 if __name__ == "__main__":
