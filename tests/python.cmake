@@ -162,7 +162,8 @@ if(TARGET weft)
         label_test(docs_c extended TARGETS weft libweft)
         process_test(docs_reading_order release 300 docs/reading_order_test.py
             ${release_build}/weft)
-        set_property(TEST docs_reading_order PROPERTY PROCESSORS 2)
+        # It needs four minutes alone, and would approach its time limit beside many other tests.
+        set_property(TEST docs_reading_order PROPERTY PROCESSORS 6)
         label_test(docs_reading_order release TARGETS weft libweft
             TOOLS curl duckdb flask nodejs orms postgresql pv readers sqlite3)
     endif()
