@@ -39,6 +39,13 @@ void table_add(struct table *table, const struct row *row)
     memcpy(row_at(table, table->count++), row, query_info.row_size);
 }
 
+void table_add_all(struct table *table, const void *rows, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        table_add(table, (const struct row *)((const char *)rows + i * query_info.row_size));
+    }
+}
+
 static bool is_live(const struct table *table, size_t position)
 {
     return !table->is_removed[position] && query_time(row_at(table, position)) >= table->horizon;
@@ -161,6 +168,13 @@ void table_compact(struct table *table)
     }
     table->count = kept;
     table->compacted_count = kept;
+}
+
+void table_truncate(struct table *table)
+{
+    table->count = 0;
+    table->compacted_count = 0;
+    table->bucket_count = 0;
 }
 
 void table_clear(struct table *table)

@@ -1,5 +1,5 @@
 /* A hash table of rows, in which keys may repeat and rows expire. A zeroed table is empty.
- * A pointer to a row is valid until the next table_add or table_expire on its table. */
+ * A pointer to a row is valid until its table is added to, expired, compacted or emptied. */
 #pragma once
 
 #include <stdbool.h>
@@ -27,6 +27,9 @@ struct table {
  * that time have already expired. */
 void table_add(struct table *table, const struct row *row);
 
+/* Calls table_add for each row of an array. */
+void table_add_all(struct table *table, const void *rows, size_t count);
+
 /* Removes a row of the table. The row stays readable, and an iteration can continue from it. To
  * change a row's time, as when a session grows, remove the row and add a changed copy. */
 void table_remove(struct table *table, const struct row *row);
@@ -45,6 +48,9 @@ void table_expire(struct table *table, uint64_t lifetime_ms, uint64_t watermark)
 
 /* Reclaims the space of expired and removed rows. A query need not call this. */
 void table_compact(struct table *table);
+
+/* Removes all rows, but keeps the table's memory. The table still refuses expired times. */
+void table_truncate(struct table *table);
 
 /* Removes all rows, and frees the table's memory. */
 void table_clear(struct table *table);

@@ -509,6 +509,26 @@ class Mistakes(Auctions):
         self.finish([self.node])
         self.assert_exact()
 
+    def test_query_that_refills_its_table_is_exact(self):
+        self.edit("query.c", "#include <inttypes.h>", "#include <inttypes.h>\n#include <stdlib.h>")
+        self.edit("query.c", "table_expire(&tables[AUCTION], AUCTION_MS, watermark);", """
+            struct table *auctions = &tables[AUCTION];
+            struct row *kept = resize(NULL, auctions->count, sizeof(struct row));
+            size_t count = 0;
+
+            for (struct row *row = table_first(auctions); row; row = table_next(auctions, row)) {
+                if (row->time + AUCTION_MS > watermark) {
+                    kept[count++] = *row;
+                }
+            }
+            table_truncate(auctions);
+            table_add_all(auctions, kept, count);
+            free(kept);""")
+        self.compile()
+        self.generate()
+        self.finish([self.node])
+        self.assert_exact()
+
     def test_fractional_rate_is_refused_with_the_reason(self):
         copy = self.start(self.node, rate=1.5)
         self.assertEqual(copy.wait(LIMIT_S), 2)
