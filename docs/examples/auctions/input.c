@@ -190,16 +190,31 @@ static bool matches(const char *pattern, const char *name)
     return fnmatch(pattern, name, FNM_PERIOD | FNM_CASEFOLD) == 0;
 }
 
+static bool is_rotated(const char *name)
+{
+    if (!matches("*.csv.[0-9]*", name)) {
+        return false;
+    }
+    const char *suffix = strrchr(name, '.') + 1;
+
+    return suffix[strspn(suffix, "0123456789-_")] == '\0';
+}
+
+/* The end of a name tells whether a file may contain rows, as 1.csv.xz and the rotated 1.csv.2 do.
+ * Other files, such as 1.csv.md5, are ignored. */
 static int looks_like_input(const struct dirent *entry)
 {
-    static const char *const patterns[] = {"*.csv", "*.csv.*", "*.tsv", "*.gz", "*.zst", "*.zip"};
+    static const char *const patterns[] = {"*.csv", "*.tsv", "*.7z", "*.br", "*.bz", "*.bz2",
+            "*.bzip2", "*.deflate", "*.gz", "*.gzip", "*.lz", "*.lz4", "*.lzma", "*.lzo", "*.rar",
+            "*.snappy", "*.sz", "*.tar", "*.tbz2", "*.tgz", "*.txz", "*.xz", "*.z", "*.zip",
+            "*.zst", "*.zstd"};
 
     for (size_t i = 0; i < sizeof(patterns) / sizeof(*patterns); i++) {
         if (matches(patterns[i], entry->d_name)) {
             return true;
         }
     }
-    return false;
+    return is_rotated(entry->d_name);
 }
 
 /* Returns the number of partitions. The caller frees each entry, and the array. */

@@ -470,10 +470,20 @@ class Mistakes(Auctions):
     def assert_refused(self, cause):
         self.assert_fails(self.start(self.node), cause)
 
-    def test_compressed_file_among_the_input_is_refused(self):
-        for name in "1.csv", "README", "3.csv.gz":
-            (self.input / name).touch()
-        self.assert_refused("input/3.csv.gz looks like input")
+    def test_compressed_or_rotated_file_among_the_input_is_refused(self):
+        (self.input / "1.csv").touch()
+        for name in "3.csv.gz", "1.csv.bz2", "3.CSV.XZ", "3.csv.lz4", "3.zip", "3.tsv", "1.csv.12":
+            with self.subTest(name=name):
+                (self.input / name).touch()
+                self.assert_refused(f"input/{name} looks like input")
+                (self.input / name).unlink()
+
+    def test_checksums_and_other_files_among_the_input_are_ignored(self):
+        (self.input / "1.csv").write_text("0,auction,1,7\n1,bid,1,5\n")
+        for name in "README", "1.csv.md5", "1.csv.sha256", "1.csv.bak", "2.csv.1.gz.md5":
+            (self.input / name).write_text("2,bid,1,6\n")
+        self.finish([self.node])
+        self.assertCountEqual(self.results.elements(), ["0,7,1,5"])
 
     def test_store_that_cannot_sync_directories_works(self):
         (self.folder / "sync.c").write_text(NO_DIRECTORY_SYNC)
