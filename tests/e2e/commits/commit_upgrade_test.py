@@ -25,6 +25,7 @@ from support.released import (
     V0_10,
     V0_11,
     V0_12,
+    V0_13,
     released_weft,
 )
 from support.voters import Voters, commits_of, trouble_of, voters_are
@@ -137,6 +138,10 @@ class RollingUpgradeFromV0_12(RollingUpgradeFromV0_4):
     release = V0_12
 
 
+class RollingUpgradeFromV0_13(RollingUpgradeFromV0_4):
+    release = V0_13
+
+
 class RollingUpgradeFromV0_2(RollingUpgrade):
     release = V0_2
 
@@ -150,7 +155,7 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
     Its programs stop before their node does, and start again afterwards."""
 
     is_release_check = True
-    release = V0_12
+    release = V0_13
     usual_seconds = 100
     slots = 5
     NUMBERS = range(1, 13)
@@ -268,6 +273,10 @@ class RollingUpgradeOfTwelveFromV0_7(RollingUpgradeOfTwelve):
 
 class RollingUpgradeOfTwelveFromV0_8(RollingUpgradeOfTwelve):
     release = V0_8
+
+
+class RollingUpgradeOfTwelveFromV0_12(RollingUpgradeOfTwelve):
+    release = V0_12
 
 
 class RollingUpgradeOfTwelveFromV0_11(RollingUpgradeOfTwelve):
@@ -397,6 +406,10 @@ class StoredState(Releases):
     def test_state_of_release_0_12_keeps_its_named_sources(self):
         self.resume_named_source_of(V0_12)
 
+    @needs(V0_13)
+    def test_state_of_release_0_13_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_13)
+
 
 class RollbackToV0_5(Releases):
     release = V0_5
@@ -454,6 +467,10 @@ class RollbackToV0_11(RollbackToV0_6):
 
 class RollbackToV0_12(RollbackToV0_6):
     release = V0_12
+
+
+class RollbackToV0_13(RollbackToV0_6):
+    release = V0_13
 
 
 class RoundTrip(Releases):

@@ -16,6 +16,7 @@ from support.released import (
     V0_10,
     V0_11,
     V0_12,
+    V0_13,
     released_python,
     released_weft,
 )
@@ -166,6 +167,10 @@ class DestinationWithoutWorkers(PostgresTest):
     @needs(V0_12)
     def test_upgrade_from_0_12_and_rollback_keep_the_destination(self):
         self.upgrade_and_roll_back(V0_12)
+
+    @needs(V0_13)
+    def test_upgrade_from_0_13_and_rollback_keep_the_destination(self):
+        self.upgrade_and_roll_back(V0_13)
 
     def upgrade_and_roll_back(self, release):
         current, released = self.nodes[0].weft, released_weft(release)
