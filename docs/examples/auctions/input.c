@@ -22,6 +22,19 @@ static _Noreturn void reject_line(const struct partition *partition, const char 
     errx(1, "%s:%" PRIu64 ": expected %s", partition->path, partition->end.lines, expected);
 }
 
+static _Noreturn void reject_old_row(
+        const struct input *input, const struct partition *partition, uint64_t time)
+{
+    if (time >= input->committed_watermark) {
+        reject_line(partition, "rows in order of time, but this one is older than the previous");
+    }
+    errx(1,
+            "%s:%" PRIu64 ": expected rows in order of time, but this one has the time %" PRIu64
+            ", and the job has already committed the time %" PRIu64 "; if the row's time is right, "
+            "the published results may be incomplete, so correct the file and use a new store",
+            partition->path, partition->end.lines, time, input->committed_watermark);
+}
+
 static _Noreturn void reject_rewrite(const struct partition *partition)
 {
     errx(1,
@@ -87,12 +100,11 @@ static bool is_blank(const char *line)
     return *line == '\0';
 }
 
-static uint64_t hash_tail(const struct partition *partition)
+static uint64_t hash_tail(const struct partition *partition, struct position end)
 {
     char tail[TAIL_BYTES];
-    size_t size = MIN(sizeof(tail), partition->end.bytes);
-    ssize_t result =
-            pread(fileno(partition->file), tail, size, (off_t)(partition->end.bytes - size));
+    size_t size = MIN(sizeof(tail), end.bytes);
+    ssize_t result = pread(fileno(partition->file), tail, size, (off_t)(end.bytes - size));
 
     if (result < 0) {
         err(1, "cannot read %s", partition->path);
@@ -107,7 +119,7 @@ static void on_end_of_file(const struct input *input, struct partition *partitio
 {
     if (input->is_followed) {
         partition->is_idle = true;
-        partition->tail_checksum = hash_tail(partition);
+        partition->tail_checksum = hash_tail(partition, partition->end);
     } else {
         partition->start.time = TIME_END;
     }
@@ -117,6 +129,7 @@ static void read_row(struct input *input, struct partition *partition)
 {
     enum line_kind kind = LINE_IGNORED;
 
+    partition->previous_time = partition->end.time;
     while (kind == LINE_IGNORED) {
         const char *line = read_line(input, partition);
 
@@ -138,7 +151,7 @@ static void read_row(struct input *input, struct partition *partition)
         reject_line(partition, "a time of at most 2^61 milliseconds");
     }
     if (time < partition->end.time) {
-        reject_line(partition, "rows in order of time, but this one is older than the previous");
+        reject_old_row(input, partition, time);
     }
     partition->start.time = time;
     partition->end.time = time;
@@ -250,6 +263,7 @@ void input_open(struct input *input, const char *directory, bool is_followed)
             .directory = directory,
             .is_followed = is_followed,
             .partitions = resize(NULL, count, sizeof(struct partition)),
+            .checked_row = resize(NULL, 1, query_info.row_size),
             .heap = resize(NULL, count, sizeof(struct partition *)),
     };
     for (size_t i = 0; i < count; i++) {
@@ -273,6 +287,7 @@ void input_close(struct input *input)
         free(input->partitions[i].row);
     }
     free(input->partitions);
+    free(input->checked_row);
     free(input->heap);
     free(input->line);
 }
@@ -339,6 +354,63 @@ void input_require_unchanged(const struct input *input)
     free(entries);
 }
 
+static void set_checked(struct partition *partition, struct position position)
+{
+    partition->checked = position;
+    partition->checked_tail_checksum = hash_tail(partition, position);
+}
+
+/* Stops at the file's present size, so that a fast writer cannot keep the check running. */
+static void check_new_lines(struct input *input, struct partition *partition)
+{
+    struct partition scout = {
+            .path = partition->path,
+            .file = partition->file,
+            .row = input->checked_row,
+            .end = partition->checked,
+    };
+    struct stat status;
+
+    if (hash_tail(partition, partition->checked) != partition->checked_tail_checksum) {
+        reject_rewrite(partition);
+    }
+    if (fstat(fileno(partition->file), &status) != 0) {
+        err(1, "cannot read %s", partition->path);
+    }
+    seek(&scout, scout.end.bytes);
+    while (scout.end.bytes < (uint64_t)status.st_size) {
+        read_row(input, &scout);
+        if (scout.is_idle) {
+            break;
+        }
+        partition->last_row_bytes = scout.end.bytes;
+    }
+    set_checked(partition, scout.end);
+    seek(partition, partition->end.bytes);
+}
+
+void input_check_ahead(struct input *input)
+{
+    if (!input->is_followed) {
+        return;
+    }
+    for (size_t i = 0; i < input->heap_size; i++) {
+        check_new_lines(input, input->heap[i]);
+    }
+}
+
+struct position input_saved_position(const struct input *input, size_t index, uint64_t watermark)
+{
+    const struct partition *partition = &input->partitions[index];
+    struct position position = partition->start;
+
+    /* The unsent row may yet be corrected, to any time that the job has not passed. */
+    if (input->is_followed) {
+        position.time = MAX(partition->previous_time, watermark);
+    }
+    return position;
+}
+
 static void sift_down(struct input *input, size_t parent)
 {
     struct partition **heap = input->heap;
@@ -361,8 +433,13 @@ void input_assign(struct input *input, size_t rank, size_t copies)
 {
     input->heap_size = 0;
     for (size_t i = rank; i < input->count; i += copies) {
-        read_from(input, &input->partitions[i], input->partitions[i].start);
-        input->heap[input->heap_size++] = &input->partitions[i];
+        struct partition *partition = &input->partitions[i];
+
+        if (input->is_followed && partition->checked.bytes <= partition->start.bytes) {
+            set_checked(partition, partition->start);
+        }
+        read_from(input, partition, partition->start);
+        input->heap[input->heap_size++] = partition;
     }
     for (size_t i = input->heap_size; i > 0; i--) {
         sift_down(input, i - 1);
@@ -383,7 +460,7 @@ const struct row *input_peek(struct input *input)
             return oldest->row;
         }
         /* A file that was truncated and written again must not be read on from the old position. */
-        if (hash_tail(oldest) != oldest->tail_checksum) {
+        if (hash_tail(oldest, oldest->end) != oldest->tail_checksum) {
             reject_rewrite(oldest);
         }
         read_from(input, oldest, oldest->end);
@@ -399,6 +476,16 @@ void input_advance(struct input *input)
 {
     read_row(input, input->heap[0]);
     sift_down(input, 0);
+}
+
+bool input_is_last_row(struct input *input)
+{
+    struct partition *oldest = input->heap[0];
+
+    if (oldest->end.bytes >= oldest->last_row_bytes) {
+        check_new_lines(input, oldest);
+    }
+    return oldest->end.bytes >= oldest->last_row_bytes;
 }
 
 const char *input_awaited_path(const struct input *input)

@@ -47,22 +47,40 @@ static void refill_tokens(struct job *job)
     job->refilled_at_ms = now;
 }
 
+/* Returns whether the next row has to wait for the watermark, because it may be wrongly dated in
+ * the future. Once a snapshot contains the row, nobody can correct it. `previous_time` is the time
+ * of the row that this round has sent last, or else the watermark. */
+static bool is_doubtful(struct input *input, uint64_t previous_time, uint64_t watermark)
+{
+    uint64_t time = input_time(input);
+
+    if (!input->is_followed || time <= watermark) {
+        return false;
+    }
+    return time >= previous_time + READ_AHEAD_MS || input_is_last_row(input);
+}
+
 /* Returns whether this copy has input to work on. */
 static bool send_input(struct job *job, uint64_t watermark)
 {
     struct input *input = &job->state.input;
+    uint64_t previous_time = watermark;
 
     /* A copy that is far ahead waits for the others, because its rows would fill the state. */
     if (input_time(input) >= watermark + READ_AHEAD_MS || input_peek(input) == NULL) {
+        return false;
+    }
+    if (is_doubtful(input, previous_time, watermark)) {
         return false;
     }
     refill_tokens(job);
     for (int i = 0; i < ROUND_ROWS && job->tokens >= 1; i++) {
         const struct row *row = input_peek(input);
 
-        if (row == NULL) {
+        if (row == NULL || is_doubtful(input, previous_time, watermark)) {
             break;
         }
+        previous_time = input_time(input);
         group_send(&job->group, row);
         input_advance(input);
         job->tokens--;
@@ -170,6 +188,7 @@ static void commit(struct job *job)
         store_publish(&job->store, job->next);
     }
     job->head = job->next;
+    job->state.input.committed_watermark = job->head.watermark;
     job->has_unsaved_rows = false;
 }
 
@@ -188,6 +207,7 @@ static bool work(struct job *job, uint64_t attempt)
         return false;
     }
     input_require_unchanged(&job->state.input);
+    input_check_ahead(&job->state.input);
     uint64_t is_idle = !job->has_unsaved_rows && job->next.watermark == job->head.watermark;
 
     if (!group_align(&job->group, &is_idle)) {

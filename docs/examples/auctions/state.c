@@ -88,7 +88,9 @@ bool state_save(struct state *state, const struct store *store, struct snapshot 
     FILE *file = store_create_file(store, store_part_name(store, next, rank, "state").text);
 
     for (size_t i = rank; i < state->input.count; i += next.parts) {
-        write_block(file, &state->input.partitions[i].start, sizeof(struct position));
+        struct position position = input_saved_position(&state->input, i, next.watermark);
+
+        write_block(file, &position, sizeof(position));
     }
     for (size_t i = 0; i < QUERY_TABLES; i++) {
         write_table(file, &state->tables[i]);
@@ -121,6 +123,7 @@ static bool read_part(FILE *file, struct state *state, struct snapshot head, siz
 static bool read_snapshot(struct state *state, const struct store *store, struct snapshot head,
         const struct group *group)
 {
+    state->input.committed_watermark = head.watermark;
     for (size_t i = 0; i < state->input.count; i++) {
         state->input.partitions[i].start = (struct position){0};
     }

@@ -353,6 +353,95 @@ class Following(Auctions):
         self.assertCountEqual(self.results.elements(), ["0,7,1,5", "20000,7,2,16"])
 
 
+class FutureRows(Auctions):
+    """Two sellers each have a file, with an auction and a bid in every second."""
+
+    SOON, TOMORROW = 45, 86_400
+
+    def setUp(self):
+        super().setUp()
+        self.compile()
+        self.nodes = self.cluster.start(2)
+        for seller in 1, 2:
+            self.append(seller, range(21))
+
+    def append(self, seller, seconds, future=()):
+        """Adds bids without an effect at the times in `future`, and then the ordinary rows."""
+        lines = [f"{second}000,bid,0,1\n" for second in future]
+        for second in seconds:
+            lines += [f"{second}000,auction,{seller}{second},{seller}\n",
+                      f"{second}000,bid,{seller}{second},5\n"]
+        with (self.input / f"{seller}.csv").open("a") as file:
+            file.write("".join(lines))
+
+    def correct(self, future, second):
+        path = self.input / "1.csv"
+        for wrong in future:
+            path.write_text(path.read_text().replace(f"{wrong}000,bid,0,", f"{second}000,bid,0,"))
+
+    def follow(self, count):
+        return [self.start(node, "--follow", "--copies", str(count), rate=None)
+                for node in self.nodes[:count]]
+
+    def await_windows(self, end):
+        def are_published():
+            self.consume()
+            return self.results == self.windows(end)
+
+        wait_until(f"the windows before second {end} are published", are_published)
+
+    def windows(self, end):
+        return collections.Counter(f"{start * 1000},{seller},10,50"
+                                   for start in range(0, end, 10) for seller in (1, 2))
+
+    def assert_correctable(self, copies, future, second):
+        for copy in copies:
+            self.assert_fails(copy, "but this one is older than the previous")
+            self.assertIn("input/1.csv:", copy.said())
+        self.correct(future, second)
+        self.finish(self.nodes[:1])
+        self.assertEqual(self.results, self.windows(40))
+
+    def test_rows_behind_a_future_row_are_checked_before_a_commit(self):
+        future = [self.SOON, self.SOON + 1]
+        self.append(1, range(21, 40), future)
+        self.append(2, range(21, 40))
+        self.assert_correctable(self.follow(1), future, 21)
+
+    def check_correction_after_a_commit(self, future):
+        """The job commits while the future rows end their file, but does not pass second 30."""
+        self.append(1, range(21, 31))
+        self.append(1, [], future)
+        self.append(2, range(21, 31))
+        copies = self.follow(2)
+        self.await_windows(30)
+        self.append(1, range(31, 40))
+        self.append(2, range(31, 40))
+        self.assert_correctable(copies, future, 30)
+
+    def test_last_row_can_be_corrected_after_a_commit(self):
+        self.check_correction_after_a_commit([self.SOON])
+
+    def test_rows_that_leap_ahead_can_be_corrected_after_a_commit(self):
+        self.check_correction_after_a_commit([self.TOMORROW, self.TOMORROW + 1])
+
+    def test_late_successor_reports_incomplete_results_also_after_restarts(self):
+        self.append(1, [], [self.TOMORROW])
+        self.append(2, range(21, 31))
+        copies = self.follow(2)
+        wait_until("a window is published without the rest of 1.csv",
+                   lambda: self.consume() and "20000,1,1,5" in self.results)
+        self.append(1, range(21, 31))
+        for copy in copies:
+            self.assert_fails(copy, "results may be incomplete")
+        self.assert_fails(self.start(self.nodes[0]), "results may be incomplete")
+
+        self.correct([self.TOMORROW], 21)
+        for options in ["--follow"], []:
+            self.assert_fails(self.start(self.nodes[0], *options), "results may be incomplete")
+        self.assertFalse(self.consume())
+
+
 class Store(Auctions):
     def setUp(self):
         super().setUp()
