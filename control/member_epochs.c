@@ -27,6 +27,7 @@ static const struct field EPOCHS_FIELDS[] = {
         {"can_isolate", BOOLEAN, M(can_isolate), 0, OPTIONAL},
         {"unreachable", ASCENDING_IDS, M(unreachable), M(unreachable_count), OPTIONAL},
         {"is_in_use", BOOLEAN, M(is_in_use), 0, OPTIONAL},
+        {"is_idle", BOOLEAN, M(is_idle), 0, OPTIONAL},
         {"can_detour", BOOLEAN, M(detours.is_supported), 0, OPTIONAL},
         {"unanswering", ASCENDING_IDS, M(detours.unanswering), M(detours.unanswering_count),
                 OPTIONAL},

@@ -65,6 +65,9 @@ struct control_epochs {
     const uint64_t *unreachable;
     size_t unreachable_count;
     bool is_in_use;
+    /* The member has had no exactly-once program for some seconds. Releases up to 0.13 never say
+     * so. */
+    bool is_idle;
     struct control_detours detours;
     /* The member's zone (control_zone_id), which it publishes in the separate entry `weft:zone`. */
     uint64_t zone;

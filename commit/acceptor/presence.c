@@ -85,7 +85,12 @@ void commit_presence_review(struct commit *c, uint64_t now_ms, bool has_programs
     struct commit_presence *p = &c->presence;
     uint64_t idle_ms = c->options.idle_ms != 0 ? c->options.idle_ms : COMMIT_IDLE_MS;
 
+    if (has_programs || p->has_programs) {
+        p->used_ms = now_ms;
+    }
     p->has_programs = has_programs;
+    commit_self(c)->epochs->is_idle =
+            c->decided.roster.history != 0 && !has_programs && now_ms >= p->used_ms + idle_ms;
     if (p->state == COMMIT_PRESENT && now_ms >= p->needed_ms + idle_ms && !is_needed(c)) {
         p->state = COMMIT_ASIDE;
         p->number++;

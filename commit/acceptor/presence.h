@@ -6,7 +6,8 @@
 #include "commit/state/state.h"
 
 /* Notes whether a local program needs commits. This is the only call in which the node steps aside,
- * because only here is it certain that no program has started since the previous call. */
+ * because only here is it certain that no program has started since the previous call. A voter
+ * cannot step aside, but it publishes that it is idle (policy/blocked.h). */
 void commit_presence_review(struct commit *c, uint64_t now_ms, bool has_programs);
 
 /* Handles an ELECT or a PREPARE_CUT, which shows that the leader does not regard this node as idle.

@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/deadline.h"
 #include "base/macros.h"
+#include "commit/policy/quorum.h"
 #include "commit/policy/schedule.h"
 #include "commit/state/links.h"
 #include "commit/state/lost_sinks.h"
@@ -57,11 +58,52 @@ void commit_blocked_schedule_check(struct commit *c, uint64_t now_ms)
 
 /* --- silent members --- */
 
+static uint64_t measured_ms(const struct commit *c, uint64_t id)
+{
+    if (id == c->options.id) {
+        return SHUFFLE_ANSWER_MIN_MS;
+    }
+    return shuffle_condition_of(&c->options.conditions, id).measured_ms;
+}
+
+/* Returns whether a majority of the voters answers promptly, or at least twice as quickly as this
+ * member. Similar delays differ by chance, which must not make a member look late. */
+static bool is_outrun_by_majority(const struct commit *c, uint64_t id)
+{
+    const struct commit_roster *roster = &c->decided.roster;
+    uint64_t quick_ms = MAX(measured_ms(c, id) / 2, SHUFFLE_ANSWER_MIN_MS);
+    size_t quick_voters = 0;
+
+    for (size_t i = 0; i < roster->voters_count; i++) {
+        uint64_t voter = roster->voters[i].id;
+
+        if (voter != id && commit_voter_is_present(c, &roster->voters[i]) &&
+                !commit_participants_is_silent(c, voter) && measured_ms(c, voter) <= quick_ms) {
+            quick_voters++;
+        }
+    }
+    return commit_roster_is_majority(roster, quick_voters);
+}
+
+/* Returns whether commits lose nothing by leaving this member out. */
+static bool is_dispensable(const struct commit *c, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
+
+    if (entry == NULL || !control_epochs_of(&entry->facts)->is_idle) {
+        return false;
+    }
+    return c->decided.roster.history != 0 && !c->lead.is_forced && is_outrun_by_majority(c, id);
+}
+
 /* A member must become silent before its cut times out, or else each new cut would wait for it. */
 static uint64_t timeout_ms(const struct commit *c, uint64_t id)
 {
     uint64_t limit_ms = MAX(c->options.align_timeout_ms * 15 / 16, SHUFFLE_ANSWER_MIN_MS);
 
+    if (is_dispensable(c, id)) {
+        return SHUFFLE_ANSWER_MIN_MS;
+    }
     return MIN(commit_links_timeout_ms(c, id), limit_ms);
 }
 

@@ -3,7 +3,8 @@
  *
  *   blocked stage   A member reports it, with the reason, and repeats the report every second.
  *   silent member   It has not answered within its timeout (commit_links_timeout_ms). The stages
- *                   of its sinks are skipped.
+ *                   of its sinks are skipped. A member without exactly-once programs gets only
+ *                   the shortest timeout if a much quicker majority can do without it.
  *   slow stage      Its sinks were late in a cut. They then sync in advance, and report the
  *                   stage as blocked meanwhile (shuffle/exactly_once/pace.h). If they are late
  *                   again, the next cut gives them more time.

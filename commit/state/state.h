@@ -499,6 +499,8 @@ struct commit_presence {
     uint64_t welcomed_by;
     /* A local program needs commits. */
     bool has_programs;
+    /* The latest time at which `has_programs` was set. */
+    uint64_t used_ms;
     /* The latest time at which this node was needed in cuts. */
     uint64_t needed_ms;
     /* When the request is next sent, or DEADLINE_NEVER. */

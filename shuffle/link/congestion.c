@@ -172,8 +172,11 @@ struct shuffle_condition shuffle_congestion_condition(
     struct shuffle_condition condition = {.timeout_ms = timeout_of(pool, remote, now_ms)};
 
     if (remote == NULL) {
+        condition.measured_ms = condition.timeout_ms;
         return condition;
     }
+    condition.measured_ms =
+            shuffle_answer_timeout_get(&remote->traffic.timeout, now_ms, condition.timeout_ms);
     condition.outgoing = find_outgoing_path(pool, remote, now_ms);
     condition.is_arriving = now_ms < remote->traffic.arriving_until_ms;
     condition.is_saturated = now_ms < remote->traffic.saturated_until_ms;

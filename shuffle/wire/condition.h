@@ -30,6 +30,8 @@ struct shuffle_condition {
     /* The node's connection has recently spent most of its time delivering frames. */
     bool is_saturated;
     uint64_t timeout_ms; /* How long to wait for an answer from the node. */
+    /* The timeout that its own answers justify, which tells a slow node from its neighbours. */
+    uint64_t measured_ms;
 };
 
 /* Where to ask for conditions. With a zeroed struct, every connection is quick and idle. */
@@ -42,7 +44,8 @@ static inline struct shuffle_condition shuffle_condition_of(
         const struct shuffle_conditions *conditions, uint64_t node)
 {
     if (conditions->find == NULL) {
-        return (struct shuffle_condition){.timeout_ms = SHUFFLE_ANSWER_MIN_MS};
+        return (struct shuffle_condition){
+                .timeout_ms = SHUFFLE_ANSWER_MIN_MS, .measured_ms = SHUFFLE_ANSWER_MIN_MS};
     }
     return conditions->find(conditions->owner, node);
 }

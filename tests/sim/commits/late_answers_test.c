@@ -11,6 +11,7 @@ enum {
     SOURCE_NODE = 2,
     SINK_NODE = 3,
     LATE_NODE = 4,
+    VOTER = 3, /* The last node of a cluster that consists of three voters. */
     LIMIT_MS = 60000,
 };
 
@@ -154,4 +155,64 @@ TEST_WITH(idle_cluster_measures_nothing, cluster_set_up, cluster_tear_down)
     ping_ms = latest_ping_ms(c->w, SINK_NODE);
     world_run(c->w, 20000);
     assert_int_equal(latest_ping_ms(c->w, SINK_NODE), ping_ms);
+}
+
+/* All nodes vote, and the first two run a service. The largest minority is two seconds away. */
+static struct world *begin_with_late_voters(struct cluster *c, uint32_t nodes)
+{
+    const struct world_link slow = {.delay_us = 1000000};
+
+    c->settings = commits_settings(nodes, 8000);
+    c->settings.streams.peer_timeout_ms = c->settings.pool.peer_timeout_ms = 30000;
+    cluster_open(c, (struct world_options){.nodes = nodes, .seed = 1});
+    c->all.paced_stage = bytes_text("orders");
+    c->all.interval_ms = 20;
+    (void)world_recv(c->w, SOURCE_NODE, "orders");
+    (void)start_source(c->w, LEADER, "orders");
+    world_run(c->w, 5000);
+    for (uint64_t late = nodes / 2 + 2; late <= nodes; late++) {
+        for (uint64_t node = 1; node < late; node++) {
+            world_set_link(c->w, node, late, &slow);
+            world_set_link(c->w, late, node, &slow);
+        }
+    }
+    world_run(c->w, 30000);
+    assert_true(timeout_ms(c->w, nodes) > 2000);
+    return c->w;
+}
+
+static uint64_t count_epochs(struct world *w, uint64_t ms)
+{
+    uint64_t before = commit_head(commit_at(w, LEADER));
+
+    world_run(w, ms);
+    return commit_head(commit_at(w, LEADER)) - before;
+}
+
+/* Waiting for the late voters would allow only ten epochs. */
+TEST_WITH(late_voters_without_programs_are_not_awaited, cluster_set_up, cluster_tear_down)
+{
+    for (uint32_t nodes = 3; nodes <= 5; nodes += 2) {
+        assert_true(count_epochs(begin_with_late_voters(*state, nodes), 20000) > 25);
+        cluster_close(*state);
+    }
+}
+
+static void expect_patience(struct world *w, uint64_t member)
+{
+    for (int i = 0; i < 200; i++) {
+        world_run(w, 100);
+        assert_false(is_silent(w, member));
+    }
+}
+
+TEST_WITH(late_voter_is_awaited_once_it_has_a_source, cluster_set_up, cluster_tear_down)
+{
+    struct world *w = begin_with_late_voters(*state, VOTER);
+    size_t source = start_source(w, VOTER, "orders");
+
+    world_run(w, 15000);
+    expect_patience(w, VOTER);
+    world_end_source(w, source);
+    expect_exit(w, source, WORLD_DONE, LIMIT_MS);
 }
