@@ -145,6 +145,8 @@ struct shuffle_streams {
     /* For windows of SHUFFLE_QUIET_WINDOW_BYTES, and for one additional frame per sink. */
     struct budget minimum_budget;
     uint64_t last_need_ticket;
+    /* Until this time, windows that follow the network are limited to the default size. */
+    uint64_t window_shortage_until_ms;
     uint32_t record_max; /* the largest record that local sinks accept, including its header */
     size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
 

@@ -12,6 +12,7 @@
 enum {
     EXTEND_RETRY_MS = 50,
     RECENT_INTERVAL_MS = 25,
+    SHORTAGE_MS = 3000, /* This outlasts the longest round trip for which windows grow. */
 };
 
 /* Returns the memory to reserve for a window. It allows for blocks that are only half full, and for
@@ -235,6 +236,13 @@ static void shrink_to(struct shuffle_streams *st, struct shuffle_instream *in, s
     }
 }
 
+/* A small window shortens the wait for a cut or a barrier, but slows a program that reads in
+ * batches. Only exactly-once sinks and peers that ask for pacing make that trade. */
+static bool prefers_short_queue(const struct shuffle_sink *sink)
+{
+    return sink->mode->is_exactly_once || sink->accounts.are_paced;
+}
+
 /* Counts `bytes` as acknowledged, and returns the limit that the user or the network has set. */
 static size_t find_usual_limit(
         const struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes)
@@ -244,7 +252,11 @@ static size_t find_usual_limit(
     }
     if (shuffle_window_limit_on_ack(&in->window_limit, st->now_ms, bytes)) {
         shuffle_window_limit_update(&in->window_limit, st->now_ms, in->window_bytes,
-                shuffle_streams_condition(st, in->source.node).is_saturated);
+                prefers_short_queue(in->sink) &&
+                        shuffle_streams_condition(st, in->source.node).is_saturated);
+    }
+    if (st->now_ms < st->window_shortage_until_ms) {
+        return MIN(in->window_limit.bytes, SHUFFLE_DEFAULT_WINDOW_BYTES);
     }
     return in->window_limit.bytes;
 }
@@ -270,16 +282,35 @@ static size_t update_limit(
     return MAX(usual, (size_t)stretched);
 }
 
-/* Grows the window to `window` bytes if memory is plentiful. Returns true if it has grown. */
+/* Grows the window to `window` bytes if memory is plentiful. Returns true if it has grown. If a
+ * window cannot even reach the default size, the larger windows have to give memory back. */
 static bool grow_to(struct shuffle_streams *st, struct shuffle_instream *in, size_t window)
 {
     struct budget *budget = st->options.budget;
     size_t left = budget->max_bytes - budget->used_bytes;
     size_t more = reservation_bytes(window) - in->reserved_bytes;
 
+    if (window <= in->window_bytes) {
+        return false;
+    }
     /* Leave `max_frame_bytes` free, because some nodes send frames without asking for credit. */
-    return window > in->window_bytes && 4 * more <= left &&
-           more + st->options.max_frame_bytes <= left && reserve_window(st, in, budget, window);
+    if (4 * more <= left && more + st->options.max_frame_bytes <= left &&
+            reserve_window(st, in, budget, window)) {
+        return true;
+    }
+    if (in->window_bytes < SHUFFLE_DEFAULT_WINDOW_BYTES) {
+        st->window_shortage_until_ms = st->now_ms + SHORTAGE_MS;
+    }
+    return false;
+}
+
+/* A window doubles, but stops once at the default size, which needs less memory to be free. */
+static size_t next_size(size_t window)
+{
+    if (window < SHUFFLE_DEFAULT_WINDOW_BYTES) {
+        return MIN(2 * window, SHUFFLE_DEFAULT_WINDOW_BYTES);
+    }
+    return 2 * window;
 }
 
 void shuffle_window_note_use(
@@ -293,7 +324,7 @@ void shuffle_window_note_use(
     }
     in->period_bytes += bytes;
     if (in->period_bytes >= in->window_bytes / 2) {
-        (void)grow_to(st, in, MIN(2 * in->window_bytes, limit));
+        (void)grow_to(st, in, MIN(next_size(in->window_bytes), limit));
     }
     shrink_to(st, in, limit);
 }

@@ -7,6 +7,8 @@
  * A window starts at SHUFFLE_FIRST_WINDOW_BYTES. It grows if half of it is used within a second and
  * memory is plentiful. A source that sends little returns its unused credit, and the window
  * shrinks. If that source later runs out of credit, it sends NEED to restore the initial size.
+ * Windows exceed the default size only with spare memory: while another stream lacks the memory to
+ * reach that size, they return to it.
  *
  * If a frame is larger than the window, the source also requests the missing credit with NEED. The
  * extra memory is released when the sink has acknowledged the frame.

@@ -58,8 +58,8 @@ bool shuffle_window_limit_on_ack(
     return now_ms >= limit->period_ms + MAX(QUEUE_MS, flight_ms(limit));
 }
 
-void shuffle_window_limit_update(struct shuffle_window_limit *limit, uint64_t now_ms,
-        size_t window_bytes, bool is_link_saturated)
+void shuffle_window_limit_update(
+        struct shuffle_window_limit *limit, uint64_t now_ms, size_t window_bytes, bool may_shrink)
 {
     uint64_t elapsed_ms = now_ms - limit->period_ms;
     uint64_t near_bytes = SHUFFLE_DEFAULT_WINDOW_BYTES;
@@ -67,7 +67,7 @@ void shuffle_window_limit_update(struct shuffle_window_limit *limit, uint64_t no
 
     assert(elapsed_ms > 0);
     far_bytes = MIN(limit->period_bytes * flight_ms(limit) / elapsed_ms, SHUFFLE_FAR_WINDOW_BYTES);
-    if (is_link_saturated) {
+    if (may_shrink) {
         /* While TCP is still speeding up, two round trips of its traffic would hold it back. */
         uint64_t queue_ms = MAX(QUEUE_MS, 2 * flight_ms(limit));
 

@@ -3,8 +3,9 @@
  * A window that is too small for the round trip wastes the link, and one that is too large for the
  * rate makes barriers wait after seconds of records. The limit is therefore the traffic of two
  * round trips, or the traffic of a quarter of a second if that is more. The second amount is at
- * most the default window, and applies only while the link is the bottleneck. Otherwise the default
- * window remains, because programs rely on its buffering when a receiver is slow.
+ * most the default window. It applies only while the link is the bottleneck, and only to sinks that
+ * prefer a short queue. Otherwise the default window remains, because programs rely on its
+ * buffering when a receiver is slow or reads in batches.
  *
  * The round trip is the shortest time between a grant of credit and the first byte that needs that
  * credit. No frame is sent to measure it.
@@ -52,5 +53,5 @@ bool shuffle_window_limit_on_ack(
         struct shuffle_window_limit *limit, uint64_t now_ms, uint64_t bytes);
 
 /* Ends the period, and sets the limit from its rate. `window_bytes` is the present window. */
-void shuffle_window_limit_update(struct shuffle_window_limit *limit, uint64_t now_ms,
-        size_t window_bytes, bool is_link_saturated);
+void shuffle_window_limit_update(
+        struct shuffle_window_limit *limit, uint64_t now_ms, size_t window_bytes, bool may_shrink);

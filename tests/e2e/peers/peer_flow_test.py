@@ -112,8 +112,7 @@ class SlowLink(ClusterTest, Handles):
         for command in ("ip link set lo mtu 1500 gso_max_segs 2",
                         "tc qdisc add dev lo root tbf rate 8mbit burst 16000 latency 50ms"):
             subprocess.run(command.split(), check=True)
-        sender, receiver = (self.open(node) for node in self.cluster.start(2))
-        sender.list(2)
+        sender, receiver = self.open_all(self.cluster.start(2), pace=True)
         record = bytes(10_000)
 
         def send(count):
