@@ -173,6 +173,7 @@ static void on_placed(struct placement *p, const struct control_placing *message
     if (request != NULL) {
         placement_emit(p, PLACEMENT_PLACED, 0, message);
         remove_request(p, request);
+        placement_query_withdraw(p, message->stage);
     }
 }
 
@@ -235,7 +236,7 @@ static void on_message(
         placement_query_on_answer(p, from, message);
         break;
     case CONTROL_REJECT:
-        placement_query_on_reject(p, now_ms, message);
+        placement_query_on_reject(p, now_ms, message, find_leader(p) == p->options.id);
         break;
     case CONTROL_PLACED:
         on_placed(p, message);

@@ -23,7 +23,8 @@
  *
  * This argument holds whichever node runs a query; the leader merely keeps nodes from competing.
  * A node runs the query itself if its leader cannot be reached or has not answered for a gossip
- * interval.
+ * interval. On a distant link, many nodes do that although the leader works. A rejected query
+ * therefore backs off, and is withdrawn when the leader's answer arrives.
  *
  * A query waits at most three gossip intervals for a member, and then uses the sink that the
  * member publishes in gossip. Later queries do not wait for that member until it has answered
@@ -97,7 +98,11 @@ struct placement_query {
     char stage[SHUFFLE_STAGE_MAX + 1];
     /* The highest number of sinks that any requesting source waits for. */
     uint64_t want;
+    /* The ballot is 0 until `begun_ms`, when the members are first asked for it. */
     uint64_t ballot;
+    uint64_t begun_ms;
+    /* The range of the random delay after the latest rejection. */
+    uint64_t back_off_ms;
     /* When the query stops waiting for answers. */
     uint64_t deadline_ms;
     /* When the members that have not answered are next asked. */

@@ -4,11 +4,13 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 
 enum {
-    /* The longest random delay before a rejected query is retried. */
-    REJECTED_MAX_MS = 50,
+    /* The bounds of the range from which a rejected query draws its random delay. */
+    BACK_OFF_MIN_MS = 50,
+    BACK_OFF_MAX_MS = 8000,
 };
 
 /* --- actions and members --- */
@@ -116,10 +118,12 @@ static void add_members(const struct placement *p, struct placement_query *query
     }
 }
 
-/* Starts the query again with a new ballot, which every member has to answer. */
+/* Starts the query again, so that every member has to answer. It gets its ballot only at
+ * `begin_ms`, because other nodes may use higher ballots until then. */
 static void restart(struct placement *p, struct placement_query *query, uint64_t begin_ms)
 {
-    query->ballot = ++p->ballot;
+    query->ballot = 0;
+    query->begun_ms = begin_ms;
     query->due_ms = begin_ms;
     query->deadline_ms = begin_ms + PLACEMENT_SILENT_INTERVALS * p->options.interval_ms;
     clear_in_force(query);
@@ -181,7 +185,8 @@ void placement_query_on_answer(
     struct placement_query *query = find_query(p, message->stage);
     struct placement_member *member = query == NULL ? NULL : find_member(query, from);
 
-    if (member == NULL || member->has_answered || message->ballot != query->ballot) {
+    if (member == NULL || member->has_answered || query->ballot == 0 ||
+            message->ballot != query->ballot) {
         return;
     }
     member->has_answered = true;
@@ -192,14 +197,43 @@ void placement_query_on_answer(
     }
 }
 
+/* Exponential back-off. The time that the rejection has taken measures the round trip, and other
+ * nodes leave the leader two of those to finish its query. */
 void placement_query_on_reject(
-        struct placement *p, uint64_t now_ms, const struct control_placing *message)
+        struct placement *p, uint64_t now_ms, const struct control_placing *message, bool is_leader)
 {
     struct placement_query *query = find_query(p, message->stage);
+    uint64_t yield_ms;
 
-    if (query != NULL && message->ballot >= query->ballot) {
-        restart(p, query, now_ms + prng_below(&p->prng, REJECTED_MAX_MS));
+    if (query == NULL || query->ballot == 0 || message->ballot < query->ballot) {
+        return;
     }
+    yield_ms = is_leader ? 0 : 2 * (now_ms - query->begun_ms);
+    query->back_off_ms = MAX(2 * query->back_off_ms, MAX(yield_ms, BACK_OFF_MIN_MS));
+    query->back_off_ms = MIN(query->back_off_ms, BACK_OFF_MAX_MS);
+    restart(p, query, now_ms + yield_ms + prng_below(&p->prng, query->back_off_ms));
+}
+
+static void remove_query(struct placement *p, struct placement_query *query)
+{
+    close_query(query);
+    *query = p->queries[--p->queries_count];
+    p->queries[p->queries_count].members = NULL; /* The vacated slot owns nothing. */
+}
+
+void placement_query_withdraw(struct placement *p, struct bytes stage)
+{
+    struct placement_query *query = find_query(p, stage);
+
+    if (query == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < query->members_count; i++) {
+        if (query->members[i].wants_result && query->members[i].id != p->options.id) {
+            return;
+        }
+    }
+    remove_query(p, query);
 }
 
 /* --- the result --- */
@@ -355,26 +389,23 @@ static void announce(struct placement *p, const struct placement_query *query,
     }
 }
 
-static void finish_query(struct placement *p, uint64_t now_ms, size_t at)
+static void finish_query(struct placement *p, uint64_t now_ms, struct placement_query *query)
 {
-    struct placement_query query = p->queries[at];
-    const struct shuffle_wire_sinks *in_force = latest_in_force(&query);
-    size_t present_bytes = query.members_count * SHUFFLE_SINK_BYTES;
+    const struct shuffle_wire_sinks *in_force = latest_in_force(query);
+    size_t present_bytes = query->members_count * SHUFFLE_SINK_BYTES;
     size_t in_force_bytes = in_force == NULL ? 0 : in_force->packed.size;
     uint8_t *memory = xmalloc(present_bytes + in_force_bytes);
     struct writer w = writer_of(memory, present_bytes);
-    struct shuffle_wire_sinks sinks = list_sinks(p, &query, &w);
+    struct shuffle_wire_sinks sinks = list_sinks(p, query, &w);
 
-    p->queries[at] = p->queries[--p->queries_count];
-    p->queries[p->queries_count].members = NULL; /* The vacated slot owns nothing. */
     if (in_force != NULL) {
         restrict_to_in_force(p, in_force, &sinks, memory + present_bytes);
     } else {
-        reuse_or_remember(p, now_ms, &query, &sinks);
+        reuse_or_remember(p, now_ms, query, &sinks);
     }
-    announce(p, &query, &sinks);
+    announce(p, query, &sinks);
     free(memory);
-    close_query(&query);
+    remove_query(p, query);
 }
 
 /* --- time --- */
@@ -420,13 +451,15 @@ static void note_silent(struct placement *p, const struct placement_query *query
     }
 }
 
-static void send(struct placement *p, uint64_t now_ms, size_t at)
+static void send(struct placement *p, uint64_t now_ms, struct placement_query *query)
 {
-    const struct placement_query *query = &p->queries[at];
-    const struct control_placing message = {
-            .step = CONTROL_LIST, .stage = bytes_text(query->stage), .ballot = query->ballot};
+    struct control_placing message = {.step = CONTROL_LIST, .stage = bytes_text(query->stage)};
 
-    p->queries[at].due_ms = now_ms + PLACEMENT_REPEAT_MS;
+    if (query->ballot == 0) {
+        query->ballot = ++p->ballot;
+    }
+    message.ballot = query->ballot;
+    query->due_ms = now_ms + PLACEMENT_REPEAT_MS;
     for (size_t i = 0; i < query->members_count; i++) {
         if (!query->members[i].has_answered) {
             placement_emit(p, PLACEMENT_SEND, query->members[i].id, &message);
@@ -438,11 +471,11 @@ void placement_queries_tick(struct placement *p, uint64_t now_ms)
 {
     for (size_t i = 0; i < p->queries_count;) {
         if (now_ms >= p->queries[i].due_ms) {
-            send(p, now_ms, i);
+            send(p, now_ms, &p->queries[i]);
         }
         if (now_ms >= p->queries[i].deadline_ms || is_complete(p, &p->queries[i])) {
             note_silent(p, &p->queries[i]);
-            finish_query(p, now_ms, i);
+            finish_query(p, now_ms, &p->queries[i]);
         } else {
             i++;
         }

@@ -32,8 +32,11 @@ void placement_query_on_answer(
         struct placement *p, uint64_t from, const struct control_placing *message);
 
 /* Retries a query that a member has rejected in favour of a higher ballot. */
-void placement_query_on_reject(
-        struct placement *p, uint64_t now_ms, const struct control_placing *message);
+void placement_query_on_reject(struct placement *p, uint64_t now_ms,
+        const struct control_placing *message, bool is_leader);
+
+/* Ends the stage's query if only this node wants its result, because it already has an answer. */
+void placement_query_withdraw(struct placement *p, struct bytes stage);
 
 /* Sends the messages that are due, and finishes the queries that need no more answers. */
 void placement_queries_tick(struct placement *p, uint64_t now_ms);

@@ -4,6 +4,7 @@
 
 enum {
     NODES = 4,
+    DISTANT_NODES_MAX = 12,
     DELAY_MS = 5,
     SEEDS = 20,
     MINUTE_MS = 60000,
@@ -192,4 +193,32 @@ TEST(sinks_without_sources_cause_no_checkpoint)
     world_run(w, MINUTE_MS);
     assert_int_equal(attempts_of(w, 1), 0);
     world_free(w);
+}
+
+/* The leader's answer takes longer than a gossip interval, so every node begins its own query. */
+static void start_distant_sources(uint64_t seed, uint64_t nodes, uint64_t round_trip_ms)
+{
+    struct world *w = cluster(seed, nodes);
+    size_t sources[DISTANT_NODES_MAX + 1];
+
+    (void)sink_at(w, 1);
+    world_set_links(w, &(struct world_link){.delay_us = round_trip_ms * 1000 / 2});
+    world_run(w, 5000);
+    for (uint64_t node = 2; node <= nodes; node++) {
+        sources[node] = source_at(w, node, 1, 10000);
+    }
+    world_run(w, 16 * round_trip_ms);
+    for (uint64_t node = 2; node <= nodes; node++) {
+        assert_int_equal(world_program(w, sources[node])->state, WORLD_RUNNING);
+    }
+    world_free(w);
+}
+
+TEST(distant_sources_do_not_keep_outbidding_each_other)
+{
+    for (struct seeds s = seeds_from(1, 3); seeds_next(&s);) {
+        start_distant_sources(s.seed, 5, 300);
+        start_distant_sources(s.seed, 5, 1200);
+        start_distant_sources(s.seed, DISTANT_NODES_MAX, 600);
+    }
 }
