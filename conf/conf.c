@@ -358,11 +358,6 @@ void conf_check(struct conf *conf, struct conf_report *report)
     }
 }
 
-bool conf_is_default(const struct conf *conf, const char *section, const char *key)
-{
-    return conf->origins[conf_find(section, key) - conf_table].source == CONF_DEFAULT;
-}
-
 /* --- the system's memory limit --- */
 
 /* Appends the settings that must be lowered to fit the limit, unless even the smallest budget is

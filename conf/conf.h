@@ -83,6 +83,12 @@ struct conf_list {
     size_t count;
 };
 
+/* The address of a server that a node can do without. */
+struct conf_listen {
+    struct addr addr; /* ADDR_NONE disables the server. */
+    bool is_auto; /* `addr` is the usual address, and is used only if it is free. */
+};
+
 enum conf_yesno {
     CONF_NO,
     CONF_YES,
@@ -152,7 +158,7 @@ struct conf {
         struct conf_list peer;
         uint64_t vnodes;
         uint64_t max_frame_bytes;
-        uint64_t window_bytes;
+        uint64_t window_bytes; /* 0 lets the window follow the network. */
         enum conf_yesno shared_memory;
         uint64_t memory_budget_bytes;
         uint64_t connect_timeout_ms;
@@ -171,7 +177,7 @@ struct conf {
         enum conf_yesno mixed_jobs;
     } checkpoint;
     struct {
-        struct addr bind; /* ADDR_NONE disables the HTTP server. */
+        struct conf_listen bind;
         char token_file[CONF_DIR_BYTES]; /* If empty, no token is accepted. */
     } admin;
     struct {
@@ -232,9 +238,6 @@ const char *conf_override_text(
 /* Applies one flag of the form `section.key=value`. If a scalar is set repeatedly, the last value
  * wins. For a list, each flag appends, and an empty value clears the list. */
 void conf_set(struct conf *conf, const char *assignment, struct conf_report *report);
-
-/* True if the setting has its default because no source has set it. */
-bool conf_is_default(const struct conf *conf, const char *section, const char *key);
 
 /* Validates the rules that involve several settings: related limits must be in the right order,
  * addresses must be reachable by other nodes, and a port may be open to the network only with a

@@ -85,8 +85,8 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "The number of buckets into which record keys are hashed. It must be the same on every node."},
     {"shuffle", "max_frame", CONF_SIZE, AT(shuffle.max_frame_bytes), MIB, GIB, "64MiB", "",
      "The maximum payload size of a message exchanged with LaminarDB. It also limits the size of records in every stage."},
-    {"shuffle", "window", CONF_SIZE, AT(shuffle.window_bytes), 256 * KIB, GIB, "2MiB", "",
-     "How much data can be in transit from one source to one sink before the source waits. Unless you set it, this limit adapts to the network: it falls to 256KiB on a slow link, and rises to 16MiB on a distant one. For a peer that receives quickly, the limit grows to fit at least three records."},
+    {"shuffle", "window", CONF_AUTO_SIZE, AT(shuffle.window_bytes), 256 * KIB, GIB, "auto", "",
+     "How much data can be in transit from one source to one sink before the source waits. With auto, the limit is 2MiB, and rises to 16MiB on a distant link. For exactly-once sinks and paced peers, it also falls to 256KiB on a slow link. For a peer that receives quickly, the limit grows to fit at least three records."},
     {"shuffle", "memory_budget", CONF_SIZE, AT(shuffle.memory_budget_bytes), 17 * MIB, 1024 * GIB, "128MiB", "",
      "The memory for records in transit, at least max_frame plus 16MiB. When it is full, sources slow down."},
     {"shuffle", "shared_memory", CONF_YESNO, AT(shuffle.shared_memory), 0, 0, "yes", "",
@@ -117,8 +117,8 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"checkpoint", "mixed_jobs", CONF_YESNO, AT(checkpoint.mixed_jobs), 0, 0, "no", "",
      "Whether jobs may share a stage. With yes, a sink on this node accepts sources outside its --sources list, and starts even while another job is running. A job can then succeed although another job has received its records."},
 
-    {"admin", "bind", CONF_LISTEN, AT(admin.bind), 0, 0, "127.0.0.1:7743", "",
-     "The HTTP address of the web console, health checks, metrics and JSON API. An empty value disables the server. If you leave this unset and the default port is taken, the node runs without the server."},
+    {"admin", "bind", CONF_LISTEN, AT(admin.bind), 0, 0, "auto", "",
+     "The HTTP address of the web console, health checks, metrics and JSON API. The value auto selects 127.0.0.1:7743, and lets the node run without the server if that port is taken. An empty value disables the server."},
     {"admin", "token_file", CONF_PATH, AT(admin.token_file), 0, CONF_DIR_BYTES - 1, "", "/etc/weft/admin.token",
      "The file with the HTTP API's bearer token, which consists of 16 to 256 letters, digits and punctuation characters. Without a token, the API is read-only and serves data only to this machine."},
 

@@ -15,13 +15,14 @@ enum conf_type {
     CONF_TEXT, /* char[max + 1] */
     CONF_PATH, /* char[max + 1] */
     CONF_BIND, /* struct addr. The address may be a wildcard, and the port may be 0. */
-    CONF_LISTEN, /* struct addr, like CONF_BIND. An empty value is stored as ADDR_NONE. */
+    CONF_LISTEN, /* struct conf_listen */
     CONF_ADVERTISE, /* struct addr. ADDR_NONE lets the node choose the address. */
     CONF_SEEDS, /* struct conf_list */
     CONF_PEERS, /* struct conf_list */
     CONF_DURATION, /* uint64_t, in milliseconds. */
     CONF_INTERVAL, /* uint64_t, in milliseconds. 0 is allowed even if it is below `min`. */
     CONF_SIZE, /* uint64_t, in bytes. */
+    CONF_AUTO_SIZE, /* uint64_t, in bytes. The value `auto` is stored as 0. */
     CONF_COUNT, /* uint64_t */
     CONF_RATIO, /* double */
     CONF_YESNO, /* enum conf_yesno */

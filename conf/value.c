@@ -8,6 +8,8 @@ enum {
     CHOICES_MAX = 5, /* Includes the terminating NULL. */
 };
 
+#define AUTO_LISTEN "127.0.0.1:7743"
+
 /* Everything about one type: the text that it accepts, and its conversions. */
 struct type {
     const char *phrase; /* Describes the accepted text. For a number, messages append the limits. */
@@ -44,6 +46,24 @@ static bool parse_number(struct bytes text, const struct conf_setting *s, void *
     }
     *(uint64_t *)out = number;
     return true;
+}
+
+static bool parse_auto_size(struct bytes text, const struct conf_setting *s, void *out)
+{
+    if (conf_text_is_one_of(text, "auto")) {
+        *(uint64_t *)out = 0;
+        return true;
+    }
+    return parse_number(text, s, out);
+}
+
+static const char *format_auto_size(uint64_t bytes, char *text)
+{
+    if (bytes != 0) {
+        return conf_text_size(bytes, text);
+    }
+    (void)snprintf(text, CONF_TEXT_BYTES, "auto");
+    return text;
 }
 
 static bool parse_ratio(struct bytes text, const struct conf_setting *s, void *out)
@@ -117,17 +137,26 @@ static void format_bind(const void *in, char *text)
 
 static bool parse_listen(struct bytes text, const struct conf_setting *s, void *out)
 {
-    if (text.size == 0) {
-        *(struct addr *)out = (struct addr){.family = ADDR_NONE};
-        return true;
+    struct conf_listen listen = {{.family = ADDR_NONE}, conf_text_is_one_of(text, "auto")};
+
+    if (listen.is_auto) {
+        text = bytes_text(AUTO_LISTEN);
     }
-    return parse_bind(text, s, out);
+    if (text.size > 0 && !parse_bind(text, s, &listen.addr)) {
+        return false;
+    }
+    *(struct conf_listen *)out = listen;
+    return true;
 }
 
 static void format_listen(const void *in, char *text)
 {
-    if (((const struct addr *)in)->family != ADDR_NONE) {
-        format_bind(in, text);
+    const struct conf_listen *listen = in;
+
+    if (listen->is_auto) {
+        (void)snprintf(text, CONF_VALUE_BYTES, "auto");
+    } else if (listen->addr.family != ADDR_NONE) {
+        format_bind(&listen->addr, text);
     }
 }
 
@@ -262,12 +291,14 @@ static const struct type types[CONF_TYPES] = {
     [CONF_DURATION] = {"a duration", parse_number, NULL, conf_text_to_duration, conf_text_duration, {0}},
     [CONF_INTERVAL] = {"0, or a duration", parse_number, NULL, conf_text_to_duration, conf_text_duration, {0}},
     [CONF_SIZE] = {"a size", parse_number, NULL, conf_text_to_size, conf_text_size, {0}},
+    [CONF_AUTO_SIZE] = {"auto, or a size", parse_auto_size, NULL, conf_text_to_size,
+        format_auto_size, {0}},
     [CONF_RATIO] = {"a number", parse_ratio, format_ratio, NULL, format_count, {0}},
     [CONF_TEXT] = {"text", parse_text, format_text, NULL, NULL, {0}},
     [CONF_PATH] = {"a path", parse_text, format_text, NULL, NULL, {0}},
     [CONF_BIND] = {"an IP address and a port, as in 127.0.0.1:PORT, without an IPv6 scope id",
         parse_bind, format_bind, NULL, NULL, {0}},
-    [CONF_LISTEN] = {"an IP address and a port, such as 127.0.0.1:7743, or empty",
+    [CONF_LISTEN] = {"auto, an IP address and a port, such as " AUTO_LISTEN ", or empty",
         parse_listen, format_listen, NULL, NULL, {0}},
     [CONF_ADVERTISE] = {"auto, or an IP address that other nodes can reach, with or without a port",
         parse_advertise, format_advertise, NULL, NULL, {0}},
@@ -301,7 +332,7 @@ static int reject_value(const struct conf_setting *setting, struct bytes text, s
             conf_text_add_unit(text, setting->min, setting->max, number)) {
         return conf_text_reject(text, err, "needs a unit, as in %s", number);
     }
-    if (setting->type == CONF_SIZE &&
+    if (types[setting->type].to_number == conf_text_to_size &&
             conf_text_to_both_sizes(text, &binary_bytes, &decimal_bytes) &&
             binary_bytes <= setting->max && decimal_bytes >= setting->min) {
         return conf_text_reject(text, err, "can mean %s or %llu bytes; write one of these instead",

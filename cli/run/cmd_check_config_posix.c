@@ -143,7 +143,7 @@ static void check_writable(struct settings *s)
 /* admin.bind and shuffle.bind are both TCP addresses, so they must differ. */
 static void check_ports(struct settings *s)
 {
-    const struct addr *admin = &s->conf.admin.bind;
+    const struct addr *admin = &s->conf.admin.bind.addr;
     const struct addr *shuffle = &s->conf.shuffle.bind;
 
     if (admin->port != 0 && addr_equal(admin, shuffle)) {

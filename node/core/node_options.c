@@ -47,9 +47,7 @@ static struct shuffle_streams_options streams_of(const struct conf *conf)
     struct shuffle_streams_options o = shuffle_streams_defaults();
 
     o.vnodes = (uint32_t)conf->shuffle.vnodes;
-    if (!conf_is_default(conf, "shuffle", "window")) {
-        o.window_bytes = conf->shuffle.window_bytes;
-    }
+    o.window_bytes = conf->shuffle.window_bytes;
     o.max_frame_bytes = conf->shuffle.max_frame_bytes;
     o.connect_timeout_ms = conf->shuffle.connect_timeout_ms;
     o.peer_timeout_ms = conf->shuffle.peer_timeout_ms;

@@ -237,7 +237,7 @@ static int start_local(struct process *p, struct error *err)
  * explicitly, because several nodes on one host have the same default. */
 static int start_http(struct process *p, struct error *err)
 {
-    const struct addr *bind = &p->conf->admin.bind;
+    const struct addr *bind = &p->conf->admin.bind.addr;
     const char *file = p->conf->admin.token_file;
     char text[ADDR_TEXT_BYTES];
     int code = 0;
@@ -257,7 +257,7 @@ static int start_http(struct process *p, struct error *err)
     code = admin_http_init(&p->http, &p->loop, bind, err);
     if (code == 0) {
         log_line(&p->log, LOG_INFO, "admin HTTP at http://%s", addr_format(&p->http.bound, text));
-    } else if (conf_is_default(p->conf, "admin", "bind")) {
+    } else if (p->conf->admin.bind.is_auto) {
         log_line(&p->log, LOG_INFO,
                 "the console and HTTP API are off, because %s is in use; set admin.bind to another "
                 "port, or to an empty value",

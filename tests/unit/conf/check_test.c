@@ -210,9 +210,9 @@ FIXTURE_TEST(setting_that_is_given_its_default_value_counts_as_set)
 {
     struct fixture *f = *state;
 
-    assert_true(conf_is_default(&f->conf, "admin", "bind"));
+    assert_true(f->conf.admin.bind.is_auto);
     flag(f, "admin.bind=127.0.0.1:7743");
-    assert_false(conf_is_default(&f->conf, "admin", "bind"));
+    assert_false(f->conf.admin.bind.is_auto);
 }
 
 FIXTURE_TEST(empty_admin_address_turns_the_listener_off)
@@ -221,7 +221,7 @@ FIXTURE_TEST(empty_admin_address_turns_the_listener_off)
 
     flag(f, "admin.bind=");
     expect_report(f, "");
-    assert_int_equal(f->conf.admin.bind.family, ADDR_NONE);
+    assert_int_equal(f->conf.admin.bind.addr.family, ADDR_NONE);
 }
 
 FIXTURE_TEST(memory_limit_below_the_settings_gets_a_warning)

@@ -15,7 +15,8 @@ static bool has_bounds(const struct conf_setting *setting)
 {
     return setting->type == CONF_ID || setting->type == CONF_DURATION ||
            setting->type == CONF_INTERVAL || setting->type == CONF_SIZE ||
-           setting->type == CONF_COUNT || setting->type == CONF_RATIO;
+           setting->type == CONF_AUTO_SIZE || setting->type == CONF_COUNT ||
+           setting->type == CONF_RATIO;
 }
 
 /* A number in the notation of the setting. */

@@ -4,6 +4,7 @@
 #include "base/macros.h"
 #include "conf/table.h"
 #include "conf/text.h"
+#include "conf/value.h"
 #include "node/core/node_options.h"
 #include "tests/cmocka.h"
 
@@ -129,8 +130,8 @@ TEST(every_allowed_value_starts_a_node)
 
         if (setting->type == CONF_DURATION) {
             (void)conf_text_duration(bound, text);
-        } else if (setting->type == CONF_SIZE || setting->type == CONF_COUNT ||
-                   setting->type == CONF_RATIO) {
+        } else if (setting->type == CONF_SIZE || setting->type == CONF_AUTO_SIZE ||
+                   setting->type == CONF_COUNT || setting->type == CONF_RATIO) {
             (void)snprintf(text, sizeof(text), "%" PRIu64, bound);
         } else {
             continue;
@@ -151,4 +152,38 @@ TEST(every_allowed_value_starts_a_node)
         conf_report_close(&report);
     }
     assert_true(started > 30);
+}
+
+static void read_back(const struct conf *conf, struct conf *again)
+{
+    struct conf_report report = {0};
+
+    conf_init(again);
+    for (size_t i = 0; i < CONF_SETTINGS; i++) {
+        const struct conf_setting *setting = &conf_table[i];
+        char text[CONF_VALUE_BYTES];
+
+        if (!conf_is_list(setting)) {
+            conf_assign(again, setting, bytes_text(conf_value_format(conf, setting, 0, text)),
+                    (struct conf_origin){.source = CONF_FLAG}, &report);
+        }
+    }
+    conf_check(again, &report);
+    assert_string_equal(conf_report_text(&report), "");
+    conf_report_close(&report);
+}
+
+/* A setting must not act differently merely because somebody has written its value down. */
+TEST(printed_settings_mean_the_same_as_the_original_ones)
+{
+    static const char *const SETTINGS[] = {"shuffle.window=2MiB", "admin.bind=127.0.0.1:7743"};
+    static struct conf conf, again;
+
+    for (size_t count = 0; count <= COUNT_OF(SETTINGS); count++) {
+        (void)options_after(&conf, SETTINGS, count);
+        read_back(&conf, &again);
+        assert_int_equal(node_options_of(&again).streams.window_bytes, count == 0 ? 0 : 2 << 20);
+        assert_int_equal(again.admin.bind.is_auto, count < 2);
+        assert_int_equal(again.admin.bind.addr.port, 7743);
+    }
 }
