@@ -18,6 +18,8 @@ option(WEFT_SHARED "Build the folders as shared libraries, for tests/mutation" O
 set(WEFT_TESTS AUTO CACHE STRING
     "Build the tests: ON, OFF, or AUTO (only if cmocka is installed)")
 set(WEFT_STATIC "" CACHE PATH "Build a static executable with the libraries in this directory")
+set(WEFT_BUNDLED_SODIUM "" CACHE PATH
+    "Install a program that contains the libsodium which packaging/libsodium has built here")
 set(WEFT_COMMIT "" CACHE STRING "The commit that weft version reports if git is unavailable")
 
 # Distributions ask for shared libraries, of which none would be installed.
@@ -196,13 +198,18 @@ set_source_files_properties(cli/run/cmd_version_uv.c PROPERTIES
 set_property(SOURCE cli/run/cmd_version_uv.c APPEND PROPERTY
     COMPILE_OPTIONS -include ${commit_header})
 
-file(GLOB program_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/cli/run/*.c)
-add_executable(weft cli/main_posix.c ${program_sources})
-target_compile_definitions(weft PRIVATE _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
-target_link_libraries(weft PRIVATE
-    weft_flags weft_node_adaptors weft_cli_adaptors weft_sim_adaptors)
-target_link_options(weft PRIVATE ${WEFT_LINK_WHOLE})
-add_dependencies(weft weft_revision)
+# weft_program(TARGET [LIBRARY...]): defines the program. The given libraries are linked first.
+function(weft_program target)
+    file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/cli/run/*.c)
+    add_executable(${target} cli/main_posix.c ${sources})
+    target_compile_definitions(${target} PRIVATE _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
+    target_link_libraries(${target} PRIVATE
+        ${ARGN} weft_flags weft_node_adaptors weft_cli_adaptors weft_sim_adaptors)
+    target_link_options(${target} PRIVATE ${WEFT_LINK_WHOLE})
+    add_dependencies(${target} weft_revision)
+endfunction()
+
+weft_program(weft)
 
 # A wheel gets only the program; see pyproject.toml.
 if(SKBUILD AND PROJECT_IS_TOP_LEVEL)
@@ -271,7 +278,12 @@ add_custom_target(manual ALL DEPENDS ${PROJECT_BINARY_DIR}/weft.1)
 add_custom_target(sample VERBATIM
     COMMAND weft_docs sample > ${PROJECT_SOURCE_DIR}/conf/weft.ini)
 
-install(TARGETS weft RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+if(WEFT_BUNDLED_SODIUM)
+    include(packaging/bundled.cmake)
+    install(TARGETS weft_bundled RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+else()
+    install(TARGETS weft RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+endif()
 install(FILES docs/weft.bash RENAME weft
     DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 

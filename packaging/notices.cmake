@@ -13,6 +13,21 @@ function(add_notice title)
     set(notices "${notices}" PARENT_SCOPE)
 endfunction()
 
+# write_notices(NAME): writes `notices` to a file in the build directory. The file keeps its time
+# stamp if the text is unchanged, so nothing is compiled again.
+function(write_notices name)
+    file(WRITE ${PROJECT_BINARY_DIR}/${name}.new "${notices}")
+    file(COPY_FILE ${PROJECT_BINARY_DIR}/${name}.new ${PROJECT_BINARY_DIR}/${name}
+        ONLY_IF_DIFFERENT)
+endfunction()
+
+set(system_libraries_notice "\
+whose licenses come with their packages; `weft version --verbose` lists them. One of them
+is GNU libmicrohttpd, copyright Christian Grothoff and others, which is covered by the
+GNU Lesser General Public License, version 2.1 or later (on Debian, see
+/usr/share/common-licenses/LGPL-2.1).
+")
+
 if(WEFT_STATIC)
     set(notices "\
 This executable contains Weft and the libraries listed below.
@@ -29,12 +44,8 @@ Zstandard is used under its BSD license.
 ")
 else()
     set(notices "\
-This executable contains only Weft. It uses the system's shared libraries, whose
-licenses come with their packages; `weft version --verbose` lists them. One of them
-is GNU libmicrohttpd, copyright Christian Grothoff and others, which is covered by the
-GNU Lesser General Public License, version 2.1 or later (on Debian, see
-/usr/share/common-licenses/LGPL-2.1).
-")
+This executable contains only Weft. It uses the system's shared libraries,
+${system_libraries_notice}")
 endif()
 add_notice(Weft ${PROJECT_SOURCE_DIR}/LICENSE)
 
@@ -55,7 +66,4 @@ if(WEFT_STATIC)
     endforeach()
 endif()
 
-# The copy keeps its time stamp if the text is unchanged, so nothing is compiled again.
-file(WRITE ${PROJECT_BINARY_DIR}/NOTICES.new "${notices}")
-file(COPY_FILE ${PROJECT_BINARY_DIR}/NOTICES.new ${PROJECT_BINARY_DIR}/NOTICES.txt
-    ONLY_IF_DIFFERENT)
+write_notices(NOTICES.txt)

@@ -21,7 +21,11 @@
 
 /* The license notices, which packaging/notices.cmake collects. */
 static const unsigned char notices[] = {
+#ifdef WEFT_BUNDLED_SODIUM
+#include "bundled/NOTICES.txt.inc"
+#else
 #include "NOTICES.txt.inc"
+#endif
 };
 
 enum {
@@ -42,6 +46,16 @@ static const char *list_libraries(char text[static LIBRARIES_BYTES])
 
 #else
 
+/* A libsodium that is linked into the program also reports the version of its Debian package. */
+static const char *libsodium_version(void)
+{
+#ifdef WEFT_BUNDLED_SODIUM
+    return WEFT_BUNDLED_SODIUM;
+#else
+    return sodium_version_string();
+#endif
+}
+
 static const char *list_libraries(char text[static LIBRARIES_BYTES])
 {
     unsigned xxhash = XXH_versionNumber(); /* For example, 801 means 0.8.1. */
@@ -58,8 +72,8 @@ static const char *list_libraries(char text[static LIBRARIES_BYTES])
             "libsodium %s\n"
             "libmicrohttpd %s\n",
             uv_version_string(), WEFT_INIH_VERSION, ZSTD_versionString(), zlibVersion(),
-            xxhash / 10000, xxhash / 100 % 100, xxhash % 100, json_c_version(),
-            sodium_version_string(), has_mhd ? mhd.get_version() : "missing");
+            xxhash / 10000, xxhash / 100 % 100, xxhash % 100, json_c_version(), libsodium_version(),
+            has_mhd ? mhd.get_version() : "missing");
     return text;
 }
 

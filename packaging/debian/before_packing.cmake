@@ -32,6 +32,12 @@ foreach(package ${CPACK_COMPONENTS_ALL})
         FILE_PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
     execute_process(COMMAND gzip -9n ${folder}/changelog COMMAND_ERROR_IS_FATAL ANY)
 endforeach()
+if(CPACK_WEFT_BUNDLED_SODIUM)
+    file(STRINGS ${CPACK_WEFT_BUNDLED_SODIUM}/version version)
+    file(READ ${CPACK_WEFT_BUNDLED_SODIUM}/copyright text)
+    file(APPEND ${documents}/copyright
+        "\n/usr/bin/weft contains libsodium ${version}, to which these notices apply:\n\n${text}")
+endif()
 # Whatever umask the build has.
 execute_process(COMMAND find ${CPACK_TEMPORARY_INSTALL_DIRECTORY} -type d -exec chmod 755 {} +
     COMMAND_ERROR_IS_FATAL ANY)
