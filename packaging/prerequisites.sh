@@ -6,6 +6,8 @@ cmake_min=3.25
 # gcc needs make to link on several cores.
 compile_packages=(gcc make libc6-dev cmake ninja-build pkg-config libuv1-dev libinih-dev libzstd-dev
     zlib1g-dev libxxhash-dev libjson-c-dev libsodium-dev libmicrohttpd-dev)
+# Without these packages, ./dev install has to use the system's libsodium.
+libsodium_packages=(debian-archive-keyring dpkg-dev)
 unit_packages=("${compile_packages[@]}" libcmocka-dev)
 test_packages=("${unit_packages[@]}" python3 python3-pip iproute2 nftables libsqlite3-dev mandoc)
 clang_packages=(clang libclang-rt-dev)
@@ -32,6 +34,19 @@ packages_of() {
         echo "${test_packages[@]}" "${lint_packages[@]}" build-essential strace
         ;;
     esac
+}
+
+# Succeeds if an installed program should contain its own libsodium. AEGIS came with version 1.0.19.
+wants_bundled_libsodium() {
+    [[ ${DEV_SYSTEM_LIBSODIUM-} != true ]] &&
+        ! pkg-config --atleast-version=1.0.19 libsodium 2>/dev/null
+}
+
+# optional_packages_of COMMAND: prints the packages that the command installs only if it can.
+optional_packages_of() {
+    if [[ $1 == install ]] && wants_bundled_libsodium; then
+        echo "${libsodium_packages[@]}"
+    fi
 }
 
 # is_at_least MINIMUM VERSION: compares the major and minor numbers.
@@ -88,8 +103,10 @@ need() {
 
 # prepare_for COMMAND: checks the machine before anything is installed.
 prepare_for() {
-    local packages
-    read -ra packages <<<"$(packages_of "$1")"
+    local packages optional=
+    # --no-install stops for the same packages that --list-packages prints.
+    [[ ${DEV_MAY_INSTALL:-} != false ]] || optional=$(optional_packages_of "$1")
+    read -ra packages <<<"$(packages_of "$1") $optional"
     ((${#packages[@]})) || return 0
     check_cmake
     need "${packages[@]}"
@@ -99,7 +116,7 @@ prepare_for() {
 # list_packages COMMAND: prints the packages that the command would install.
 list_packages() {
     local packages server
-    read -ra packages <<<"$(packages_of "$1")"
+    read -ra packages <<<"$(packages_of "$1") $(optional_packages_of "$1")"
     if [[ $1 == test ]] && is_missing pgbouncer/usr/sbin/pgbouncer; then
         if server=$(postgresql_server); then
             mapfile -t -O "${#packages[@]}" packages \
@@ -186,7 +203,7 @@ need_from_pip() {
 need_aegis() {
     [[ ! build/aegis/libsodium.so -nt packaging/static/libsodium ]] || return 0
 
-    need debian-archive-keyring dpkg-dev make
+    need "${libsodium_packages[@]}" make
     echo "building a libsodium that has AEGIS"
     rm -rf build/aegis
     mkdir -p build
@@ -194,6 +211,14 @@ need_aegis() {
     quietly env -C build/aegis ./configure --disable-static --disable-dependency-tracking CFLAGS=-O2
     quietly make -C build/aegis/src -j "$(nproc)"
     cp build/aegis/src/libsodium/.libs/libsodium.so build/aegis/
+}
+
+# Provides build/libsodium for an installed program, or warns that it cannot.
+try_bundled_libsodium() {
+    trap 'exit 130' INT # sudo and apt-get report an interrupt like any other failure.
+    (need "${libsodium_packages[@]}") || true
+    packaging/libsodium build/libsodium
+    trap - INT
 }
 
 # Provides PostgreSQL, PgBouncer and psycopg.
