@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""An all-to-all shuffle among three peers, compared with ZeroMQ and bare TCP.
+"""An all-to-all shuffle among three or eight peers, compared with ZeroMQ and bare TCP.
 
     tests/bench/peers_bench.py --weft build/release/weft [--rounds 9] [--json] [GROUP...]
 
 All systems run peers/mesh.c or peers/mesh.py on loopback, in turns. libweft must be beside the
-program. The groups are the kinds of connection, and ZeroMQ uses CURVE where Weft encrypts.
+program. The groups are the kinds of connection, and ZeroMQ uses CURVE where Weft encrypts. The
+group "eight" is an unencrypted mesh of eight peers, and all other groups have three.
 """
 
 import contextlib
@@ -23,12 +24,13 @@ SOURCES = pathlib.Path(__file__).resolve().parent / "peers"
 ROOT = SOURCES.parents[2]
 TIMEOUT_S = 60
 CIPHERS = {"unencrypted": "none", "ChaCha": "chacha20poly1305", "AEGIS": "aegis128l",
-           "delayed": "none"}
+           "delayed": "none", "eight": "none"}
 # With these thresholds, glibc keeps the pages of ZeroMQ's large messages.
 TUNED = {"MALLOC_MMAP_THRESHOLD_": str(32 << 20), "MALLOC_TRIM_THRESHOLD_": str(1 << 30),
          "MALLOC_TOP_PAD_": str(64 << 20)}
 SYSTEMS = {"Weft": ("peers", {}), "ZeroMQ": ("zeromq", {}), "bare TCP": ("tcp", {}),
-           "tuned ZeroMQ": ("zeromq", TUNED)}
+           "tuned ZeroMQ": ("zeromq", TUNED),
+           "receiving thread": ("peers", {"RECEIVING_THREAD": "1"})}
 
 
 class Load(NamedTuple):
@@ -46,6 +48,8 @@ LOADS = [
         ("4 KiB", 4 << 10, 1024, 9), ("64 KiB", 64 << 10, 64, 15), ("1 MiB", 1 << 20, 4, 15),
         ("round trip", 64, 0, 1500))),
 ]
+# A round among eight peers moves nine times as much as a round among three.
+LOADS_OF_EIGHT = [Load("C", "64 KiB", 64 << 10, 64, 6), Load("C", "1 MiB", 1 << 20, 4, 6)]
 
 
 def start(stack, command, **options):
@@ -55,26 +59,29 @@ def start(stack, command, **options):
 
 
 class Mesh:
-    """Three nodes, and the ports of the baselines, for one kind of connection."""
+    """The nodes, and the ports of the baselines, for one group."""
 
     def __init__(self, stack, cluster, library, group):
         self.stack, self.folder, self.group = stack, pathlib.Path(cluster.dir), group
+        self.size = 8 if group == "eight" else 3
         self.compile("delay", "delay.c")
-        self.compile("tcp", "mesh.c", "over_tcp.c")
+        if group == "unencrypted":
+            self.compile("tcp", "mesh.c", "over_tcp.c")
         self.compile("zeromq", "mesh.c", "over_zeromq.c", "-lzmq")
         self.compile("peers", "mesh.c", "over_peers.c", f"-L{library}", "-lweft",
                      f"-Wl,-rpath,{library}")
         self.env = {**os.environ, "PYTHONPATH": f"{ROOT}/clients/python/src:{ROOT}/build/pyzmq"}
+        self.env.pop("RECEIVING_THREAD", None)
         settings, self.nodes = {"gossip.interval": "500ms", **self.encryption()}, []
-        for n in 1, 2, 3:
+        for n in range(1, self.size + 1):
             self.env[f"LISTEN_{n}"], self.env[f"CONNECT_{n}"] = self.ports()
             addresses = {f"shuffle.{name}": f"127.0.0.1:{port}"
                          for name, port in zip(("bind", "advertise"), self.ports())}
             self.nodes.append(cluster.node(n, **settings, **addresses).start())
 
     def compile(self, name, *arguments):
-        subprocess.run(["cc", "-O2", "-flto", f"-I{ROOT}", "-o", self.folder / name, *arguments],
-                       cwd=SOURCES, check=True)
+        subprocess.run(["cc", "-O2", "-flto", "-pthread", f"-I{ROOT}", f"-DPROGRAMS={self.size}",
+                        "-o", self.folder / name, *arguments], cwd=SOURCES, check=True)
 
     def encryption(self):
         from support.ciphers import WITH_AEGIS  # The package reads WEFT when it is imported.
@@ -108,20 +115,34 @@ class Mesh:
         with contextlib.ExitStack() as stack:
             programs = [
                 start(stack, [*command, node.number, *load[2:],
-                              node.process.pid if system == "Weft" else 0],
+                              node.process.pid if name == "peers" else 0],
                       env={**env, "WEFT_NODE_SOCKET": node.socket}, stdout=subprocess.PIPE)
                 for node in self.nodes]
             assert not any(program.wait(TIMEOUT_S) for program in programs), f"{system} has failed"
-            elapsed, used = zip(*(map(float, p.stdout.read().split()) for p in programs))
+            elapsed, used, *counts = zip(*(map(float, p.stdout.read().split()) for p in programs))
+        if load.language == "C":
+            self.check_counts(system, load, *counts)
         if load.records == 0:
             return max(elapsed) / load.rounds * 1e6, sum(used) / load.rounds * 1e6
-        total = 6 * load.record_bytes * load.records * load.rounds
+        total = self.size * (self.size - 1) * load.record_bytes * load.records * load.rounds
         return total / max(elapsed) / 1e6, sum(used) / total * 1e9
+
+    def check_counts(self, system, load, received, on_thread):
+        """Checks how many records each program has received, and on which thread."""
+        rounds = load.rounds + load.rounds // 3
+        wanted = (rounds, rounds, 0)
+        if load.records > 0:
+            wanted = ((self.size - 1) * load.records * rounds,) * self.size
+        assert received == wanted, f"{system} has delivered {received} records, not {wanted}"
+        replies = rounds if system == "receiving thread" else 0
+        assert sum(on_thread) == replies, f"second threads have received {on_thread} records"
 
     def compare(self, load, turns):
         systems = ["Weft", "ZeroMQ"]
         if self.group == "unencrypted" and load.language == "C":
             systems += ["bare TCP", "tuned ZeroMQ"] if load.name == "1 MiB" else ["bare TCP"]
+            if load.records == 0:
+                systems.append("receiving thread")
         results = [[self.measure(system, load) for system in systems] for _ in range(turns)]
         (rates, costs), *baselines = (tuple(zip(*column)) for column in zip(*results))
         name = f"{load.language} peers, {self.group}, {load.name}"
@@ -129,11 +150,16 @@ class Mesh:
         rows.compare(name, units[0], "ZeroMQ", rates, baselines[0][0])
         rows.compare(f"{name}, processor", units[1], "ZeroMQ", costs, baselines[0][1])
         for system, (others, _) in zip(systems[2:], baselines[1:]):
-            rows.compare(f"{name}, {system}", units[0], system, rates, others)
+            if system == "receiving thread":
+                rows.compare(f"{name}, {system}", units[0], "one thread", others, rates)
+            else:
+                rows.compare(f"{name}, {system}", units[0], system, rates, others)
 
     def check_nodes(self):
-        ciphers = {peer["cipher"] for peer in self.nodes[0].info()["shuffle"]["peers"]}
-        assert ciphers == {CIPHERS[self.group]}, ciphers
+        for node in self.nodes:
+            connections = node.info()["shuffle"]["peers"]
+            assert len({peer["id"] for peer in connections}) == self.size - 1, connections
+            assert {peer["cipher"] for peer in connections} == {CIPHERS[self.group]}, connections
         time.sleep(3)
         statuses = [pathlib.Path(f"/proc/{n.process.pid}/status").read_text() for n in self.nodes]
         for name, field in ("busy", "VmHWM:"), ("idle", "VmRSS:"):
@@ -150,7 +176,8 @@ def is_measured(group, load):
 def bench(arguments, group, cluster):
     with contextlib.ExitStack() as stack:
         mesh = Mesh(stack, cluster, pathlib.Path(arguments.weft).resolve().parent, group)
-        for load in sorted(LOADS, key=lambda load: load.language):
+        loads = LOADS_OF_EIGHT if group == "eight" else LOADS
+        for load in sorted(loads, key=lambda load: load.language):
             if is_measured(group, load):
                 mesh.compare(load, arguments.rounds)
         mesh.check_nodes()

@@ -1,13 +1,20 @@
-/* One of three programs that shuffle records among each other, and compare every byte.
+/* One of several programs that shuffle records among each other, and compare every byte.
  *
  *     mesh SELF BYTES RECORDS ROUNDS NODE_PID
  *
- * In a round, each program sends RECORDS to both others, and awaits their barriers. If RECORDS is
- * 0, a round is a request from program 1 and the reply of program 2. A third as many rounds warm
- * up. The output is the elapsed time, and the processor time of this program and its node, in
- * seconds. */
+ * In a round, each program sends RECORDS to every other one, and awaits their barriers. If RECORDS
+ * is 0, a round is a request from program 1 and the reply of program 2. If $RECEIVING_THREAD is set
+ * too, program 1 receives only on a second thread, for which its main thread waits. A third as many
+ * rounds warm up.
+ *
+ * The output is the elapsed time, and the processor time of this program and its node, in seconds.
+ * They are followed by the number of records received, including those of the warm-up, and by how
+ * many of those the second thread has received. */
 #define _POSIX_C_SOURCE 200809L
 
+#include <inttypes.h>
+#include <pthread.h>
+#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,6 +32,15 @@ static unsigned char record[RECORD_MAX_BYTES];
 static uint64_t sent[PROGRAMS + 1];
 static uint64_t received[PROGRAMS + 1];
 static uint64_t barriers[PROGRAMS + 1];
+
+/* While the receiving thread runs, only it uses `received` and the barriers of other programs. */
+static struct {
+    bool is_used;
+    pthread_t thread;
+    sem_t arrivals; /* It is posted for each reply, and for each complete set of barriers. */
+    unsigned rounds;
+    uint64_t replies;
+} receiver;
 
 void mesh_require(bool condition, const char *otherwise)
 {
@@ -71,6 +87,52 @@ static void send_record(unsigned to)
     transport_send(to, record, record_bytes);
 }
 
+static void receive_barriers(uint64_t count)
+{
+    for (unsigned other = 1; other <= PROGRAMS; other++) {
+        while (other != self && barriers[other] < count) {
+            transport_receive(true);
+        }
+    }
+}
+
+static void receive_replies(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        while (received[2] == receiver.replies) {
+            transport_receive(true);
+        }
+        receiver.replies++;
+        (void)sem_post(&receiver.arrivals);
+    }
+}
+
+/* The receiving thread follows the main thread through the warm-up and the measured rounds. */
+static void *run_receiver(void *unused)
+{
+    receive_replies(receiver.rounds / 3);
+    receive_barriers(1);
+    (void)sem_post(&receiver.arrivals);
+    receive_replies(receiver.rounds);
+    receive_barriers(2);
+    (void)sem_post(&receiver.arrivals);
+    return unused;
+}
+
+static void start_receiver(unsigned rounds)
+{
+    receiver.is_used = true;
+    receiver.rounds = rounds;
+    mesh_require(sem_init(&receiver.arrivals, 0, 0) == 0, "cannot create a semaphore");
+    mesh_require(pthread_create(&receiver.thread, NULL, run_receiver, NULL) == 0,
+            "cannot start the receiving thread");
+}
+
+static void await_receiver(void)
+{
+    mesh_require(sem_wait(&receiver.arrivals) == 0, "cannot wait for the receiving thread");
+}
+
 static void meet(void)
 {
     barriers[self]++;
@@ -79,10 +141,10 @@ static void meet(void)
             transport_send_barrier(other, (struct stamp){self, sent[other]});
         }
     }
-    for (unsigned other = 1; other <= PROGRAMS; other++) {
-        while (barriers[other] < barriers[self]) {
-            transport_receive(true);
-        }
+    if (receiver.is_used) {
+        await_receiver();
+    } else {
+        receive_barriers(barriers[self]);
     }
 }
 
@@ -91,8 +153,9 @@ static void shuffle(unsigned records)
     size_t burst = 0;
 
     for (unsigned i = 0; i < records; i++) {
-        send_record(self % PROGRAMS + 1);
-        send_record((self + 1) % PROGRAMS + 1);
+        for (unsigned step = 0; step < PROGRAMS - 1; step++) {
+            send_record((self + step) % PROGRAMS + 1);
+        }
         burst += record_bytes;
         if (burst >= BURST_BYTES) {
             burst = 0;
@@ -104,7 +167,10 @@ static void shuffle(unsigned records)
 
 static void make_round_trip(void)
 {
-    if (self == 1) {
+    if (receiver.is_used) {
+        send_record(2);
+        await_receiver();
+    } else if (self == 1) {
         send_record(2);
         while (received[2] < sent[2]) {
             transport_receive(true);
@@ -148,24 +214,46 @@ static double processor_seconds(unsigned node_pid)
     return seconds_of(CLOCK_PROCESS_CPUTIME_ID) + seconds_of(node);
 }
 
+static uint64_t records_received(void)
+{
+    uint64_t total = 0;
+
+    for (unsigned other = 1; other <= PROGRAMS; other++) {
+        total += received[other];
+    }
+    return total;
+}
+
 int main(int count, char **arguments)
 {
+    unsigned records;
+    unsigned rounds;
     double began;
     double used;
 
     mesh_require(count == 6, "usage: mesh SELF BYTES RECORDS ROUNDS NODE_PID");
     self = number_of(arguments[1]);
     record_bytes = number_of(arguments[2]);
+    records = number_of(arguments[3]);
+    rounds = number_of(arguments[4]);
+    mesh_require(self >= 1 && self <= PROGRAMS, "the mesh has no program with this number");
     for (size_t i = 0; i < sizeof(record); i++) {
         record[i] = (unsigned char)(i % 251);
     }
     transport_open(self);
-    run(number_of(arguments[3]), number_of(arguments[4]) / 3);
+    if (self == 1 && records == 0 && getenv("RECEIVING_THREAD") != NULL) {
+        start_receiver(rounds);
+    }
+    run(records, rounds / 3);
     began = seconds_of(CLOCK_MONOTONIC);
     used = processor_seconds(number_of(arguments[5]));
-    run(number_of(arguments[3]), number_of(arguments[4]));
-    printf("%f %f\n", seconds_of(CLOCK_MONOTONIC) - began,
+    run(records, rounds);
+    printf("%f %f ", seconds_of(CLOCK_MONOTONIC) - began,
             processor_seconds(number_of(arguments[5])) - used);
+    if (receiver.is_used) {
+        mesh_require(pthread_join(receiver.thread, NULL) == 0, "cannot join the receiving thread");
+    }
+    printf("%" PRIu64 " %" PRIu64 "\n", records_received(), receiver.replies);
     transport_close();
     return 0;
 }

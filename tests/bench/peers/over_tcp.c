@@ -13,6 +13,8 @@ enum {
     BATCH_BYTES = 256 << 10,
 };
 
+_Static_assert(INPUTS == 2, "await_events polls exactly two inputs");
+
 struct connection {
     int fd;
     size_t size;

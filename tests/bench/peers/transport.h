@@ -5,8 +5,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The size of the mesh is chosen when it is compiled. */
+#ifndef PROGRAMS
+#define PROGRAMS 3
+#endif
+
 enum {
-    PROGRAMS = 3,
     RECORD_MAX_BYTES = 1 << 20,
 };
 
