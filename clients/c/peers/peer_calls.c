@@ -487,6 +487,9 @@ int peer_calls_begin(struct peer_handle *h, struct peer_call *call)
     }
     call->last_number = h->sources.last_number;
     call->earlier_receives = h->sink.inbox.receives;
+    if (call->kind == PEER_CALL_SEND) {
+        h->sources.is_receiver_sending = h->receiver == call->thread;
+    }
     for (size_t i = 0; i < call->sends_count; i++) {
         call->sends[i].outcome = &call->outcome;
         call->sends[i].result = WEFT_AGAIN;

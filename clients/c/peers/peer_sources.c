@@ -21,6 +21,9 @@ enum {
     READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
     IDLE_MS = 2, /* A record is written at once if its stream has been idle for this long. */
+    /* The longest burst of requests that is written record by record. Without a receiving thread,
+     * the limit is 1, because the program's next receive writes the whole burst at once. */
+    BURST_RECORDS_MAX = 16,
     /* A source that has been unused for this long stops waiting for an absent peer. */
     UNUSED_MS = 5000,
     /* How long an unused source remembers that its peer is absent. */
@@ -256,6 +259,7 @@ static void perform(struct peer_sources *pool, struct peer_source *s, enum peer_
     peer_socket_close(&s->socket);
     peer_area_close(&s->area);
     s->packer = (struct packer){.frame = NULL};
+    s->burst = (struct peer_burst){0};
 }
 
 static void on_disconnect(struct peer_sources *pool, struct peer_source *s)
@@ -342,6 +346,26 @@ static size_t envelope_bytes(enum shuffle_envelope_kind kind, struct bytes conte
     return SHUFFLE_ENVELOPE_HEAD_BYTES;
 }
 
+/* Returns true if the record that was just packed is probably a request or a reply, which somebody
+ * awaits. A *burst* is what the program sends to one peer between two messages that it receives. If
+ * the previous burst was short, this one is expected to be as long, and is not buffered. */
+static bool is_awaited(const struct peer_sources *pool, struct peer_source *s)
+{
+    uint64_t prompts = pool->inbox->taken_records + pool->process_wakeups;
+    uint64_t earlier_records = s->packer.records - 1;
+
+    if (s->burst.prompts != prompts) {
+        s->burst = (struct peer_burst){.prompts = prompts,
+                .first_record = earlier_records,
+                .expected_records = earlier_records - s->burst.first_record};
+    }
+    if (s->burst.expected_records > (pool->is_receiver_sending ? 1 : BURST_RECORDS_MAX)) {
+        return false;
+    }
+    return earlier_records - s->burst.first_record < s->burst.expected_records &&
+           pool->inbox->queued_frames == 0;
+}
+
 /* Begins a new frame with the message. Returns false if there is no memory. */
 static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_envelope_kind kind,
         struct bytes content)
@@ -372,12 +396,13 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
         return true;
     }
     writer_put(&w, content);
-    if (kind == SHUFFLE_ENVELOPE_BARRIER || s->used_ms >= s->written_ms + IDLE_MS ||
+    if (is_awaited(pool, s) || kind == SHUFFLE_ENVELOPE_BARRIER ||
+            s->used_ms >= s->written_ms + IDLE_MS ||
             s->unwritten_bytes + content.size >= QUEUE_BYTES) {
         write_source(pool, s);
-    } else {
-        pool->has_unsent = true;
+        return true;
     }
+    pool->has_unsent = true;
     return true;
 }
 

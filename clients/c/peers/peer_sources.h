@@ -40,6 +40,13 @@ struct peer_send {
     struct peer_send *next;
 };
 
+/* The records that the program has sent to one peer since it last received a message. */
+struct peer_burst {
+    uint64_t prompts; /* A number that changes whenever the program receives a message. */
+    uint64_t first_record;
+    uint64_t expected_records; /* The length of the previous burst. */
+};
+
 struct peer_source {
     uint64_t node;
     struct peer_socket socket;
@@ -47,6 +54,7 @@ struct peer_source {
     /* Packs records into the current (*open*) frame, in `area` or in the socket's output buffer. */
     struct packer packer;
     size_t unwritten_bytes; /* The size of the frames that were closed since the latest write. */
+    struct peer_burst burst;
     struct peer_send *line;
     uint64_t number; /* The sequence number of this source's connection within the pool. */
     uint64_t used_ms; /* When a send last went through peer_sources_send(). */
@@ -67,6 +75,10 @@ struct peer_sources {
     uint64_t written_bytes;
     uint64_t polled_ms; /* The last time that all sources were checked for input. */
     uint64_t changes; /* Increases whenever a blocked call should try again. */
+    /* How often a message has woken a receive of any handle in this process. A reply may arrive in
+     * another stage than that of its request. */
+    uint64_t process_wakeups;
+    bool is_receiver_sending; /* The latest send came from the thread that received last. */
     bool ignores_pace; /* Pacing limits are ignored until the program's next receive. */
     bool may_share; /* The node supports shared memory. */
     bool has_unsent; /* A source may have bytes in its buffer. */

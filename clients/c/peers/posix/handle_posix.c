@@ -173,11 +173,12 @@ static void visit_handle(struct weft_peers *other, const struct peer_call *call)
     }
 }
 
-static void sleep_call(struct weft_peers *p, const struct peer_call *call)
+static int sleep_and_resume(struct weft_peers *p, struct peer_call *call)
 {
     struct sleeper *s = call->outcome.sleeper;
     uint64_t visit_ms = siblings_visit(&p->sibling, call, visit_handle);
     uint64_t until_ms = MIN(call->outcome.retry_ms, visit_ms);
+    int rc;
 
     background_notify(&p->background);
     announce_changes(p);
@@ -188,6 +189,11 @@ static void sleep_call(struct weft_peers *p, const struct peer_call *call)
         (void)sharing_wait(&p->sharing, (struct weft_poll){p->sockets.fd, POLLIN}, until_ms);
     }
     s->is_sleeping = false;
+    rc = peer_calls_resume(&p->core, call);
+    if (rc == WEFT_OK && call->kind == PEER_CALL_RECEIVE) {
+        siblings_note_wakeup();
+    }
+    return rc;
 }
 
 int handle_run(struct weft_peers *p, struct peer_call *call)
@@ -200,10 +206,10 @@ int handle_run(struct weft_peers *p, struct peer_call *call)
     call->outcome.wake = wake_call;
     call->outcome.sleeper = &sleeper;
     siblings_note_call(&p->sibling, call->thread, false);
+    p->core.sources.process_wakeups = siblings_wakeups();
     rc = peer_calls_begin(&p->core, call);
     while (rc == PEER_CALL_SLEEPS) {
-        sleep_call(p, call);
-        rc = peer_calls_resume(&p->core, call);
+        rc = sleep_and_resume(p, call);
     }
     call->outcome.sleeper = NULL;
     if (rc != WEFT_OK) {

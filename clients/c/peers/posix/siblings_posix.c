@@ -12,6 +12,7 @@ static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct sibling *list;
 static atomic_size_t list_length;
 static uint64_t process;
+static atomic_uint_fast64_t wakeups;
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
 
 static void choose_process(void)
@@ -47,6 +48,18 @@ uint64_t siblings_process(void)
 {
     ensure_registry();
     return process;
+}
+
+void siblings_note_wakeup(void)
+{
+    if (list_length > 1) {
+        (void)atomic_fetch_add_explicit(&wakeups, 1, memory_order_relaxed);
+    }
+}
+
+uint64_t siblings_wakeups(void)
+{
+    return atomic_load_explicit(&wakeups, memory_order_relaxed);
 }
 
 void siblings_add(struct sibling *s)

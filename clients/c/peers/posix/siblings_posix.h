@@ -24,6 +24,11 @@ struct sibling {
  * has a process 1. */
 uint64_t siblings_process(void);
 
+/* These count the receives that have slept and then returned a message. A process with only one
+ * handle does not count them. */
+void siblings_note_wakeup(void);
+uint64_t siblings_wakeups(void);
+
 /* These register and unregister a handle. The caller must not hold the handle's lock. */
 void siblings_add(struct sibling *s);
 void siblings_remove(struct sibling *s);

@@ -335,3 +335,47 @@ HANDLE_TEST(invalid_stage_or_option_fails_the_handle_with_its_cause)
         assert_non_null(strstr(err.text, causes[i]));
     }
 }
+
+/* --- requests --- */
+
+/* Sends a burst from that thread, and returns how many frames were written at once. The reply then
+ * arrives in thread 1. No time passes. */
+static size_t request(uintptr_t thread, int records)
+{
+    size_t written;
+
+    for (int i = 0; i < records; i++) {
+        struct peer_send send = {.node = 2, .content = BYTES("request")};
+
+        if (!peer_handle_append(&h, thread, 2, send.content)) {
+            assert_int_equal(run((struct peer_call){.kind = PEER_CALL_SEND,
+                                     .thread = thread,
+                                     .sends = &send,
+                                     .sends_count = 1}),
+                    WEFT_OK);
+        }
+    }
+    written = count_written(2, SHUFFLE_TAG_DATA);
+    deliver(2, BYTES("reply"));
+    expect(WEFT_MESSAGE_RECORD, 2, BYTES("reply"));
+    (void)count_written(2, SHUFFLE_TAG_DATA);
+    return written;
+}
+
+TEST(short_bursts_are_written_at_once_and_long_ones_are_buffered)
+{
+    static const struct {
+        uintptr_t thread;
+        int records;
+        size_t written;
+    } rows[] = {{1, 1, 1}, {1, 3, 0}, {2, 1, 1}, {2, 3, 3}, {2, 100, 0}};
+
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
+        attach(0);
+        start_stream(2);
+        (void)request(rows[i].thread, rows[i].records);
+        (void)request(rows[i].thread, rows[i].records);
+        assert_int_equal(request(rows[i].thread, rows[i].records), rows[i].written);
+        fake_node_close(&node, &h);
+    }
+}
