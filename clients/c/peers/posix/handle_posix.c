@@ -165,12 +165,17 @@ static void sleep_in_queue(struct weft_peers *p, struct sleeper *s, uint64_t unt
     (void)pthread_cond_destroy(&condition);
 }
 
-static void visit_handle(struct weft_peers *other, const struct peer_call *call)
+static void visit_handle(struct weft_peers *other, const struct peer_call *call, bool is_same_stage)
 {
-    if (pthread_mutex_trylock(&other->mutex) == 0) {
-        peer_calls_visit(&other->core, call);
-        (void)handle_unlock(other, WEFT_OK);
+    if (pthread_mutex_trylock(&other->mutex) != 0) {
+        return;
     }
+    if (is_same_stage) {
+        (void)peer_calls_fill_inbox(&other->core);
+    } else {
+        peer_calls_visit(&other->core, call);
+    }
+    (void)handle_unlock(other, WEFT_OK);
 }
 
 static int sleep_and_resume(struct weft_peers *p, struct peer_call *call)

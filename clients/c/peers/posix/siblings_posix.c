@@ -80,17 +80,20 @@ void siblings_remove(struct sibling *s)
     (void)pthread_mutex_unlock(&list_mutex);
 }
 
-/* True if `thread` should serve `other` while it is blocked on `s`. A handle of the same stage is
- * skipped, because it is a separate peer, and serving it would remove its back-pressure on `s`. */
-static bool must_visit(const struct sibling *s, const struct sibling *other, uintptr_t thread)
+/* True if the thread of `call` should serve `other` while it is blocked on `s`. A handle of the
+ * same stage is a separate peer, whose back-pressure on `s` must remain. Only a flush serves it,
+ * because a flush waits until that very peer has received the messages. */
+static bool must_visit(
+        const struct sibling *s, const struct sibling *other, const struct peer_call *call)
 {
-    bool is_own = other->owner == thread || (!other->is_read && other->owner == s->opener);
+    bool is_own = other->owner == call->thread || (!other->is_read && other->owner == s->opener);
 
-    return is_own && strcmp(s->stage, other->stage) != 0;
+    return other != s && is_own &&
+           (call->kind == PEER_CALL_FLUSH || strcmp(s->stage, other->stage) != 0);
 }
 
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
-        void (*visit)(struct weft_peers *other, const struct peer_call *call))
+        void (*visit)(struct weft_peers *other, const struct peer_call *call, bool is_same_stage))
 {
     static _Thread_local uint64_t due_ms;
     uint64_t next_ms = UINT64_MAX;
@@ -104,8 +107,8 @@ uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
     due_ms = client_now_ms() + PEER_VISIT_MS;
     (void)pthread_mutex_lock(&list_mutex);
     for (const struct sibling *other = list; other != NULL; other = other->next) {
-        if (must_visit(s, other, call->thread)) {
-            visit(other->handle, call);
+        if (must_visit(s, other, call)) {
+            visit(other->handle, call, strcmp(s->stage, other->stage) == 0);
             next_ms = due_ms;
         }
     }

@@ -45,11 +45,11 @@ static inline void siblings_note_call(struct sibling *s, uintptr_t thread, bool 
     }
 }
 
-/* Calls `visit` for this thread's other handles, except any in the same stage, at most once per
- * PEER_VISIT_MS. Returns when the next visit is due, or UINT64_MAX if none is needed. The caller
- * holds the lock of `s`, so `visit` must use trylock on the other handle to avoid deadlock. */
+/* Calls `visit` for this thread's other handles, at most once per PEER_VISIT_MS. Only a flush
+ * visits those of the same stage. Returns when the next visit is due, or UINT64_MAX if none is
+ * needed. The caller holds the lock of `s`, so `visit` must use trylock on the other handle. */
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
-        void (*visit)(struct weft_peers *other, const struct peer_call *call));
+        void (*visit)(struct weft_peers *other, const struct peer_call *call, bool is_same_stage));
 
 /* Calls `visit` for every handle of the process, unless the list is locked. */
 void siblings_try_each(void (*visit)(struct weft_peers *handle));

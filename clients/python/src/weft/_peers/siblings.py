@@ -6,7 +6,7 @@ from __future__ import annotations
 import math
 import threading
 import weakref
-from typing import Any, Callable
+from typing import Any, Callable, NamedTuple
 
 VISIT_S = 0.1
 
@@ -36,12 +36,20 @@ def owner_for_task(task: object) -> Owner:
     return _owner_of(task, lambda found: bool(found.done()))
 
 
-class Sibling:
-    """One handle's entry in the registry. The first argument to `visit` is True if the blocked call
-    could be forwarding records received from this handle. The second is the time at which half of
-    that call's timeout has passed."""
+class Visit(NamedTuple):
+    """What a handle needs to know about the blocked call that serves it."""
 
-    def __init__(self, stage: str, visit: Callable[[bool, float], None]) -> None:
+    # False if both handles have the same stage, because the handle is then a separate peer whose
+    # back-pressure must remain.
+    may_lend: bool
+    may_forward: bool  # The call could be forwarding records received from the handle.
+    halfway_at: float  # When half of the call's timeout has passed.
+
+
+class Sibling:
+    """One handle's entry in the registry."""
+
+    def __init__(self, stage: str, visit: Callable[[Visit], None]) -> None:
         self.stage = stage
         self.opener = self.owner = _NOBODY
         self.is_read = False
@@ -56,9 +64,9 @@ class Sibling:
         if not self.is_read:
             self.owner = owner
 
-    def visit_others(self, owner: Owner, is_send: bool, halfway_at: float, now: float) -> float:
-        """Serves the sockets of the owner's handles that belong to other stages. Returns when the
-        blocked call should wake up to serve them again."""
+    def visit_others(self, owner: Owner, kind: str, halfway_at: float, now: float) -> float:
+        """Serves the sockets of the owner's other handles. Only a flush serves those of the same
+        stage. Returns when the blocked call should wake up to serve them again."""
         if len(_visits) < 2:
             return math.inf
         if now < owner.visit_at:
@@ -66,13 +74,16 @@ class Sibling:
         owner.visit_at, next_at = now + VISIT_S, math.inf
         for other, visit in _visits.copy().items():
             is_own = other.owner is owner or (not other.is_read and other.owner is self.opener)
+            is_other_stage = other.stage != self.stage
+            if other is self or not (is_other_stage or kind == "flush"):
+                continue
             # Also serve handles whose owner has ended. That is common, because asyncio.wait_for()
             # and gather() run each call in a short-lived task.
-            if other.stage != self.stage and (is_own or other.owner.has_ended()):
-                visit(is_send or not is_own, halfway_at)
+            if is_own or other.owner.has_ended():
+                visit(Visit(is_other_stage, kind == "send" or not is_own, halfway_at))
                 next_at = owner.visit_at
         return next_at
 
 
 _NOBODY = Owner(lambda: False)
-_visits: dict[Sibling, Callable[[bool, float], None]] = {}
+_visits: dict[Sibling, Callable[[Visit], None]] = {}

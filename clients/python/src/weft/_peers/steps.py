@@ -29,7 +29,7 @@ from .._streams.link import fork_flag, left_to_parent
 from .._streams.steps import LINGER_S, PAUSE_S, QUEUE_BYTES
 from .inbox import INBOX_BYTES
 from .protocol import UNUSED_S, PeerCore, PeerStream
-from .siblings import Sibling
+from .siblings import Sibling, Visit
 from .sockets import READS_MAX, SWEEP_S, PeerSockets
 from .waits import Call, Caller, PeerWaits, Wait, Waits
 
@@ -226,13 +226,13 @@ class PeerSteps:
         if until is None:
             return None
         now = time.monotonic()
-        visit_at = self._sibling.visit_others(call.caller.owner, call.kind == "send",
+        visit_at = self._sibling.visit_others(call.caller.owner, call.kind,
                                               call.halfway_at, now)
         return max(min(until, visit_at) - now, 0)
 
-    def _visit(self, may_forward: bool, halfway_at: float) -> None:
+    def _visit(self, visit: Visit) -> None:
         if not (self.is_closed or self._lock.is_owned()):
-            self._locked(lambda waits: waits.visit(may_forward, halfway_at), self._waits)
+            self._locked(lambda waits: waits.visit(visit), self._waits)
 
     def _step(self, call: Call) -> Optional[float]:
         waits = self._waits
@@ -580,7 +580,8 @@ class PeerSteps:
         self._slept_at = now = time.monotonic()
         while now < until:
             self.inbox.was_emptied = True
-            self._sibling.visit_others(caller.owner, False, (self._slept_at + deadline) / 2, now)
+            halfway_at = (self._slept_at + deadline) / 2
+            self._sibling.visit_others(caller.owner, "receive", halfway_at, now)
             if self._locked(self._fill_from, self._sockets.epoll.poll(until - now, 16)):
                 return True
             now = time.monotonic()

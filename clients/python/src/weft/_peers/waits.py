@@ -15,7 +15,7 @@ from .._streams.blocking import deadline_of
 from .flow import Facts, Plan, count_postponed_loans, make_plan, plan_visit_loan
 from .inbox import INBOX_BYTES
 from .protocol import PACE_S, PeerCore, PeerStream
-from .siblings import Owner
+from .siblings import Owner, Visit
 from .sockets import READS_MAX, AnyStream, PeerSockets
 
 Kind = Literal["list", "send", "flush", "receive"]
@@ -217,7 +217,7 @@ class PeerWaits:
             queued_bytes=max(inbox.queued_bytes - self._visited_bytes, 0))
         return make_plan(self._add_alignment(awaited, facts) if inbox.aligns else facts)
 
-    def visit(self, may_forward: bool, halfway_at: float) -> None:
+    def visit(self, visit: Visit) -> None:
         """Serves this handle's sockets, and gives its senders credit for unread messages. A thread
         calls this while it waits on another handle. See peer_calls_visit() in peer_calls.h."""
         if not self.core.has_credit:
@@ -225,10 +225,12 @@ class PeerWaits:
         inbox, queued_bytes = self.core.inbox, self.core.inbox.queued_bytes
         self.sockets.advance(READS_MAX)
         self._visited_bytes += inbox.queued_bytes - queued_bytes
+        if not visit.may_lend:
+            return
         self.core.is_neglected = inbox.is_full
         if not inbox.is_full:
             self.release_senders(self.sockets.served_at)
-            self._lend_during_visit(may_forward and inbox.is_working, halfway_at)
+            self._lend_during_visit(visit.may_forward and inbox.is_working, visit.halfway_at)
 
     def _lend_during_visit(self, is_forwarding: bool, halfway_at: float) -> None:
         inbox, now = self.core.inbox, self.sockets.served_at
