@@ -30,11 +30,12 @@ uint64_t client_now_ms(void)
 
 int client_remaining_ms(uint64_t deadline_ms)
 {
-    uint64_t now_ms = client_now_ms();
+    uint64_t now_ms;
 
     if (deadline_ms == UINT64_MAX) {
         return -1;
     }
+    now_ms = client_now_ms();
     if (deadline_ms <= now_ms) {
         return 0;
     }

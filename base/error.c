@@ -1,5 +1,6 @@
 #include "base/error.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -14,6 +15,18 @@ int error_set(struct error *err, int code, const char *format, ...)
     (void)vsnprintf(err->text, sizeof(err->text), format, args);
     va_end(args);
     err->system_error = 0;
+    return code;
+}
+
+int error_set_text(struct error *err, int code, const char *text)
+{
+    size_t size = strlen(text) + 1;
+
+    assert(size <= sizeof(err->text));
+    if (err != NULL) {
+        memcpy(err->text, text, size);
+        err->system_error = 0;
+    }
     return code;
 }
 

@@ -34,3 +34,6 @@ int error_set_system(struct error *err, int code, int system_error, const char *
  * `code`. */
 int error_prefix(struct error *err, int code, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
+
+/* Like error_set for a fixed text, which must fit. It is cheap enough to run for every message. */
+int error_set_text(struct error *err, int code, const char *text);

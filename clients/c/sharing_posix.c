@@ -36,26 +36,40 @@ bool sharing_wake_leader(struct sharing *sh)
     if (sh->leader_events == 0) {
         return false;
     }
-    (void)send(sh->wake_fds[1], "", 1, MSG_NOSIGNAL);
+    if (!sh->is_woken) {
+        sh->is_woken = send(sh->wake_fds[1], "", 1, MSG_NOSIGNAL) == 1;
+    }
     return true;
+}
+
+void sharing_begin_lead(struct sharing *sh, short events)
+{
+    sh->leader_events = events;
+    (void)pthread_mutex_unlock(sh->mutex);
+}
+
+void sharing_end_lead(struct sharing *sh)
+{
+    char wakeup;
+
+    (void)pthread_mutex_lock(sh->mutex);
+    sh->leader_events = 0;
+    if (sh->is_woken) {
+        sh->is_woken = false;
+        (void)recv(sh->wake_fds[0], &wakeup, 1, 0);
+    }
+    /* The followers run only after the caller has released the lock. */
+    (void)pthread_cond_broadcast(&sh->leader_returned);
 }
 
 static enum sharing_result lead(struct sharing *sh, struct weft_poll what, int timeout_ms)
 {
     struct pollfd fds[] = {{what.fd, what.events, 0}, {sh->wake_fds[0], POLLIN, 0}};
-    char wakeups[256];
     int ready;
 
-    sh->leader_events = what.events;
-    (void)pthread_mutex_unlock(sh->mutex);
+    sharing_begin_lead(sh, what.events);
     ready = poll(fds, 2, timeout_ms);
-    (void)pthread_mutex_lock(sh->mutex);
-    sh->leader_events = 0;
-    if (fds[1].revents != 0) {
-        (void)recv(sh->wake_fds[0], wakeups, sizeof(wakeups), 0);
-    }
-    /* The followers run only after the caller has released the lock. */
-    (void)pthread_cond_broadcast(&sh->leader_returned);
+    sharing_end_lead(sh);
     return ready == 0 ? SHARING_TIMED_OUT : SHARING_LED;
 }
 

@@ -18,6 +18,7 @@ struct sharing {
     pthread_mutex_t *mutex; /* The owner's lock, or NULL if the socket is not shared. */
     pthread_cond_t leader_returned;
     int wake_fds[2]; /* A byte written to the second descriptor interrupts the leader's poll. */
+    bool is_woken; /* That byte has been written, and the leader has not read it yet. */
     short leader_events; /* The events that the leader polls for, or 0 if there is no leader. */
 };
 
@@ -36,6 +37,11 @@ void sharing_close(struct sharing *sh, bool is_inherited);
 
 /* Releases the lock while it waits for the events or for the leader. */
 enum sharing_result sharing_wait(struct sharing *sh, struct weft_poll what, uint64_t deadline_ms);
+
+/* A leader that does not wait in poll() calls these around its wait. They release and take the
+ * lock. The wait must end when the first of `wake_fds` is readable. */
+void sharing_begin_lead(struct sharing *sh, short events);
+void sharing_end_lead(struct sharing *sh);
 
 /* Interrupts the leader's poll. Returns false if there is no leader. */
 bool sharing_wake_leader(struct sharing *sh);

@@ -3,7 +3,6 @@
 #include "base/macros.h"
 
 enum {
-    EVENTS_MAX = 64,
     /* Enough reads to drain the most data that the node can send without an acknowledgement. */
     CATCH_UP_READS = 64,
     SERVE_INTERVAL_MS = 4, /* How often the sockets are served while the inbox has a backlog. */
@@ -111,11 +110,11 @@ uint64_t peer_handle_now_ms(const struct peer_handle *h)
 
 static size_t serve_sockets(struct peer_handle *h, bool includes_sink)
 {
-    uint64_t keys[EVENTS_MAX];
+    uint64_t keys[PEER_IO_POLL_MAX];
     size_t count;
 
     peer_sources_write(&h->sources);
-    count = h->sockets.io.poll(h->sockets.io.owner, keys, EVENTS_MAX);
+    count = h->sockets.io.poll(h->sockets.io.owner, keys, PEER_IO_POLL_MAX);
     for (size_t i = 0; i < count; i++) {
         if (keys[i] != 0) {
             peer_sources_advance(&h->sources, keys[i]);
@@ -162,7 +161,7 @@ bool peer_handle_advance(struct peer_handle *h)
     size_t count = serve_sockets(h, true);
 
     h->served_ms = peer_handle_now_ms(h);
-    if (count < EVENTS_MAX) {
+    if (count < PEER_IO_POLL_MAX) {
         h->sources.polled_ms = h->served_ms;
     }
     if (h->served_ms >= h->swept_ms + SWEEP_INTERVAL_MS) {
@@ -353,7 +352,7 @@ int peer_handle_explain_empty(struct peer_handle *h, struct error *err)
         rc = error_set(err, PEER_NODE_DOWN, "the local node is shutting down");
     }
     if (rc == WEFT_OK) {
-        return error_set(err, WEFT_AGAIN, "no message has arrived yet");
+        return error_set_text(err, WEFT_AGAIN, "no message has arrived yet");
     }
     return has_paused ? error_prefix(err, rc, "%s; ", paused) : rc;
 }

@@ -20,6 +20,10 @@ enum peer_failure {
 
 #define PEER_NO_MEMORY_TEXT "out of memory"
 
+enum {
+    PEER_IO_POLL_MAX = 64, /* The most connections that one poll reports. */
+};
+
 enum peer_io_event {
     PEER_IO_READABLE = 1,
     PEER_IO_WRITABLE = 2,

@@ -191,7 +191,7 @@ static int sleep_and_resume(struct weft_peers *p, struct peer_call *call)
     if (call->is_queued) {
         sleep_in_queue(p, s, until_ms);
     } else {
-        (void)sharing_wait(&p->sharing, (struct weft_poll){p->sockets.fd, POLLIN}, until_ms);
+        peer_epoll_wait(&p->sockets, &p->sharing, until_ms);
     }
     s->is_sleeping = false;
     rc = peer_calls_resume(&p->core, call);
@@ -247,7 +247,8 @@ static int prepare_waiting(struct weft_peers *p)
     p->loop_fd = epoll_create1(EPOLL_CLOEXEC);
     p->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
     if (p->sockets.fd < 0 || p->loop_fd < 0 || p->timer_fd < 0 || !add_to_loop(p, p->timer_fd) ||
-            !sharing_init(&p->sharing, &p->mutex)) {
+            !sharing_init(&p->sharing, &p->mutex) ||
+            !peer_epoll_add_waker(&p->sockets, &p->sharing)) {
         return error_set_system(&p->error, PEER_NO_MEMORY, errno, "cannot open the handle");
     }
     return 0;

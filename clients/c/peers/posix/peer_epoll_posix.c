@@ -1,17 +1,18 @@
 #include "clients/c/peers/posix/peer_epoll_posix.h"
 
+#include <assert.h>
 #include <errno.h>
+#include <poll.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "api/client_posix.h"
-#include "base/macros.h"
 #include "clients/c/weft.h"
 
-enum {
-    EVENTS_MAX = 64,
-};
+/* Every key could be the id of a node, so the waker is recognized by an event that is the same as
+ * EPOLLIN for a local socket, but that no connection asks for. */
+#define WAKER_EVENT EPOLLRDNORM
 
 static uint64_t read_clock_ms(void *owner)
 {
@@ -94,12 +95,13 @@ static ptrdiff_t read_socket(void *owner, struct peer_connection *c, uint8_t *to
 static uint8_t *map_area(void *owner, struct peer_connection *c, size_t bytes)
 {
     const struct peer_epoll *set = owner;
+    bool holds_messages = c->key == 0 && bytes >= SHUFFLE_SHARED_MIN_BYTES;
     uint8_t *memory;
 
     if (c->area_fd < 0) {
         return NULL;
     }
-    memory = peer_mapping_open(c->area_fd, bytes, c->key == 0 ? &set->pins : NULL);
+    memory = peer_mapping_open(c->area_fd, bytes, holds_messages ? &set->pins : NULL);
     (void)close(c->area_fd);
     c->area_fd = -1;
     return memory;
@@ -153,16 +155,55 @@ static void watch_socket(void *owner, const struct peer_connection *c, unsigned 
     (void)epoll_ctl(set->fd, EPOLL_CTL_MOD, c->fd, &event);
 }
 
+bool peer_epoll_add_waker(const struct peer_epoll *set, const struct sharing *sharing)
+{
+    struct epoll_event event = {.events = WAKER_EVENT};
+
+    return epoll_ctl(set->fd, EPOLL_CTL_ADD, sharing->wake_fds[0], &event) == 0;
+}
+
+static size_t wait_for_keys(const struct peer_epoll *set, uint64_t *keys, int timeout_ms)
+{
+    struct epoll_event events[PEER_IO_POLL_MAX + 1];
+    int count = epoll_wait(set->fd, events, PEER_IO_POLL_MAX + 1, timeout_ms);
+    size_t found = 0;
+
+    for (int i = 0; i < count && found < PEER_IO_POLL_MAX; i++) {
+        if ((events[i].events & WAKER_EVENT) == 0) {
+            keys[found++] = events[i].data.u64;
+        }
+    }
+    return found;
+}
+
+void peer_epoll_wait(struct peer_epoll *set, struct sharing *sharing, uint64_t until_ms)
+{
+    uint64_t keys[PEER_IO_POLL_MAX];
+    size_t count;
+
+    if (sharing->leader_events != 0) {
+        (void)sharing_wait(sharing, (struct weft_poll){set->fd, POLLIN}, until_ms);
+        return;
+    }
+    sharing_begin_lead(sharing, POLLIN);
+    count = wait_for_keys(set, keys, client_remaining_ms(until_ms));
+    sharing_end_lead(sharing);
+    memcpy(set->ready, keys, count * sizeof(*keys));
+    set->ready_count = count;
+}
+
 static size_t poll_sockets(void *owner, uint64_t *keys, size_t capacity)
 {
-    const struct peer_epoll *set = owner;
-    struct epoll_event events[EVENTS_MAX];
-    int count = epoll_wait(set->fd, events, (int)MIN(capacity, EVENTS_MAX), 0);
+    struct peer_epoll *set = owner;
+    size_t count = set->ready_count;
 
-    for (int i = 0; i < count; i++) {
-        keys[i] = events[i].data.u64;
+    assert(capacity == PEER_IO_POLL_MAX);
+    if (count == 0) {
+        return wait_for_keys(set, keys, 0);
     }
-    return (size_t)MAX(count, 0);
+    set->ready_count = 0;
+    memcpy(keys, set->ready, count * sizeof(*keys));
+    return count;
 }
 
 struct peer_io peer_epoll_io(struct peer_epoll *set)
