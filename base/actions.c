@@ -89,7 +89,7 @@ void *actions_push(struct actions *q)
     if (q->count == q->capacity) {
         grow_queue(q);
     }
-    at = (q->head + q->count) % q->capacity;
+    at = (q->head + q->count) & (q->capacity - 1); /* The capacity is a power of two. */
     q->count++;
     return q->items + at * q->item_bytes;
 }
@@ -102,7 +102,7 @@ void *actions_pop(struct actions *q)
         return NULL;
     }
     item = q->items + q->head * q->item_bytes;
-    q->head = (q->head + 1) % q->capacity;
+    q->head = (q->head + 1) & (q->capacity - 1);
     q->count--;
     q->has_run_empty = q->count == 0;
     return item;

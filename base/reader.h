@@ -66,13 +66,10 @@ static inline uint64_t reader_u64be(struct reader *r)
 
 static inline uint64_t reader_u64le(struct reader *r)
 {
-    struct bytes b = reader_take(r, 8);
-    uint64_t value = 0;
+    struct reader halves = reader_of(reader_take(r, 8));
+    uint64_t low = reader_u32le(&halves);
 
-    for (size_t i = b.size; i > 0; i--) {
-        value = value << 8 | b.data[i - 1];
-    }
-    return value;
+    return low | (uint64_t)reader_u32le(&halves) << 32;
 }
 
 /* Read a length (u16 LE or u8) followed by that many bytes, which are borrowed from the input. */

@@ -96,3 +96,9 @@ void local_uv_check(struct local_uv *self);
 /* Removes the path if it still belongs to this node, and closes all handles. It may be called
  * twice. Client connections stay open until the process exits. */
 void local_uv_close(struct local_uv *self);
+
+/* Returns true if local_uv_flush has anything to write. */
+static inline bool local_uv_has_output(const struct local_uv *self)
+{
+    return self->dirty != NULL;
+}

@@ -134,15 +134,21 @@ static void perform_action(struct process *p, const struct node_action *action)
     }
 }
 
-uint64_t process_suspended_us(uint64_t now_us)
+/* Returns the time since the machine started, including any suspension, or 0 if it is unknown. */
+static uint64_t read_boot_clock_us(void)
 {
     struct timespec t;
-    uint64_t since_boot_us;
 
     if (clock_gettime(CLOCK_BOOTTIME, &t) != 0) {
         return 0;
     }
-    since_boot_us = (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+uint64_t process_suspended_us(uint64_t now_us)
+{
+    uint64_t since_boot_us = read_boot_clock_us();
+
     return since_boot_us > now_us ? since_boot_us - now_us : 0;
 }
 
@@ -158,31 +164,48 @@ static void report_suspension(struct process *p, uint64_t now_us)
 
 /* Passes the current time to the node. The time in microseconds is capped at the loop's current
  * millisecond, so that it is never ahead of the time that the next events carry. */
-static void update_clock(struct process *p)
+static uint64_t read_all_clocks(struct process *p)
 {
-    uint64_t latest_us;
     uint64_t now_us;
 
     uv_update_time(&p->loop);
-    latest_us = uv_now(&p->loop) * 1000 + 999;
+    p->clock_ms = uv_now(&p->loop);
     now_us = uv_hrtime() / 1000;
+    report_suspension(p, now_us);
+    node_clock(&p->node, MIN(now_us, p->clock_ms * 1000 + 999));
+    return now_us;
+}
+
+/* Within a millisecond, one clock is enough, because it would show a pause or a suspension. */
+static void update_clock(struct process *p)
+{
+    uint64_t now_us = read_boot_clock_us() - p->suspended_us;
+
+    if (now_us / 1000 == p->clock_ms && uv_now(&p->loop) == p->clock_ms) {
+        node_set_clock(&p->node, MAX(now_us, p->node.clock_us));
+    } else {
+        now_us = read_all_clocks(p);
+    }
     if (p->turn_began_us == 0) {
         p->turn_began_us = now_us;
     }
-    report_suspension(p, now_us);
-    node_clock(&p->node, now_us < latest_us ? now_us : latest_us);
+}
+
+static void perform_actions(struct process *p)
+{
+    struct node_action action;
+
+    while (p->phase == RUNNING && node_next(&p->node, &action)) {
+        perform_action(p, &action);
+    }
 }
 
 void process_drain(struct process *p)
 {
-    struct node_action action;
-
     if (p->phase == RUNNING) {
         update_clock(p);
     }
-    while (p->phase == RUNNING && node_next(&p->node, &action)) {
-        perform_action(p, &action);
-    }
+    perform_actions(p);
 }
 
 /* --- turns of the loop --- */
@@ -262,6 +285,10 @@ static void arm_deadline(struct process *p)
         uv_timer_stop(&p->deadline);
         return;
     }
+    if (deadline_ms > now_ms && uv_is_active((uv_handle_t *)&p->deadline) &&
+            uv_timer_get_due_in(&p->deadline) == deadline_ms - now_ms) {
+        return;
+    }
     uv_timer_start(&p->deadline, on_deadline, deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
 }
 
@@ -271,12 +298,14 @@ void process_before_wait(uv_prepare_t *prepare)
 {
     struct process *p = prepare->data;
     struct node_loop_stats *loop = &p->node.loop;
+    uint64_t now_us;
     uint64_t turn_us;
 
     if (p->turn_began_us == 0) {
         return;
     }
-    turn_us = uv_hrtime() / 1000 - p->turn_began_us;
+    now_us = uv_hrtime() / 1000;
+    turn_us = now_us - MIN(p->turn_began_us, now_us); /* The two may come from different clocks. */
     p->turn_began_us = 0;
     p->turns_us += turn_us;
     loop->turns++;
@@ -306,9 +335,11 @@ void process_on_turn_end(uv_prepare_t *prepare)
     }
     update_clock(p);
     node_turn(&p->node, uv_now(&p->loop));
-    process_drain(p);
-    local_uv_flush(&p->local_uv);
-    process_drain(p);
+    perform_actions(p);
+    if (local_uv_has_output(&p->local_uv)) {
+        local_uv_flush(&p->local_uv);
+        perform_actions(p);
+    }
     if (p->phase == RUNNING) {
         seeds_uv_joined(&p->seeds, !node_is_alone(&p->node));
         arm_deadline(p);

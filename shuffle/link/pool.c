@@ -112,7 +112,7 @@ static void take_event(struct shuffle_pool *pool, struct shuffle_pool_action *ac
     const struct shuffle_pool_event *event = actions_pop(&pool->events);
 
     *action = event->action;
-    (void)snprintf(pool->text, sizeof(pool->text), "%s", event->text);
+    memcpy(pool->text, event->text, strlen(event->text) + 1);
     action->text = pool->text;
 }
 
@@ -123,6 +123,11 @@ static void wipe_input(struct shuffle_pool *pool)
         keyring_wipe(pool->decrypted, SHUFFLE_SECURE_BUFFER_BYTES);
     }
     pool->has_secret = false;
+}
+
+bool shuffle_pool_may_have_actions(const struct shuffle_pool *pool)
+{
+    return pool->events.count > 0 || pool->reading != 0 || pool->waiting != NULL;
 }
 
 bool shuffle_pool_next(struct shuffle_pool *pool, struct shuffle_pool_action *action)

@@ -327,6 +327,9 @@ bool shuffle_pool_has_output(const struct shuffle_pool *pool, uint32_t link);
 void shuffle_pool_tick(struct shuffle_pool *pool, uint64_t now_ms);
 bool shuffle_pool_next(struct shuffle_pool *pool, struct shuffle_pool_action *action);
 
+/* Returns false if shuffle_pool_next would certainly find nothing. */
+bool shuffle_pool_may_have_actions(const struct shuffle_pool *pool);
+
 /* Returns the unused part of `reserve_bytes`. */
 size_t shuffle_pool_idle_bytes(const struct shuffle_pool *pool);
 

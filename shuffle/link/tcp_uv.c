@@ -505,7 +505,9 @@ static void serve_pending(struct shuffle_tcp *self, bool is_new_turn)
         }
         conn = next;
     }
-    self->on_turn(self->owner);
+    if (shuffle_pool_may_have_actions(self->pool)) {
+        self->on_turn(self->owner);
+    }
 }
 
 static void on_before_poll(uv_prepare_t *prepare)
