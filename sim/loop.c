@@ -482,6 +482,7 @@ static void drain_one(struct world *w, struct world_node *n)
 
     if (!node_next(&n->core, &action)) {
         n->is_draining = false;
+        node_check_quiet(&n->core);
         world_check_node(w, n);
         return;
     }

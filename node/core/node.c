@@ -291,22 +291,26 @@ void node_clock(struct node *n, uint64_t now_us)
     node_set_clock(n, now_us);
     if (before_ms != 0 && n->now_ms > before_ms + PAUSED_MS &&
             n->now_ms - PAUSED_MS > node_deadline_ms(n)) {
+        node_end_quiet(n);
         shuffle_congestion_on_pause(&n->pool, n->now_ms);
         commit_on_pause(&n->commit, n->now_ms - before_ms);
     }
     gossip_update_clock(&n->gossip, n->now_ms);
     if (n->gossip.pause_ms != 0 && gossip_next(&n->gossip, &pause_event)) {
+        node_end_quiet(n);
         node_on_gossip(n, &pause_event);
     }
 }
 
 void node_suspended(struct node *n, uint64_t away_ms)
 {
+    node_end_quiet(n);
     gossip_paused(&n->gossip, away_ms);
 }
 
 void node_seeds(struct node *n, const struct addr *addrs, size_t count)
 {
+    node_end_quiet(n);
     gossip_seeds(&n->gossip, addrs, count);
     if (n->state == NODE_JOINING) {
         node_gossip_early(n, GOSSIP_AUDIENCE_ALL);
@@ -315,6 +319,7 @@ void node_seeds(struct node *n, const struct addr *addrs, size_t count)
 
 void node_set_has_seeds(struct node *n, bool has_seeds, bool has_unresolved_seeds)
 {
+    node_end_quiet(n);
     n->options.has_seeds = has_seeds;
     n->options.has_unresolved_seeds = has_unresolved_seeds;
 }
@@ -581,13 +586,10 @@ static uint64_t checkpoint_deadline_ms(const struct node *n)
     return deadline_us > UINT64_MAX - 999 ? UINT64_MAX : (deadline_us + 999) / 1000;
 }
 
-uint64_t node_deadline_ms(const struct node *n)
+uint64_t node_control_deadline_ms(const struct node *n)
 {
-    uint64_t cores = deadline_earlier(
-            deadline_earlier(gossip_deadline_ms(&n->gossip), checkpoint_deadline_ms(n)),
-            deadline_earlier(n->pool.deadline_ms, shuffle_streams_deadline_ms(&n->streams)));
+    uint64_t cores = deadline_earlier(gossip_deadline_ms(&n->gossip), checkpoint_deadline_ms(n));
 
-    cores = deadline_earlier(cores, n->groups.deadline_ms);
     cores = deadline_earlier(cores, placement_deadline_ms(&n->placement));
     cores = deadline_earlier(cores, node_commit_deadline_ms(n));
     cores = deadline_earlier(cores, node_gathering_deadline_ms(n));
@@ -595,8 +597,17 @@ uint64_t node_deadline_ms(const struct node *n)
     if (n->destinations.due_ms != 0) {
         cores = deadline_earlier(cores, n->destinations.due_ms);
     }
-    return deadline_earlier(
-            cores, deadline_earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
+    return deadline_earlier(cores, life_deadline_ms(n));
+}
+
+uint64_t node_deadline_ms(const struct node *n)
+{
+    uint64_t cores = n->quiet_until_ms != 0 ? n->quiet_until_ms : node_control_deadline_ms(n);
+
+    cores = deadline_earlier(cores, n->pool.deadline_ms);
+    cores = deadline_earlier(cores, shuffle_streams_deadline_ms(&n->streams));
+    cores = deadline_earlier(cores, n->groups.deadline_ms);
+    return deadline_earlier(cores, local_deadline_ms(&n->local));
 }
 
 bool node_next_exit(struct node *n, struct node_action *action)
@@ -617,6 +628,7 @@ void node_restart_join_timer(struct node *n)
 
 void node_set_shuffle_addr(struct node *n, const struct addr *advertised)
 {
+    node_end_quiet(n);
     n->shuffle_addr = *advertised;
     n->pool.listening = *advertised;
     node_reset_probes(n);

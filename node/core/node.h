@@ -124,3 +124,7 @@ void node_tick(struct node *n, uint64_t now_ms);
 uint64_t node_deadline_ms(const struct node *n);
 /* Produces the next action for the process to perform. Returns false if there is none. */
 bool node_next(struct node *n, struct node_action *action);
+
+/* Asserts that the cores which node_next has skipped had no action and no earlier deadline. The
+ * simulator calls this whenever node_next has returned false. */
+void node_check_quiet(struct node *n);

@@ -29,6 +29,9 @@ void node_restart_join_timer(struct node *n);
 /* Produces NODE_STOPPED once after node_finish. Returns false at any other time. */
 bool node_next_exit(struct node *n, struct node_action *action);
 
+/* Returns the earliest deadline of the control cores (node_next.c). */
+uint64_t node_control_deadline_ms(const struct node *n);
+
 /* Publishes the shuffle's address, the features that this node supports, and the epochs that
  * earlier generations may have acknowledged. Has no effect until the node listens. */
 void node_publish_shuffle(struct node *n);

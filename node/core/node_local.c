@@ -142,7 +142,11 @@ static void handle_client_frames(struct node *n, uint32_t client)
 
 void node_client_received(struct node *n, uint64_t now_ms, uint32_t client, struct bytes bytes)
 {
-    node_set_time(n, now_ms);
+    if (local_is_attached(n->local.clients[client].role)) {
+        node_set_time_for_records(n, now_ms);
+    } else {
+        node_set_time(n, now_ms);
+    }
     n->has_input = true;
     local_feed(&n->local, client, bytes);
     handle_client_frames(n, client);
@@ -226,7 +230,7 @@ void node_retry_clients(struct node *n)
 
 void node_turn(struct node *n, uint64_t now_ms)
 {
-    node_set_time(n, now_ms);
+    node_set_time_for_records(n, now_ms);
     n->has_input = false;
     shuffle_groups_flush(&n->groups, now_ms);
     shuffle_streams_flush(&n->streams, now_ms);

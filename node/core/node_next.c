@@ -17,8 +17,16 @@
  *
  * The order matters. A new generation is stored before anything is sent under it. A cut
  * counts the records that the streams have passed on. A node leaves after its last frame,
- * and stops after its last answer. */
+ * and stops after its last answer.
+ *
+ * Only the connections, the streams and the programs move records. The others are *control cores*,
+ * and asking them after every record would be a large part of its cost. Once they have all been
+ * found idle, the node is *quiet*, and skips them until their earliest deadline. Anything that is
+ * not known to move only records ends the quiet: an event through node_set_time, and an action
+ * through the lists in this file. */
 #include "node/core/node_internal.h"
+
+#include <assert.h>
 
 #include "base/macros.h"
 #include "node/core/encrypt.h"
@@ -27,7 +35,7 @@
 #include "node/core/trace.h"
 
 enum step {
-    QUIET,
+    IDLE,
     PASSED_ON, /* An action was passed to another core, which may now have actions of its own. */
     RETURNED, /* The process must perform `action`. */
 };
@@ -39,16 +47,33 @@ static bool has_room_to_log(const struct node *n)
     return n->own.count < NODE_QUEUED_ACTIONS_MAX / 2;
 }
 
+static bool pool_moves_only_records(const struct shuffle_pool_action *action)
+{
+    return action->type == SHUFFLE_POOL_WRITE ||
+           (action->type == SHUFFLE_POOL_FRAME && action->tag != SHUFFLE_TAG_CONTROL);
+}
+
+static bool streams_move_only_records(const struct shuffle_streams_action *action)
+{
+    return action->type == SHUFFLE_STREAMS_FRAME || action->type == SHUFFLE_STREAMS_BLOCK ||
+           action->type == SHUFFLE_STREAMS_CLIENT_FRAME ||
+           action->type == SHUFFLE_STREAMS_CLIENT_BLOCK ||
+           action->type == SHUFFLE_STREAMS_CLIENT_READ;
+}
+
 static enum step next_own(struct node *n, struct node_action *action)
 {
-    return node_next_own_action(n, action) ? RETURNED : QUIET;
+    return node_next_own_action(n, action) ? RETURNED : IDLE;
 }
 
 static enum step next_of_pool(struct node *n, struct node_action *action)
 {
-    enum step step = QUIET;
+    enum step step = IDLE;
 
     while (has_room_to_log(n) && shuffle_pool_next(&n->pool, &action->pool)) {
+        if (!pool_moves_only_records(&action->pool)) {
+            node_end_quiet(n);
+        }
         node_trace_connection(n, &action->pool);
         if (!node_perform_pool_action(n, &action->pool)) {
             action->type = NODE_POOL;
@@ -62,7 +87,7 @@ static enum step next_of_pool(struct node *n, struct node_action *action)
 static enum step next_of_gossip(struct node *n, struct node_action *action)
 {
     struct gossip_action event;
-    enum step step = QUIET;
+    enum step step = IDLE;
 
     if (node_next_token_answer(n, action)) {
         return RETURNED;
@@ -84,13 +109,16 @@ static enum step next_of_gossip(struct node *n, struct node_action *action)
 static enum step next_of_streams(struct node *n, struct node_action *action)
 {
     struct shuffle_streams_action next;
-    enum step step = QUIET;
+    enum step step = IDLE;
 
     (void)action;
     if (node_take_placement_changed(n)) {
         node_update_rotation(n);
     }
     while (shuffle_streams_next(&n->streams, &next)) {
+        if (!streams_move_only_records(&next)) {
+            node_end_quiet(n);
+        }
         node_perform_streams_action(n, &next);
         step = PASSED_ON;
     }
@@ -100,7 +128,7 @@ static enum step next_of_streams(struct node *n, struct node_action *action)
 static enum step next_of_placement(struct node *n, struct node_action *action)
 {
     (void)action;
-    return node_drain_placement(n) ? PASSED_ON : QUIET;
+    return node_drain_placement(n) ? PASSED_ON : IDLE;
 }
 
 static enum step next_of_commit(struct node *n, struct node_action *action)
@@ -109,7 +137,7 @@ static enum step next_of_commit(struct node *n, struct node_action *action)
 
     node_update_commit_eligibility(n);
     if (!commit_next(&n->commit, &next)) {
-        return QUIET;
+        return IDLE;
     }
     return node_perform_commit_action(n, &next, action) ? RETURNED : PASSED_ON;
 }
@@ -123,7 +151,7 @@ static enum step next_of_checkpoint(struct node *n, struct node_action *action)
     }
     if (!checkpoint_next(&n->checkpoint, &next)) {
         node_check_leader(n);
-        return QUIET;
+        return IDLE;
     }
     return node_perform_checkpoint_action(n, &next, action) ? RETURNED : PASSED_ON;
 }
@@ -131,13 +159,13 @@ static enum step next_of_checkpoint(struct node *n, struct node_action *action)
 static enum step next_of_life_cycle(struct node *n, struct node_action *action)
 {
     (void)action;
-    return node_advance(n) ? PASSED_ON : QUIET;
+    return node_advance(n) ? PASSED_ON : IDLE;
 }
 
 static enum step next_of_local(struct node *n, struct node_action *action)
 {
     if (!local_next_action(&n->local, &action->local)) {
-        return QUIET;
+        return IDLE;
     }
     action->type = NODE_LOCAL;
     if (action->local.type == LOCAL_CLOSE && action->local.unread_bytes > 0) {
@@ -147,6 +175,7 @@ static enum step next_of_local(struct node *n, struct node_action *action)
                 action->local.unread_bytes);
     }
     if (action->local.type == LOCAL_CLOSE) {
+        node_end_quiet(n);
         node_remove_client(n, action->local.client);
     }
     return RETURNED;
@@ -154,19 +183,20 @@ static enum step next_of_local(struct node *n, struct node_action *action)
 
 static enum step next_of_exit(struct node *n, struct node_action *action)
 {
-    return node_next_exit(n, action) ? RETURNED : QUIET;
+    return node_next_exit(n, action) ? RETURNED : IDLE;
 }
 
-bool node_next(struct node *n, struct node_action *action)
+static enum step (*const cores[])(struct node *, struct node_action *) = {next_own, next_of_pool,
+        next_of_gossip, next_of_streams, next_of_placement, next_of_commit, next_of_checkpoint,
+        next_of_life_cycle, next_of_local, next_of_exit};
+
+static bool next_of_any(struct node *n, struct node_action *action)
 {
-    static enum step (*const cores[])(struct node *, struct node_action *) = {next_own,
-            next_of_pool, next_of_gossip, next_of_streams, next_of_placement, next_of_commit,
-            next_of_checkpoint, next_of_life_cycle, next_of_local, next_of_exit};
     size_t i = 0;
 
     while (i < COUNT_OF(cores)) {
         switch (cores[i](n, action)) {
-        case QUIET:
+        case IDLE:
             i++;
             break;
         case PASSED_ON:
@@ -177,4 +207,55 @@ bool node_next(struct node *n, struct node_action *action)
         }
     }
     return false;
+}
+
+static bool is_quiet(const struct node *n)
+{
+    return n->now_ms < n->quiet_until_ms && n->own.count == 0;
+}
+
+/* Asks only the cores that move records. Returns PASSED_ON if all cores have to be asked. */
+static enum step next_while_quiet(struct node *n, struct node_action *action)
+{
+    while (is_quiet(n)) {
+        if (next_of_pool(n, action) == RETURNED) {
+            return RETURNED;
+        }
+        if (is_quiet(n) && next_of_streams(n, action) == IDLE) {
+            return next_of_local(n, action);
+        }
+    }
+    return PASSED_ON;
+}
+
+bool node_next(struct node *n, struct node_action *action)
+{
+    enum step step = next_while_quiet(n, action);
+
+    if (step != PASSED_ON) {
+        return step == RETURNED;
+    }
+    node_end_quiet(n);
+    if (next_of_any(n, action)) {
+        return true;
+    }
+    if (n->state == NODE_ACTIVE && !n->sinks_changed) {
+        node_begin_quiet(n, node_control_deadline_ms(n));
+    }
+    return false;
+}
+
+void node_check_quiet(struct node *n)
+{
+    struct node_action action;
+
+    if (n->quiet_until_ms == 0) {
+        return;
+    }
+    assert(node_control_deadline_ms(n) >= n->quiet_until_ms);
+    for (size_t i = 0; i < COUNT_OF(cores); i++) {
+        enum step step = cores[i](n, &action);
+
+        assert(step == IDLE);
+    }
 }

@@ -38,6 +38,22 @@ void node_request_stop(struct node *n)
 void node_set_time(struct node *n, uint64_t now_ms)
 {
     n->now_ms = now_ms;
+    node_end_quiet(n);
+}
+
+void node_set_time_for_records(struct node *n, uint64_t now_ms)
+{
+    n->now_ms = now_ms;
+}
+
+void node_begin_quiet(struct node *n, uint64_t until_ms)
+{
+    n->quiet_until_ms = until_ms;
+}
+
+void node_end_quiet(struct node *n)
+{
+    n->quiet_until_ms = 0;
 }
 
 void node_set_clock(struct node *n, uint64_t now_us)

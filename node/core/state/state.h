@@ -140,6 +140,8 @@ struct node {
     /* state/state.c */
     uint64_t now_ms; /* The time of the latest event. */
     uint64_t clock_us; /* The latest argument of node_clock, or 0. */
+    /* While the node is quiet (node_next.c), the deadline of its control cores. Otherwise 0. */
+    uint64_t quiet_until_ms;
     bool is_stopping; /* Shutdown was requested, but draining may not have begun yet. */
     uint64_t stop_ms; /* When shutdown was requested. */
     bool placement_changed; /* The placement of some stages may be out of date. */
@@ -243,8 +245,16 @@ uint64_t node_now_us(const struct node *n);
 /* Starts the shutdown that node.h describes. Further calls have no effect. */
 void node_request_stop(struct node *n);
 
-/* Records the time of the event that is being handled. */
+/* Every event begins with one of these two calls. The first ends the quiet (node_next.c). The
+ * second is for events that reach a control core only through actions of the pool or streams. */
 void node_set_time(struct node *n, uint64_t now_ms);
+void node_set_time_for_records(struct node *n, uint64_t now_ms);
+
+/* Notes that the control cores have nothing to do before that time. */
+void node_begin_quiet(struct node *n, uint64_t until_ms);
+
+/* Notes that a control core may have changed. Events that carry no time call this directly. */
+void node_end_quiet(struct node *n);
 
 /* Records the time in microseconds. It may advance `now_ms`, but never sets it back. */
 void node_set_clock(struct node *n, uint64_t now_us);
