@@ -22,6 +22,7 @@
 #include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/peers/leave.h"
+#include "shuffle/sources_sinks/ack_page.h"
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/open_accept.h"
 #include "shuffle/sources_sinks/open_send.h"
@@ -86,6 +87,7 @@ void shuffle_streams_init(
     *st = (struct shuffle_streams){.options = *options,
             .now_ms = now_ms,
             .deadline_ms = UINT64_MAX,
+            .acks_ms = UINT64_MAX,
             .turn_ms = UINT64_MAX,
             .scratch_capacity = SCRATCH_BYTES,
             .window_budget = {.max_bytes = SIZE_MAX},
@@ -165,6 +167,7 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
         shuffle_instream_set_header(in, mark->header);
         if (in->is_from_handle) {
             in->incarnation = mark->cut_id;
+            in->is_patient = (mark->flags & SHUFFLE_FLAG_PATIENT) != 0;
         } else if (mark->cut_id != 0) {
             in->exactly_once.first_epoch = mark->cut_id;
         }
@@ -323,6 +326,14 @@ static void deliver_to_self(struct shuffle_streams *st, const struct shuffle_str
 
 /* ---- turns and time ---- */
 
+static void send_postponed_acks(struct shuffle_streams *st)
+{
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        shuffle_ack_page_review(st, sink, true);
+    }
+    shuffle_instream_send_postponed(st);
+}
+
 static void drain_clients(struct shuffle_streams *st, bool is_grace_over)
 {
     struct shuffle_source *next_source;
@@ -346,6 +357,7 @@ void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t
     }
     st->drain_at_ms = until_ms;
     shuffle_streams_arm(st, st->drain_at_ms);
+    send_postponed_acks(st);
     drain_clients(st, false);
     shuffle_laminar_end(st, SHUFFLE_FAIL_DRAINING, "the node is shutting down");
 }
@@ -441,6 +453,9 @@ void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms)
 
     st->now_ms = now_ms;
     return_unused_credit(st);
+    if (now_ms >= st->acks_ms) {
+        send_postponed_acks(st);
+    }
     if (now_ms < st->deadline_ms) {
         if (now_ms >= st->turn_ms) {
             shuffle_streams_flush(st, now_ms);
@@ -463,7 +478,7 @@ void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms)
 
 uint64_t shuffle_streams_deadline_ms(const struct shuffle_streams *st)
 {
-    return MIN(st->deadline_ms, st->turn_ms);
+    return MIN(MIN(st->deadline_ms, st->turn_ms), st->acks_ms);
 }
 
 /* True if the action sends a frame from this node to itself. */

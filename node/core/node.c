@@ -129,6 +129,24 @@ static bool has_backlog(const void *node, uint32_t program)
     return local_has_backlog(&n->local, node_client_of(program));
 }
 
+static struct shuffle_ack_page *map_ack_page(const void *node, uint32_t program)
+{
+    const struct area_provider *provider = &((const struct node *)node)->local.areas.provider;
+
+    if (provider->map == NULL) {
+        return NULL;
+    }
+    return (void *)provider->map(
+            provider->owner, node_client_of(program), sizeof(struct shuffle_ack_page));
+}
+
+static void unmap_ack_page(const void *node, struct shuffle_ack_page *page)
+{
+    const struct node *n = node;
+
+    n->local.areas.provider.unmap((uint8_t *)page, sizeof(*page));
+}
+
 static struct shuffle_condition find_condition(const void *node, uint64_t peer)
 {
     const struct node *n = node;
@@ -167,6 +185,8 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     streams.unfinished = &n->commit.decided.unfinished;
     streams.find_job_title = node_find_job_title;
     streams.has_backlog = has_backlog;
+    streams.map_ack_page = map_ack_page;
+    streams.unmap_ack_page = unmap_ack_page;
     streams.owner = n;
     streams.conditions = (struct shuffle_conditions){find_condition, n};
     shuffle_streams_init(&n->streams, &streams, now_ms);

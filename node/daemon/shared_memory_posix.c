@@ -10,16 +10,18 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
+#include "shuffle/wire/area_frames.h"
 
 uint8_t *shared_memory_map(size_t bytes, int *fd)
 {
+    const char *name = bytes < SHUFFLE_SHARED_MIN_BYTES ? "weft-acks" : "weft-area";
     void *memory = MAP_FAILED;
     struct rlimit limit;
 
     if (getrlimit(RLIMIT_FSIZE, &limit) != 0 || limit.rlim_cur < bytes) {
         return NULL; /* A larger file would raise SIGXFSZ. */
     }
-    *fd = memfd_create("weft-area", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    *fd = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (*fd >= 0 && ftruncate(*fd, (off_t)bytes) == 0 &&
             fcntl(*fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) == 0) {
         memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, *fd, 0);

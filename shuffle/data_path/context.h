@@ -48,6 +48,10 @@ struct shuffle_streams_options {
     struct bytes (*find_job_title)(const void *owner, const char *stage);
     /* Returns true if the client has not read all frames that were sent to it. May be NULL. */
     bool (*has_backlog)(const void *owner, uint32_t client);
+    /* Creates shared memory, which the next write passes to the client, or returns NULL. Both
+     * callbacks may be NULL. */
+    struct shuffle_ack_page *(*map_ack_page)(const void *owner, uint32_t client);
+    void (*unmap_ack_page)(const void *owner, struct shuffle_ack_page *page);
     const void *owner;
     struct shuffle_conditions conditions;
     /* The node's copies of the cluster's tables of source names and of unfinished sources. Both
@@ -87,6 +91,7 @@ struct shuffle_streams {
      * programs that have work to do. A *tick* is a timer event, which serves all programs. */
     uint64_t now_ms; /* the current time, as last reported by the node */
     uint64_t deadline_ms; /* when the next tick is due; may be earlier than necessary */
+    uint64_t acks_ms; /* when the postponed acknowledgements are due */
     uint64_t turn_ms; /* when the next turn must run */
     uint64_t review_ms; /* when the sources will next return their unused credit */
     uint64_t drain_at_ms; /* the deadline for clients during a shutdown, otherwise 0 */

@@ -15,11 +15,11 @@
 #include "shuffle/data_path/sink_streams.h"
 #include "shuffle/data_path/window.h"
 #include "shuffle/tables/member_table.h"
-#include "base/macros.h"
 
 enum {
-    SMALL_GRANT_BYTES = 4 << 10,
     SMALL_GRANT_INTERVAL_MS = 5,
+    HURRY_MS = 1000, /* For so long after a NEED, no GRANT is postponed. */
+    PROMPT_RECORDS = 8, /* The first records of a stream are always acknowledged promptly. */
 };
 
 /* ---- links and buckets ---- */
@@ -30,9 +30,16 @@ static struct shuffle_instream **instream_bucket(
     return &st->in_buckets[(link * 31 + number) % SHUFFLE_BUCKETS];
 }
 
+/* Makes a postponed GRANT due. */
+static void hurry(struct shuffle_instream *in)
+{
+    in->is_grant_due |= in->is_grant_postponed;
+    in->is_grant_postponed = false;
+    shuffle_sink_wake_stream(in);
+}
+
 static void unbind(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-
     uint32_t link = in->link;
 
     if (link == 0) {
@@ -49,6 +56,9 @@ void shuffle_instream_bind(
     struct shuffle_instream **first = instream_bucket(st, link, number);
 
     unbind(st, in);
+    if (in->is_grant_postponed) {
+        hurry(in);
+    }
     in->link = link;
     in->number = number;
     in->lists.next_in_bucket = *first;
@@ -246,7 +256,9 @@ static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
         in->credit_limit = limit;
     }
     in->is_grant_due = false;
+    in->is_grant_postponed = false;
     in->granted_ms = st->now_ms;
+    in->granted_records = in->acked_records;
     shuffle_instream_report(st, in, in->link);
 }
 
@@ -278,6 +290,10 @@ bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *
         in->returned_bytes += returned;
         in->credit_limit -= returned;
         shuffle_window_fit_credit(st, in);
+    }
+    if (bytes > 0 && in->is_patient) {
+        in->hurried_until_ms = st->now_ms + HURRY_MS;
+        hurry(in);
     }
     if (bytes > 0 && in->window_bytes < SHUFFLE_FIRST_WINDOW_BYTES &&
             shuffle_window_restore(st, in)) {
@@ -326,30 +342,67 @@ static bool may_delay_grant(const struct shuffle_instream *in)
            in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
 }
 
-/* Returns the earliest time at which to send a pending GRANT. On the stream of a peer, a GRANT that
- * adds little credit is delayed like a TCP ACK, to avoid an extra packet per message. On other
- * streams it is not delayed, because a cut may be waiting for the acknowledgement. */
-static uint64_t earliest_grant_ms(const struct shuffle_instream *in)
+/* On the stream of a peer, a GRANT that adds little credit is delayed like a TCP ACK, to avoid an
+ * extra packet per message. On other streams it is not, because a cut may be waiting for it. */
+static bool is_grant_small(const struct shuffle_instream *in)
 {
-    uint64_t limit = in->acked_bytes + in->window_bytes;
+    return shuffle_instream_is_uncut(in) &&
+           in->acked_bytes + in->window_bytes < in->credit_limit + SHUFFLE_SMALL_ACK_BYTES;
+}
 
-    if (!shuffle_instream_is_uncut(in) || limit >= in->credit_limit + SMALL_GRANT_BYTES) {
-        return 0;
+bool shuffle_instream_can_wait(const struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    if (!in->is_patient || in->has_end || in->sink->departure != SHUFFLE_DEPARTURE_NONE) {
+        return false;
     }
-    return in->granted_ms + SMALL_GRANT_INTERVAL_MS;
+    /* A stream with rare messages would gain nothing, and a crash could cast doubt on them. */
+    return in->acked_records > PROMPT_RECORDS && st->now_ms >= in->hurried_until_ms &&
+           st->now_ms < in->granted_ms + 2 * (uint64_t)SHUFFLE_POSTPONE_MS;
+}
+
+void shuffle_instream_postpone_acks(struct shuffle_streams *st)
+{
+    st->acks_ms = MIN(st->acks_ms, st->now_ms + SHUFFLE_POSTPONE_MS);
+}
+
+void shuffle_instream_send_postponed(struct shuffle_streams *st)
+{
+    struct shuffle_instream *in = NULL;
+
+    st->acks_ms = UINT64_MAX;
+    while ((in = shuffle_instream_next(st, in)) != NULL) {
+        if ((in->is_grant_postponed || in->is_grant_due) && in->is_patient && in->link != 0) {
+            grant(st, in);
+        }
+    }
+}
+
+static void send_or_delay_grant(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    uint64_t due_ms = is_grant_small(in) ? in->granted_ms + SMALL_GRANT_INTERVAL_MS : 0;
+
+    if (due_ms != 0 && shuffle_instream_can_wait(st, in) &&
+            in->acked_records < in->granted_records + SHUFFLE_SMALL_ACK_RECORDS) {
+        in->is_grant_due = false;
+        in->is_grant_postponed = true;
+        shuffle_instream_postpone_acks(st);
+        return;
+    }
+    if (may_delay_grant(in)) {
+        return;
+    }
+    if (st->now_ms >= due_ms) {
+        grant(st, in);
+    } else {
+        shuffle_streams_arm_turn(st, due_ms);
+    }
 }
 
 void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     extend_window(st, in);
-    if (in->is_grant_due && in->link != 0 && !may_delay_grant(in)) {
-        uint64_t due_ms = earliest_grant_ms(in);
-
-        if (st->now_ms >= due_ms) {
-            grant(st, in);
-        } else {
-            shuffle_streams_arm_turn(st, due_ms);
-        }
+    if (in->is_grant_due && in->link != 0) {
+        send_or_delay_grant(st, in);
     }
     in->is_grant_delayed = in->is_grant_due;
     in->got_data = false;
@@ -403,6 +456,7 @@ void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *
     in->fail_code = in->sink->mode->lost_source_code;
     in->expires_ms = UINT64_MAX;
     in->is_grant_due = false;
+    in->is_grant_postponed = false;
 }
 
 void shuffle_instream_abort(

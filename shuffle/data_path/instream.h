@@ -16,6 +16,11 @@
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
 
+enum {
+    /* The longest delay of a small acknowledgement that nobody waits for. */
+    SHUFFLE_POSTPONE_MS = 250,
+};
+
 enum shuffle_instream_state {
     SHUFFLE_IN_OPEN,
     SHUFFLE_IN_DRAINED,
@@ -55,7 +60,9 @@ struct shuffle_instream {
     bool has_end; /* MARK DRAIN has arrived */
     bool got_data; /* records have arrived in this iteration of the event loop */
     bool is_grant_due;
-    bool is_grant_delayed; /* the pending GRANT has already been postponed once */
+    bool is_grant_delayed; /* The due GRANT has already waited for one turn. */
+    bool is_grant_postponed; /* A GRANT is due at the streams' `acks_ms`. */
+    bool is_patient; /* The source has set SHUFFLE_FLAG_PATIENT. */
     struct shuffle_mark mark; /* the mark of the latest cut */
     /* Delivery pauses at this record number, which is the position of a cut, until the sink has
      * been sent the cut's MARK. UINT64_MAX if there is no such cut. */
@@ -109,6 +116,8 @@ struct shuffle_instream {
      * `credit_limit`. */
     uint64_t returned_bytes;
     uint64_t granted_ms; /* when GRANT last acknowledged records */
+    uint64_t granted_records; /* how many it acknowledged */
+    uint64_t hurried_until_ms; /* The source has had to wait, so no GRANT is postponed. */
     size_t window_bytes;
     struct shuffle_window_limit window_limit;
     /* For estimating the receiver's speed: the index of the current sampling interval, and the
@@ -188,6 +197,17 @@ void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records);
 /* Handles FAIL. Frees the stream if it never started, and otherwise marks it as lost. */
 void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_fail *fail);
+
+/* True if nobody waits for the small acknowledgements of this stream, which belongs to a busy peer.
+ * They are then left to one timer for all streams. With many peers, the messages of one stream are
+ * far apart, so a short delay would still cost a packet for each of them. */
+bool shuffle_instream_can_wait(const struct shuffle_streams *st, const struct shuffle_instream *in);
+
+/* Starts that timer, unless it is running. */
+void shuffle_instream_postpone_acks(struct shuffle_streams *st);
+
+/* Sends the GRANTs that have been left to the timer, and stops it. */
+void shuffle_instream_send_postponed(struct shuffle_streams *st);
 
 /* Grants the default window to a source that has used up the smaller window of a slow link. */
 void shuffle_instream_widen(struct shuffle_streams *st, struct shuffle_instream *in);

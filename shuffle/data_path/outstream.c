@@ -530,16 +530,38 @@ void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_
     }
 }
 
-/* Sends NEED if the credit does not cover `bytes`. This is necessary only for a large record or a
- * reduced window. In all other cases, acknowledgements will provide enough credit. */
+/* Sends NEED for the next `bytes`, unless that has been done. */
+static void ask_once(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
+{
+    if (out->state == SHUFFLE_OUT_OPEN && out->sent_bytes + bytes != out->needed_limit) {
+        send_need(st, out, out->sent_bytes + bytes);
+    }
+}
+
+/* A handle that lacks memory asks for the acknowledgements that would free some, because the
+ * receiving node may have postponed them (SHUFFLE_FLAG_PATIENT). */
+static void ask_for_acks(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
+{
+    if (out->source->is_handle) {
+        ask_once(st, out, bytes);
+    }
+}
+
+/* Sends NEED if the credit does not cover `bytes`. This is necessary only for a reduced window, or
+ * for a record so large that even a postponed acknowledgement matters. In all other cases,
+ * acknowledgements will provide enough credit. */
 static void ask_for_credit(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
-    uint64_t limit = out->sent_bytes + bytes;
+    size_t usual_max = SHUFFLE_RECORD_COMMON_MAX;
 
-    if ((bytes > SHUFFLE_RECORD_COMMON_MAX || out->returned_bytes > 0 || out->has_begun_quiet) &&
-            out->state == SHUFFLE_OUT_OPEN && limit > out->credit_limit &&
-            limit != out->needed_limit) {
-        send_need(st, out, limit);
+    if (out->source->is_handle) {
+        usual_max -= 2 * (size_t)SHUFFLE_SMALL_ACK_BYTES;
+    }
+    if ((bytes > usual_max || out->returned_bytes > 0 || out->has_begun_quiet) &&
+            out->sent_bytes + bytes > out->credit_limit) {
+        ask_once(st, out, bytes);
+    } else if (!may_keep(st, out)) {
+        ask_for_acks(st, out, bytes);
     }
 }
 
@@ -695,6 +717,9 @@ bool shuffle_outstream_make_room(
         out->filling.block = block_new(&st->windows, capacity);
     }
     if (out->filling.block == NULL) {
+        if (out->full == NULL) {
+            ask_for_acks(st, out, bytes);
+        }
         return false;
     }
     out->filling.at = block_end(out->filling.block);
@@ -806,13 +831,14 @@ void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_ou
 {
     const struct shuffle_source *source = out->source;
     uint64_t origin = source->is_handle ? source->incarnation : source->cut.first_epoch;
+    uint64_t patience = source->is_handle ? SHUFFLE_FLAG_PATIENT : 0;
 
     if ((source->input.header != NULL || origin != 0) &&
             shuffle_compat_accepts_header(st, out->sink.node)) {
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.stream = out->number,
                         .cut_id = origin,
-                        .flags = SHUFFLE_FLAG_COMMIT,
+                        .flags = SHUFFLE_FLAG_COMMIT | patience,
                         .header = bytes_of(source->input.header, source->input.header_bytes)});
     }
 }

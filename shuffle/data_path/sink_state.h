@@ -136,6 +136,12 @@ struct shuffle_sink_progress {
     uint64_t busy_ms; /* When a report last showed the program reading a backlog. */
 };
 
+/* A handle's acknowledgements in shared memory (shuffle/sources_sinks/ack_page.h). */
+struct shuffle_sink_acks {
+    struct shuffle_ack_page *page; /* NULL unless the handle has asked for it. */
+    uint64_t awaited_records; /* A copy of the page's `awaited`, which the program could change. */
+};
+
 /* The sink's part in checkpoints and epochs. */
 struct shuffle_sink_cut {
     enum shuffle_sink_cut_state state;
@@ -194,6 +200,9 @@ struct shuffle_sink {
 
     /* Written by credit.c. */
     struct shuffle_sink_accounts accounts;
+
+    /* Written by ack_page.c. */
+    struct shuffle_sink_acks acks;
 
     /* Written by progress.c. */
     struct shuffle_sink_progress progress;

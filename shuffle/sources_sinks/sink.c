@@ -22,6 +22,7 @@
 #include "shuffle/peers/handle.h"
 #include "shuffle/peers/leave.h"
 #include "shuffle/peers/progress.h"
+#include "shuffle/sources_sinks/ack_page.h"
 #include "shuffle/sources_sinks/claims.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/workers.h"
@@ -268,6 +269,7 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
         enum shuffle_instream_state state, enum shuffle_fail_code code)
 {
+    shuffle_ack_page_read(st, sink);
     shuffle_job_on_sink_left(st, sink);
     while (sink->streams != NULL) {
         if (sink->streams->state == SHUFFLE_IN_LOST) {
@@ -288,6 +290,9 @@ void shuffle_sink_on_handle_flags(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t flags)
 {
     shuffle_progress_on_flags(sink, flags);
+    if ((flags & SHUFFLE_GRANT_ACK_PAGE) != 0) {
+        shuffle_ack_page_offer(st, sink);
+    }
     if ((flags & SHUFFLE_GRANT_PER_SENDER) != 0) {
         shuffle_credit_enable(sink, flags);
     }
@@ -391,6 +396,7 @@ void shuffle_sink_declared_dead(
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
     if (shuffle_sink_is_handle(sink)) {
+        shuffle_ack_page_read(st, sink);
         abort_open_streams(st, sink);
         return;
     }
@@ -514,11 +520,13 @@ static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
 {
     uint32_t streams_before = st->instreams_count;
     bool has_handle = false;
+    bool is_ack_awaited = sink->departure != SHUFFLE_DEPARTURE_NONE;
     struct shuffle_instream *next;
 
     for (struct shuffle_instream *in = sink->due; in != NULL; in = next) {
         next = in->lists.next_due;
         has_handle |= in->is_from_handle;
+        is_ack_awaited |= in->waiting.blocks.head != NULL || !shuffle_instream_can_wait(st, in);
         shuffle_instream_flush(st, in);
         if (in->state == SHUFFLE_IN_LOST && in->waiting.blocks.head == NULL) {
             if (in->predecessors == 0 && sink->mode->is_loss_settled(in)) {
@@ -531,6 +539,7 @@ static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
             shuffle_sink_remove_due(sink, in);
         }
     }
+    shuffle_ack_page_review(st, sink, is_ack_awaited);
     return has_handle && st->instreams_count < streams_before;
 }
 
@@ -642,6 +651,7 @@ void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
     shuffle_programs_remove_sink(st, sink);
     sink->stage->sink = NULL;
     shuffle_credit_close(sink);
+    shuffle_ack_page_close(st, sink);
     free(sink->placement.packed);
     free(sink);
 }

@@ -159,7 +159,7 @@ static const struct field *layout_of(uint8_t tag)
         LAYOUT(PEERS, peers, U64(self), BYTES(nodes));
         LAYOUT(ROSTER, roster, BYTES(sinks));
         LAYOUT(CREDIT, credit, U64(node), U64(bytes), OPTIONAL, U32(window), U64(held_record));
-        LAYOUT(AREA, area, CODE(code, SHUFFLE_AREA_WANT, SHUFFLE_AREA_RECALL), U32(bytes),
+        LAYOUT(AREA, area, CODE(code, SHUFFLE_AREA_WANT, SHUFFLE_AREA_ACK_PAGE), U32(bytes),
                 OPTIONAL);
         LAYOUT(SHARED, shared, U32(offset), U32(bytes), OPTIONAL);
         LAYOUT(FREE, free, BYTES(offsets));

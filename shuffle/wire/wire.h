@@ -139,6 +139,8 @@ enum {
     SHUFFLE_FLAG_SHARED = 16,
     /* With DRAIN, to a stopping peer: send DONE only when its program has read everything. */
     SHUFFLE_FLAG_RECEIPT = 32,
+    /* In the mark that introduces a handle: its node sends NEED if it waits for a small GRANT. */
+    SHUFFLE_FLAG_PATIENT = 64,
 };
 
 struct shuffle_wire_barrier {
@@ -302,6 +304,8 @@ enum shuffle_grant_flag {
     SHUFFLE_GRANT_EXITING = 2048,
     /* From a paced handle's sink: its senders should begin with a small start. */
     SHUFFLE_GRANT_SMALL_START = 4096,
+    /* In the first GRANT of a handle's sink: it asks for a struct shuffle_ack_page. */
+    SHUFFLE_GRANT_ACK_PAGE = 8192,
 };
 
 /* How a peer stops, as the flags of a GRANT between nodes report it (shuffle/peers/leave.h). */

@@ -69,12 +69,38 @@ static void queue_grant(struct peer_sink *sink, uint32_t flags)
         grant.flags |= SHUFFLE_GRANT_PACED | SHUFFLE_GRANT_SMALL_START;
     }
     sink->granted_records = grant.taken;
+    sink->granted_bytes = sink->inbox.received_bytes;
     peer_socket_queue(&sink->socket, SHUFFLE_TAG_GRANT, &grant);
+}
+
+/* This must precede CREDIT and PROGRESS, whose numbers refer to the acknowledged records. */
+static void queue_ack(struct peer_sink *sink)
+{
+    if (sink->inbox.received_records > sink->granted_records) {
+        queue_grant(sink, 0);
+    }
+}
+
+/* Acknowledges small messages in shared memory. Returns false if they need a GRANT. */
+static bool ack_silently(struct peer_sink *sink)
+{
+    const struct peer_inbox *in = &sink->inbox;
+
+    if (sink->ack_page == NULL || is_stopping(sink) ||
+            in->received_bytes >= sink->granted_bytes + SHUFFLE_SMALL_ACK_BYTES ||
+            in->received_records >= sink->granted_records + SHUFFLE_SMALL_ACK_RECORDS) {
+        return false;
+    }
+    if (atomic_load(&sink->ack_page->taken) != in->received_records) {
+        atomic_store(&sink->ack_page->taken, in->received_records);
+    }
+    return atomic_load(&sink->ack_page->awaited) <= sink->granted_records;
 }
 
 static void queue_credit(struct peer_sink *sink, struct shuffle_wire_credit credit)
 {
     if ((credit.bytes > 0 || credit.window > 0) && peer_sink_has_credit(sink)) {
+        queue_ack(sink);
         peer_socket_queue(&sink->socket, SHUFFLE_TAG_CREDIT, &credit);
     }
 }
@@ -181,14 +207,15 @@ static void queue_progress(struct peer_sink *sink)
 
     if (sink->may_report && (has_changed || progress.wait != SHUFFLE_PEER_WAIT_NONE)) {
         sink->reported = progress;
+        queue_ack(sink);
         peer_socket_queue(&sink->socket, SHUFFLE_TAG_PROGRESS, &progress);
     }
 }
 
 void peer_sink_write(struct peer_sink *sink)
 {
-    if (sink->inbox.received_records > sink->granted_records) {
-        queue_grant(sink, 0);
+    if (!ack_silently(sink)) {
+        queue_ack(sink);
     }
     queue_due_credit(sink);
     if (is_stopping(sink) && sink->inbox.queued_frames == 0 &&
@@ -230,7 +257,7 @@ void peer_sink_open(struct peer_sink *sink)
         peer_sink_fail(sink, PEER_NODE_DOWN, err.text);
         return;
     }
-    queue_grant(sink, 0);
+    queue_grant(sink, SHUFFLE_GRANT_ACK_PAGE);
     peer_sink_write(sink);
 }
 
@@ -285,6 +312,11 @@ void peer_sink_report_done(struct peer_sink *sink)
 
 void peer_sink_close(struct peer_sink *sink)
 {
+    const struct peer_io *io = &sink->socket.all->io;
+
+    if (sink->ack_page != NULL) {
+        io->unmap(io->owner, (uint8_t *)sink->ack_page, sizeof(*sink->ack_page));
+    }
     peer_inbox_close(&sink->inbox);
     peer_area_close(&sink->area);
     peer_socket_close(&sink->socket);
@@ -322,6 +354,22 @@ static void on_shared(struct peer_sink *sink, struct bytes payload)
         return;
     }
     on_data(sink, peer_chunks_wrap(&sink->area, data, size));
+}
+
+/* The node offers the page before any DATA, so its descriptor cannot be taken for that of an area.
+ * If the page cannot be mapped, the sink keeps sending GRANT. */
+static void on_area(struct peer_sink *sink, struct bytes payload)
+{
+    const struct peer_io *io = &sink->socket.all->io;
+    struct shuffle_wire_area offer;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_AREA, payload, &offer) ||
+            offer.code != SHUFFLE_AREA_ACK_PAGE) {
+        peer_area_on_frame(&sink->area, &(struct frame){SHUFFLE_TAG_AREA, payload});
+    } else if (sink->ack_page == NULL) {
+        sink->ack_page =
+                (void *)io->map(io->owner, &sink->socket.connection, sizeof(*sink->ack_page));
+    }
 }
 
 static void on_peers(struct peer_sink *sink, const struct shuffle_wire_peers *peers)
@@ -387,7 +435,7 @@ static void on_frame(struct peer_sink *sink, uint8_t tag, struct bytes payload)
     } else if (tag == SHUFFLE_TAG_SHARED) {
         on_shared(sink, payload);
     } else if (tag == SHUFFLE_TAG_AREA) {
-        peer_area_on_frame(&sink->area, &(struct frame){tag, payload});
+        on_area(sink, payload);
     } else if (tag == SHUFFLE_TAG_SENDER && shuffle_wire_decode(tag, payload, &sender)) {
         sink->sender = sender;
     } else if (tag == SHUFFLE_TAG_ROSTER) {

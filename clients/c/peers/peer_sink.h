@@ -32,7 +32,10 @@ struct peer_sink {
     struct shuffle_wire_sender sender;
     struct peer_chunk *large; /* A large DATA frame that is being read in place, or NULL. */
     size_t large_read_bytes;
+    /* What the latest GRANT has acknowledged. The number in `ack_page` may be higher. */
     uint64_t granted_records;
+    uint64_t granted_bytes;
+    struct shuffle_ack_page *ack_page; /* NULL unless the node has offered it. */
     bool has_all_messages; /* The peer or its node is stopping, and all senders have finished. */
     bool may_report; /* The node has asked for PROGRESS reports. */
     struct shuffle_wire_progress reported;

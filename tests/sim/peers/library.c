@@ -1,6 +1,8 @@
 #include "tests/sim/peers/library.h"
 
 #include "base/macros.h"
+#include "shuffle/data_path/programs.h"
+#include "shuffle/data_path/sink_state.h"
 
 static uint64_t read_clock_ms(void *owner)
 {
@@ -149,6 +151,18 @@ static struct local *local_of(const struct library *l)
     return &world_node_at(l->w, l->node)->core.local;
 }
 
+static uint8_t *map_ack_page(const struct library *l, uint32_t client)
+{
+    const struct shuffle_sink *sink =
+            shuffle_sink_find(&world_node_at(l->w, l->node)->core.streams, node_program_of(client));
+
+    if (sink == NULL) {
+        return NULL;
+    }
+    array_of((uint8_t *)sink->acks.page)->users++;
+    return (uint8_t *)sink->acks.page;
+}
+
 /* Every fifth connection passes no descriptors. */
 static uint8_t *map_area(void *owner, struct peer_connection *c, size_t bytes)
 {
@@ -158,6 +172,9 @@ static uint8_t *map_area(void *owner, struct peer_connection *c, size_t bytes)
 
     if (has_ended(socket) || socket->number % 5 == 0) {
         return NULL;
+    }
+    if (bytes == sizeof(struct shuffle_ack_page)) {
+        return map_ack_page(l, socket->client);
     }
     area = local_of(l)->clients[socket->client].area;
     assert(area->bytes == bytes);
