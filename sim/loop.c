@@ -109,9 +109,6 @@ static void read_link(struct world *w, struct world_node *n, struct world_endpoi
     struct bytes waiting = byte_queue_peek(&end->inbound);
     size_t size;
 
-    if (to == NULL) {
-        most = WORLD_READ_BYTES;
-    }
     if (world_random(w, 7) == 0) {
         most = 1 + (size_t)world_random(w, 100 < most ? 100 : most - 1);
     }

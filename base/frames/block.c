@@ -7,7 +7,15 @@
 #include "base/frames/frame.h"
 #include "base/keyring.h"
 
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/asan_interface.h>
+#else
+#define ASAN_POISON_MEMORY_REGION(memory, size) ((void)(memory), (void)(size))
+#define ASAN_UNPOISON_MEMORY_REGION(memory, size) ((void)(memory), (void)(size))
+#endif
+
 enum {
+    ALIAS_AT = BLOCK_HEAD_BYTES + BLOCK_OWN_BYTES, /* From here on, an alias replaces `memory`. */
     OVERSIZE = BLOCK_CLASSES, /* The index of the list of oversize blocks. */
     UNUSED_SHARE = 8, /* A reused block may be too large by its capacity divided by this. */
 };
@@ -125,6 +133,13 @@ struct block *block_new(struct block_pool *pool, size_t body_bytes)
     return b;
 }
 
+static void end_alias(struct block *b)
+{
+    ASAN_UNPOISON_MEMORY_REGION(b->memory + ALIAS_AT, b->capacity - BLOCK_OWN_BYTES);
+    b->alias->block = NULL;
+    b->alias = NULL;
+}
+
 void block_free(struct block *b)
 {
     struct block_pool *pool;
@@ -132,6 +147,9 @@ void block_free(struct block *b)
 
     if (b == NULL || --b->owners > 0) {
         return;
+    }
+    if (b->alias != NULL) {
+        end_alias(b);
     }
     pool = b->pool;
     class = class_of(b->capacity);
@@ -167,6 +185,7 @@ struct block *block_shrink(struct block_pool *pool, struct block *b, size_t max_
     if (small == NULL) {
         return b;
     }
+    block_materialize(b);
     block_append(small, block_bytes(b));
     small->records = b->records;
     block_free(b);
@@ -192,9 +211,49 @@ void block_frame(struct block *b, uint8_t tag)
     b->frames = 1;
 }
 
-struct bytes block_bytes(const struct block *b)
+struct bytes block_outline(const struct block *b)
 {
     return bytes_of(b->memory + b->start, b->size);
+}
+
+struct bytes block_bytes(const struct block *b)
+{
+    assert(b->alias == NULL);
+    return block_outline(b);
+}
+
+struct bytes block_piece(const struct block *b, size_t skipped)
+{
+    size_t at = b->start + skipped;
+
+    if (b->alias == NULL) {
+        return bytes_of(b->memory + at, b->size - skipped);
+    }
+    if (at < ALIAS_AT) {
+        return bytes_of(b->memory + at, ALIAS_AT - at);
+    }
+    return bytes_of(b->alias->frame + (at - BLOCK_HEAD_BYTES), b->size - skipped);
+}
+
+void block_begin_alias(struct block *b, struct block_alias *alias)
+{
+    assert(b->alias == NULL && b->start == BLOCK_HEAD_BYTES && b->size == BLOCK_OWN_BYTES);
+    assert(alias->size >= BLOCK_OWN_BYTES && alias->size <= b->capacity);
+    ASAN_POISON_MEMORY_REGION(b->memory + ALIAS_AT, b->capacity - BLOCK_OWN_BYTES);
+    alias->block = b;
+    b->alias = alias;
+}
+
+void block_materialize(struct block *b)
+{
+    const uint8_t *frame;
+
+    if (b == NULL || b->alias == NULL) {
+        return;
+    }
+    frame = b->alias->frame;
+    end_alias(b);
+    memcpy(b->memory + ALIAS_AT, frame + BLOCK_OWN_BYTES, b->start + b->size - ALIAS_AT);
 }
 
 void block_skip(struct block *b, size_t bytes)

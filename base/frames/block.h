@@ -19,6 +19,11 @@
  * needed, and is reused for up to an eighth less, because faulting in fresh pages costs more than
  * filling them.
  *
+ * A block with one large record can have an *alias*: only the first BLOCK_OWN_BYTES of its frame,
+ * which include every length, are in the block's memory. The rest stays in memory that a program
+ * can change, so it may be written to a socket or copied, but never parsed. The block keeps its
+ * full capacity, so block_materialize can always make the copy that the alias has saved.
+ *
  * The capacity of every block in use is charged to the pool's budget. When the budget is exhausted,
  * block_new returns NULL, and the caller must wait, or reject or drop the data. */
 #pragma once
@@ -33,11 +38,22 @@ enum {
     BLOCK_CLASSES = 9, /* The number of size classes, from 4 KiB to 1 MiB. */
     BLOCK_CLASS_MIN_BYTES = 4096,
     BLOCK_CLASS_MAX_BYTES = 1024 * 1024,
+    BLOCK_OWN_BYTES = 64,
+    BLOCK_ALIAS_MIN_BYTES = 16 * 1024, /* A shorter frame is cheaper to copy. */
 };
 
 struct block_pool;
 
+/* The alias belongs to the owner of the memory, who must materialize the block before either goes
+ * away. */
+struct block_alias {
+    struct block *block; /* NULL once the block has been materialized or freed. */
+    uint8_t *frame; /* This corresponds to the offset BLOCK_HEAD_BYTES in the block's memory. */
+    size_t size; /* The size of the whole frame. */
+};
+
 struct block {
+    struct block_alias *alias; /* NULL if all bytes are in `memory`. */
     struct block *next; /* Links the block into its owner's list. */
     struct block_pool *pool;
     struct budget *budget; /* The budget that `capacity` is charged to. */
@@ -95,13 +111,17 @@ struct block *block_shrink(struct block_pool *pool, struct block *b, size_t max_
  * run for every frame and every record. */
 static inline size_t block_room(const struct block *b)
 {
-    return BLOCK_HEAD_BYTES + b->capacity - b->start - b->size;
+    size_t capacity = b->alias == NULL ? b->capacity : b->alias->size;
+
+    return BLOCK_HEAD_BYTES + capacity - b->start - b->size;
 }
 
 /* Returns the end of the body. After writing there, call block_grow. */
 static inline uint8_t *block_end(struct block *b)
 {
-    return b->memory + b->start + b->size;
+    size_t end = b->start + b->size;
+
+    return b->alias == NULL ? b->memory + end : b->alias->frame + (end - BLOCK_HEAD_BYTES);
 }
 
 static inline void block_grow(struct block *b, size_t bytes)
@@ -127,8 +147,23 @@ void block_prepend(struct block *b, struct bytes bytes);
 /* Turns the contents of the block into one frame by prepending a frame header. */
 void block_frame(struct block *b, uint8_t tag);
 
-/* Returns the head and the body. The result points into the block. */
+/* Returns the head and the body. The result points into the block, which must have no alias. */
 struct bytes block_bytes(const struct block *b);
+
+/* Like block_bytes, but also for a block with an alias. The result may then be used to read
+ * lengths, but the rest of the record is valid only after block_materialize. The address sanitizer
+ * enforces that. */
+struct bytes block_outline(const struct block *b);
+
+/* Returns the contiguous bytes that begin `skipped` bytes into any block. */
+struct bytes block_piece(const struct block *b, size_t skipped);
+
+/* Gives the block an alias, whose `frame` and `size` are set. The block must hold exactly the first
+ * BLOCK_OWN_BYTES of that frame, and have the capacity for all of it. */
+void block_begin_alias(struct block *b, struct block_alias *alias);
+
+/* Ends the block's alias, if it has one, by copying the bytes into the block. `b` may be NULL. */
+void block_materialize(struct block *b);
 
 /* Discards the first `bytes` of the block after they have been sent. */
 void block_skip(struct block *b, size_t bytes);

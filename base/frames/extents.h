@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 enum {
-    EXTENTS_MAX = 128,
+    EXTENTS_MAX = 256,
 };
 
 struct extent {

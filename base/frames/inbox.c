@@ -6,6 +6,10 @@
 
 enum {
     ROOM_MIN_BYTES = 64 * 1024, /* A smaller direct read is not worth a system call. */
+    /* After a frame of this size has been read into its alias, the next read is short, so that the
+     * next frame can be read into its own alias too. */
+    DIRECT_MIN_BYTES = 48 * 1024,
+    HEAD_READ_BYTES = 512, /* This is enough for a few short frames and the head of a long one. */
 };
 
 void inbox_init(
@@ -29,15 +33,33 @@ void inbox_feed(struct inbox *in, struct bytes bytes)
     assert(in->rest.size == 0);
     assert(in->long_bytes == 0 || in->reserved);
     in->rest = bytes;
+    in->expects_alias = false;
+    /* The inbox must not keep pointing into an alias, which may end before the next call. */
+    if (in->reserved && in->partial->alias != NULL && bytes.data == block_end(in->partial)) {
+        block_grow(in->partial, bytes.size);
+        in->rest = bytes_of(NULL, 0);
+        in->expects_alias = in->long_bytes >= DIRECT_MIN_BYTES;
+    }
 }
 
 uint8_t *inbox_room(struct inbox *in, size_t *size)
 {
+    size_t missing;
+
     if (!in->reserved || in->lent) {
         return NULL;
     }
-    *size = in->long_bytes - in->partial->size;
-    return *size < ROOM_MIN_BYTES ? NULL : block_end(in->partial);
+    missing = in->long_bytes - in->partial->size;
+    if (missing < ROOM_MIN_BYTES && in->partial->alias == NULL) {
+        return NULL;
+    }
+    *size = missing;
+    return block_end(in->partial);
+}
+
+size_t inbox_read_max(const struct inbox *in)
+{
+    return in->expects_alias ? HEAD_READ_BYTES : SIZE_MAX;
 }
 
 static void release_lent_frame(struct inbox *in)
@@ -164,7 +186,7 @@ static enum inbox_status next_partial(struct inbox *in, struct frame *frame)
     enum inbox_status checked;
 
     complete_header(in);
-    if (frame_peek(block_bytes(in->partial), frame, &frame_bytes) == FRAME_EMPTY) {
+    if (frame_peek(block_outline(in->partial), frame, &frame_bytes) == FRAME_EMPTY) {
         return INBOX_EMPTY;
     }
     if (frame_bytes == 0) {
@@ -186,7 +208,7 @@ static enum inbox_status next_partial(struct inbox *in, struct frame *frame)
     if (piece < missing) {
         return INBOX_MORE;
     }
-    (void)frame_peek(block_bytes(in->partial), frame, &frame_bytes);
+    (void)frame_peek(block_outline(in->partial), frame, &frame_bytes);
     in->lent = true;
     in->reserved = false;
     in->long_bytes = 0;
@@ -210,6 +232,32 @@ bool inbox_reserve(struct inbox *in, struct block_pool *pool)
     assert(in->long_bytes > 0 && !in->reserved);
     in->reserved = grow_partial(in, pool, in->long_bytes + in->spare_bytes);
     return in->reserved;
+}
+
+struct bytes inbox_peek_long_head(struct inbox *in)
+{
+    size_t length;
+
+    release_lent_frame(in);
+    if (in->partial != NULL || in->rest.size < BLOCK_OWN_BYTES) {
+        return bytes_of(NULL, 0);
+    }
+    length = frame_length(in->rest.data);
+    if (length < BLOCK_ALIAS_MIN_BYTES || length > in->max_payload) {
+        return bytes_of(NULL, 0);
+    }
+    return bytes_of(in->rest.data, BLOCK_OWN_BYTES);
+}
+
+void inbox_continue_in(struct inbox *in, struct block *b)
+{
+    in->long_bytes = FRAME_LENGTH_BYTES + frame_length(in->rest.data);
+    in->long_tag = in->rest.data[FRAME_LENGTH_BYTES];
+    assert(in->partial == NULL && b->size == BLOCK_OWN_BYTES);
+    assert(b->size + block_room(b) == in->long_bytes);
+    in->partial = b;
+    in->reserved = true;
+    in->rest = bytes_skip(in->rest, BLOCK_OWN_BYTES);
 }
 
 /* Uses only `shorts`, because the frame is waiting for memory in the shared pool. */

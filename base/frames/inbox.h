@@ -48,6 +48,7 @@ struct inbox {
     bool reserved; /* Memory has been reserved for the long frame. */
     /* The last call returned the frame in `partial`, which the caller may still be using. */
     bool lent;
+    bool expects_alias; /* The latest read went into the alias of a long frame. */
     bool starved; /* INBOX_NO_MEMORY has been reported. */
 };
 
@@ -65,6 +66,9 @@ void inbox_feed(struct inbox *in, struct bytes bytes);
  * a copy, and stores its size in `*size`. Returns NULL if the caller should read into its own
  * buffer. In both cases the caller then passes the bytes to inbox_feed. */
 uint8_t *inbox_room(struct inbox *in, size_t *size);
+
+/* Returns how many bytes the caller should at most read into its own buffer. */
+size_t inbox_read_max(const struct inbox *in);
 
 /* Fetches the next frame, or returns the reason why there is none. */
 enum inbox_status inbox_next(struct inbox *in, struct frame *frame);
@@ -89,6 +93,14 @@ static inline void inbox_pass(struct inbox *in, const struct frame *frame)
 /* Reserves memory from `pool` for the frame that INBOX_LONG reported. On success, call inbox_next
  * again. */
 bool inbox_reserve(struct inbox *in, struct block_pool *pool);
+
+/* Returns the first BLOCK_OWN_BYTES of the next frame if it is long enough for an alias (block.h),
+ * and has not been begun. Otherwise returns no bytes. */
+struct bytes inbox_peek_long_head(struct inbox *in);
+
+/* Receives the rest of that frame into `b`, which holds those bytes and has an alias. inbox_next
+ * then returns the frame's outline, so the caller must take the block. */
+void inbox_continue_in(struct inbox *in, struct block *b);
 
 /* Saves the start of a long frame whose reservation failed, so that the read buffer can be reused.
  * Do not feed more bytes until inbox_reserve succeeds. Returns false if there is no memory even for

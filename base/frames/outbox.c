@@ -176,14 +176,17 @@ size_t outbox_gather(struct outbox *q, struct bytes pieces[], size_t pieces_max,
 {
     struct block *b = q->flight.head != NULL ? q->flight.head : move_to_flight(q);
     size_t count = 0;
+    size_t skipped = 0;
 
     while (b != NULL && count < pieces_max && bytes_max > 0) {
-        struct bytes piece = block_bytes(b);
+        struct bytes piece = block_piece(b, skipped);
 
         piece.size = MIN(piece.size, bytes_max);
         bytes_max -= piece.size;
         pieces[count++] = piece;
-        if (count < pieces_max && bytes_max > 0) {
+        skipped += piece.size;
+        if (skipped == b->size && count < pieces_max && bytes_max > 0) {
+            skipped = 0;
             b = b->next != NULL ? b->next : move_to_flight(q);
         }
     }

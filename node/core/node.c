@@ -35,6 +35,7 @@
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/sampling.h"
+#include "shuffle/data_path/instream.h"
 #include "shuffle/link/congestion.h"
 #include "shuffle/data_path/network.h"
 
@@ -161,6 +162,21 @@ static struct block_pool *admit_record(void *node, uint32_t client, size_t bytes
     return shuffle_streams_admit_record(&n->streams, n->now_ms, node_program_of(client), bytes);
 }
 
+/* A record for a local peer goes straight into that peer's area, if there is room. */
+static struct block *place_data(void *node, uint32_t link, struct bytes head)
+{
+    struct node *n = node;
+    size_t frame_bytes = FRAME_LENGTH_BYTES + frame_length(head.data);
+    uint32_t stream = shuffle_record_u32(head.data + FRAME_HEADER_BYTES);
+    uint32_t program = shuffle_instream_find_handle(
+            &n->streams, link, stream, frame_bytes - FRAME_HEADER_BYTES - SHUFFLE_DATA_HEAD_BYTES);
+
+    if (program == 0) {
+        return NULL;
+    }
+    return area_transfer_place(&n->local, node_client_of(program), head, frame_bytes);
+}
+
 static void start_shuffle(struct node *n, uint64_t now_ms)
 {
     struct shuffle_pool_options pool = n->options.pool;
@@ -171,6 +187,8 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     pool.cluster = n->options.cluster;
     pool.blocks = &n->blocks;
     pool.granted = &n->streams.granted;
+    pool.place_data = place_data;
+    pool.owner = n;
     pool.keys = &n->keys;
     pool.is_insecure = n->options.is_insecure;
     pool.seed = n->options.seed + NODE_SEED_OFFSET_POOL;

@@ -105,6 +105,7 @@ static void handle_client_frame(
     bool is_valid = true;
 
     if (n->local.clients[client].wait == LOCAL_WAIT_ACTIVE) {
+        block_materialize(block);
         local_stash(&n->local, client, frame);
     } else if (frame->tag == SHUFFLE_TAG_CALL) {
         handle_call(n, client, frame->payload);

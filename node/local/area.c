@@ -3,7 +3,16 @@
 #include <assert.h>
 #include <stdlib.h>
 
-bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes)
+static bool has_room_for_extension(const struct areas *all, size_t bytes)
+{
+    size_t share_bytes = all->budget->max_bytes / 8;
+
+    return all->extension_bytes + bytes <= share_bytes &&
+           budget_can_spare(all->budget, bytes + all->spare_bytes + share_bytes);
+}
+
+bool area_map(
+        struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t extension_bytes)
 {
     assert(a->state == AREA_WANTED);
     if (all->provider.map == NULL || all->mapped_bytes + bytes > all->budget->max_bytes / 4 ||
@@ -11,13 +20,19 @@ bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes)
             !budget_take(all->budget, bytes)) {
         return false;
     }
-    a->memory = all->provider.map(all->provider.owner, client, bytes);
+    if (!has_room_for_extension(all, extension_bytes) ||
+            !budget_take(all->budget, extension_bytes)) {
+        extension_bytes = 0;
+    }
+    a->memory = all->provider.map(all->provider.owner, client, bytes + extension_bytes);
     if (a->memory == NULL) {
-        budget_release(all->budget, bytes);
+        budget_release(all->budget, bytes + extension_bytes);
         return false;
     }
     all->mapped_bytes += bytes;
-    a->bytes = bytes;
+    all->extension_bytes += extension_bytes;
+    a->bytes = bytes + extension_bytes;
+    a->extension_bytes = extension_bytes;
     a->state = AREA_OFFERED;
     return true;
 }
@@ -25,11 +40,38 @@ bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes)
 void area_unmap(struct areas *all, struct area *a)
 {
     if (a->memory != NULL) {
+        for (size_t i = 0; i < AREA_ALIASES_MAX; i++) {
+            block_materialize(a->aliases[i].block);
+        }
         all->provider.unmap(a->memory, a->bytes);
-        all->mapped_bytes -= a->bytes;
+        all->mapped_bytes -= a->bytes - a->extension_bytes;
+        all->extension_bytes -= a->extension_bytes;
         budget_release(all->budget, a->bytes);
     }
     *a = (struct area){.state = AREA_WANTED, .held_input = a->held_input};
+}
+
+bool area_begin_alias(struct area *a, struct block *block, struct extent frame)
+{
+    for (size_t i = 0; i < AREA_ALIASES_MAX; i++) {
+        struct block_alias *alias = &a->aliases[i];
+
+        if (alias->size == 0) {
+            *alias = (struct block_alias){.frame = a->memory + frame.offset, .size = frame.size};
+            a->alias_bytes += frame.size;
+            block_begin_alias(block, alias);
+            return true;
+        }
+    }
+    return false;
+}
+
+uint32_t area_forget_alias(struct area *a, struct block_alias *alias)
+{
+    assert(alias >= a->aliases && alias < a->aliases + AREA_ALIASES_MAX && alias->block == NULL);
+    a->alias_bytes -= alias->size;
+    alias->size = 0;
+    return (uint32_t)(alias->frame - a->memory);
 }
 
 void area_free(struct areas *all, struct area *a)

@@ -4,7 +4,11 @@
  *                 └──► DECLINED
  *
  * An area is charged to the node's budget from its offer until the program returns it. All areas
- * together get at most a quarter of the budget, and leave room for a frame of the largest size. */
+ * together get at most a quarter of the budget, and leave room for a frame of the largest size.
+ *
+ * A source's area may get an *extension*, for the frames that stay in it until the receiver has
+ * acknowledged them. Extensions are charged too. They get at most another eighth of the budget, and
+ * only while memory is plentiful, so that they take no area from a later connection. */
 #pragma once
 
 #include "base/frames/block.h"
@@ -26,7 +30,12 @@ struct areas {
     struct area_provider provider;
     struct budget *budget;
     size_t spare_bytes; /* The part of the budget that must stay free. */
-    size_t mapped_bytes;
+    size_t mapped_bytes; /* This excludes the extensions. */
+    size_t extension_bytes;
+};
+
+enum {
+    AREA_ALIASES_MAX = 128, /* Further frames are copied. */
 };
 
 enum area_state {
@@ -41,27 +50,44 @@ struct area {
     enum area_state state;
     uint8_t *memory; /* The program can change this memory at any time. */
     size_t bytes;
+    size_t extension_bytes; /* This is a part of `bytes`. */
+    bool may_keep; /* The program has sent SHUFFLE_AREA_MAY_KEEP. */
     uint64_t used_ms; /* When the connection last carried a large frame. */
     size_t missed_bytes; /* The recent traffic for which the area was absent or too small. */
 
-    struct extents lent; /* The frames that a sink has not freed yet. */
+    /* The frames that blocks refer to, or did: those of a source that may have to be resent, or
+     * those of a sink that have not been delivered. The size of an unused entry is 0. */
+    struct block_alias aliases[AREA_ALIASES_MAX];
+    size_t alias_bytes;
+
+    struct extents lent; /* The frames that have an alias, or that a sink has not freed yet. */
 
     /* A source's frame that waits for credit or memory. Its size is 0 if there is none. */
     struct shuffle_wire_shared waiting;
     struct block *held_input; /* What was read after that frame, or NULL. */
     uint8_t freed[SHUFFLE_FREE_MAX * sizeof(uint32_t)]; /* The payload of the next FREE. */
     size_t freed_count;
-    size_t freed_bytes;
+    size_t read_bytes; /* What the node has read from the source since it last sent FREE. */
 };
 
-/* Gives a wanted area its memory, and makes it OFFERED. Returns false if there is no room. */
-bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes);
+/* Gives a wanted area `bytes` of memory, and makes it OFFERED. Returns false if there is no room.
+ * The extension is added only if there is room for it too. */
+bool area_map(
+        struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t extension_bytes);
 
-/* Returns the area's memory, if it has any, and makes it WANTED. */
+/* Returns the area's memory, if it has any, and makes it WANTED. Blocks that refer to the memory
+ * are materialized. */
 void area_unmap(struct areas *all, struct area *a);
 
 /* Frees an area from malloc, which may be NULL. */
 void area_free(struct areas *all, struct area *a);
+
+/* Gives the block an alias for that frame in the area, which stays allocated until its entry is
+ * forgotten. Returns false if the table is full. */
+bool area_begin_alias(struct area *a, struct block *block, struct extent frame);
+
+/* Frees the entry of an alias that has ended, and returns the offset of its frame. */
+uint32_t area_forget_alias(struct area *a, struct block_alias *alias);
 
 static inline bool area_is_waiting(const struct area *a)
 {

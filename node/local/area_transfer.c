@@ -5,12 +5,14 @@
 #include "base/macros.h"
 #include "base/reader.h"
 #include "base/xmalloc.h"
+#include "shuffle/wire/record.h"
 
 enum {
     BASE_BYTES = 1 << 20, /* The space for one sender, in addition to two of its frames. */
     SINK_SENDERS = 4, /* The number of busy senders for which a sink's area has room. */
     BUSY_FILLS = 4, /* A connection is busy after this many times the space for one sender. */
     IDLE_MS = 2000,
+    EXTENSION_BYTES = 2 << 20, /* This holds a default window of unacknowledged frames. */
 };
 
 /* --- offering and recalling --- */
@@ -23,6 +25,20 @@ static void recall(struct local *l, uint32_t client)
     l->areas.provider.release_pages(a->memory, a->bytes);
     local_push_encoded(
             l, client, SHUFFLE_TAG_AREA, &(struct shuffle_wire_area){SHUFFLE_AREA_RECALL, 0});
+}
+
+static void offer(struct local *l, uint32_t client, size_t bytes)
+{
+    struct area *a = l->clients[client].area;
+    size_t extension_bytes = 0;
+
+    if (a->may_keep) {
+        extension_bytes = MIN(EXTENSION_BYTES, SHUFFLE_AREA_MAX_BYTES - bytes);
+    }
+    if (area_map(&l->areas, a, client, bytes, extension_bytes)) {
+        local_push_encoded(l, client, SHUFFLE_TAG_AREA,
+                &(struct shuffle_wire_area){SHUFFLE_AREA_OFFER, (uint32_t)a->bytes});
+    }
 }
 
 /* Counts a DATA frame. Once the connection is busy, this offers it an area. If its current area is
@@ -38,7 +54,7 @@ static void note_frame(struct local *l, uint64_t now_ms, uint32_t client, size_t
         return;
     }
     a->used_ms = now_ms;
-    if (bytes <= a->bytes + a->bytes / 2) {
+    if (bytes <= (a->bytes - a->extension_bytes) / 2 * 3) {
         return;
     }
     a->missed_bytes += frame_bytes;
@@ -48,9 +64,8 @@ static void note_frame(struct local *l, uint64_t now_ms, uint32_t client, size_t
     a->missed_bytes = 0;
     if (a->state == AREA_ACTIVE) {
         recall(l, client);
-    } else if (a->state == AREA_WANTED && area_map(&l->areas, a, client, bytes)) {
-        local_push_encoded(l, client, SHUFFLE_TAG_AREA,
-                &(struct shuffle_wire_area){SHUFFLE_AREA_OFFER, (uint32_t)bytes});
+    } else if (a->state == AREA_WANTED) {
+        offer(l, client, bytes);
     }
 }
 
@@ -82,6 +97,7 @@ static bool on_area(struct local *l, struct local_client *c, struct bytes payloa
     }
     if (frame.code == SHUFFLE_AREA_WANT) {
         area_unmap(&l->areas, c->area);
+        c->area->may_keep = c->role == LOCAL_SOURCE && (frame.bytes & SHUFFLE_AREA_MAY_KEEP) != 0;
         return true;
     }
     if (frame.code == SHUFFLE_AREA_DECLINED) {
@@ -96,7 +112,66 @@ static bool on_area(struct local *l, struct local_client *c, struct bytes payloa
     return true;
 }
 
+/* --- aliases --- */
+
+/* True if the frame that begins with `head` may have an alias. It must consist of one record,
+ * because only then does no length follow the head. */
+static bool is_one_large_record(struct bytes head, size_t frame_bytes)
+{
+    const size_t at = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES;
+
+    return frame_bytes >= BLOCK_ALIAS_MIN_BYTES &&
+           shuffle_record_u32(head.data + at) == frame_bytes - at - SHUFFLE_WHOLE_HEAD_BYTES;
+}
+
+/* Frees the frames whose blocks no longer refer to them. */
+static void collect_aliases(struct local *l, uint32_t client,
+        void (*free_frame)(struct local *l, uint32_t client, uint32_t offset))
+{
+    struct area *a = l->clients[client].area;
+
+    for (size_t i = 0; i < AREA_ALIASES_MAX && a->alias_bytes > 0; i++) {
+        if (a->aliases[i].size > 0 && a->aliases[i].block == NULL) {
+            free_frame(l, client, area_forget_alias(a, &a->aliases[i]));
+        }
+    }
+}
+
 /* --- to a sink --- */
+
+static void free_undelivered(struct local *l, uint32_t client, uint32_t offset)
+{
+    (void)extents_remove(&l->clients[client].area->lent, offset);
+}
+
+/* Undelivered frames get only half of the area, so that a paused sender leaves room for others. */
+struct block *area_transfer_place(
+        struct local *l, uint32_t client, struct bytes head, size_t frame_bytes)
+{
+    struct area *a = l->clients[client].area;
+    struct extent range = {.size = (uint32_t)frame_bytes};
+    struct block *block;
+
+    if (a == NULL || a->state != AREA_ACTIVE || !is_one_large_record(head, frame_bytes)) {
+        return NULL;
+    }
+    collect_aliases(l, client, free_undelivered);
+    if (a->alias_bytes + frame_bytes > a->bytes / 2 ||
+            !extents_find(&a->lent, a->bytes, frame_bytes, &range.offset)) {
+        return NULL;
+    }
+    block = block_new(l->blocks, frame_bytes);
+    if (block == NULL) {
+        return NULL;
+    }
+    block_append(block, head);
+    if (!area_begin_alias(a, block, range)) {
+        block_free(block);
+        return NULL;
+    }
+    extents_add(&a->lent, range);
+    return block;
+}
 
 static bool on_free(const struct local_client *c, struct bytes payload)
 {
@@ -112,10 +187,11 @@ static bool on_free(const struct local_client *c, struct bytes payload)
     return true;
 }
 
-/* The block holds a DATA frame, which SENDER may precede. */
-static void share_frames(struct local *l, uint32_t client, struct bytes rest, uint32_t offset)
+/* The block holds a DATA frame, which SENDER may precede. Queues SENDER, and returns the outline of
+ * the DATA frame. */
+static struct bytes pass_sender(struct local *l, uint32_t client, const struct block *block)
 {
-    struct area *a = l->clients[client].area;
+    struct bytes rest = block_outline(block);
     struct frame frame;
     size_t size = 0;
 
@@ -124,27 +200,58 @@ static void share_frames(struct local *l, uint32_t client, struct bytes rest, ui
         rest = bytes_skip(rest, size);
     }
     assert(size == rest.size);
-    memcpy(a->memory + offset, rest.data, size);
-    extents_add(&a->lent, (struct extent){offset, (uint32_t)size});
+    return rest;
+}
+
+static void announce(struct local *l, uint32_t client, uint32_t offset, size_t size)
+{
     local_push_encoded(
             l, client, SHUFFLE_TAG_SHARED, &(struct shuffle_wire_shared){offset, (uint32_t)size});
+}
+
+static void share_copy(struct local *l, uint32_t client, struct block *block, uint32_t offset)
+{
+    struct area *a = l->clients[client].area;
+    struct bytes frame = pass_sender(l, client, block);
+
+    memcpy(a->memory + offset, frame.data, frame.size);
+    extents_add(&a->lent, (struct extent){offset, (uint32_t)frame.size});
+    announce(l, client, offset, frame.size);
+    block_free(block);
+}
+
+/* Only the head is missing from the area. From now on, it is the program that frees the frame. */
+static void share_alias(struct local *l, uint32_t client, struct block *block)
+{
+    struct block_alias *alias = block->alias;
+    struct bytes frame = pass_sender(l, client, block);
+
+    assert(frame.size == alias->size);
+    memcpy(alias->frame, frame.data, BLOCK_OWN_BYTES);
+    block_free(block);
+    announce(l, client, area_forget_alias(l->clients[client].area, alias), frame.size);
 }
 
 void area_transfer_push_block(
         struct local *l, uint64_t now_ms, uint32_t client, struct block *block)
 {
     const struct area *a = l->clients[client].area;
+    bool is_active;
     uint32_t offset;
 
     note_frame(l, now_ms, client, block->size);
-    if (a == NULL || a->state != AREA_ACTIVE ||
-            block->size < SHUFFLE_SHARED_MIN_BYTES + BLOCK_HEAD_BYTES ||
-            !extents_find(&a->lent, a->bytes, block->size, &offset)) {
-        local_push_block(l, client, block);
+    is_active = a != NULL && a->state == AREA_ACTIVE;
+    if (is_active && block->alias != NULL) {
+        share_alias(l, client, block);
         return;
     }
-    share_frames(l, client, block_bytes(block), offset);
-    block_free(block);
+    block_materialize(block);
+    if (is_active && block->size >= SHUFFLE_SHARED_MIN_BYTES + BLOCK_HEAD_BYTES &&
+            extents_find(&a->lent, a->bytes, block->size, &offset)) {
+        share_copy(l, client, block, offset);
+    } else {
+        local_push_block(l, client, block);
+    }
 }
 
 /* --- from a source --- */
@@ -162,25 +269,76 @@ static bool on_shared(const struct local_client *c, struct bytes payload)
     return true;
 }
 
-static void free_waiting(struct local *l, uint32_t client)
+static void send_free(struct local *l, uint32_t client)
 {
     struct area *a = l->clients[client].area;
-    struct writer w = writer_of(a->freed, sizeof(a->freed));
 
-    w.size = a->freed_count++ * sizeof(uint32_t);
-    writer_u32le(&w, a->waiting.offset);
-    assert(!w.failed);
-    a->freed_bytes += a->waiting.bytes;
-    a->waiting.bytes = 0;
-    if (a->freed_bytes >= SHUFFLE_FREE_BYTES) {
-        local_push(l, client, SHUFFLE_TAG_FREE, writer_bytes(&w), bytes_of(NULL, 0));
+    if (a->freed_count > 0) {
+        local_push(l, client, SHUFFLE_TAG_FREE,
+                bytes_of(a->freed, a->freed_count * sizeof(uint32_t)), bytes_of(NULL, 0));
         a->freed_count = 0;
-        a->freed_bytes = 0;
     }
 }
 
-/* Returns a copy of the waiting frame, or NULL if it must keep waiting. */
-static struct block *copy_waiting(struct local *l, uint32_t client)
+static void free_sent(struct local *l, uint32_t client, uint32_t offset)
+{
+    struct area *a = l->clients[client].area;
+    struct writer w = writer_of(a->freed + a->freed_count * sizeof(offset), sizeof(offset));
+
+    writer_u32le(&w, offset);
+    if (++a->freed_count == SHUFFLE_FREE_MAX) {
+        send_free(l, client);
+    }
+}
+
+/* Counts a DATA frame, and returns space to the source from time to time. Frames from the socket
+ * count too, because a source sends those when its area is full. */
+static void note_read(struct local *l, uint32_t client, size_t frame_bytes)
+{
+    struct area *a = l->clients[client].area;
+
+    if (a == NULL || a->memory == NULL) {
+        return;
+    }
+    a->read_bytes += frame_bytes;
+    if (a->read_bytes < SHUFFLE_FREE_BYTES) {
+        return;
+    }
+    a->read_bytes = 0;
+    collect_aliases(l, client, free_sent);
+    send_free(l, client);
+    if (a->may_keep) {
+        local_push_encoded(l, client, SHUFFLE_TAG_AREA,
+                &(struct shuffle_wire_area){SHUFFLE_AREA_KEPT, (uint32_t)a->alias_bytes});
+    }
+}
+
+/* Fills an empty block with the waiting frame. An area has room for one alias beyond its
+ * extension. */
+static void take_waiting(struct local *l, uint32_t client, struct block *block)
+{
+    struct area *a = l->clients[client].area;
+    const struct extent range = {a->waiting.offset, a->waiting.bytes};
+    struct bytes frame = bytes_of(a->memory + range.offset, range.size);
+    bool wants_alias;
+
+    a->waiting.bytes = 0;
+    block_append(block, bytes_of(frame.data, BLOCK_OWN_BYTES));
+    wants_alias = a->may_keep && is_one_large_record(block_bytes(block), frame.size);
+    if (wants_alias && a->alias_bytes > a->extension_bytes) {
+        collect_aliases(l, client, free_sent);
+    }
+    if (wants_alias && a->alias_bytes <= a->extension_bytes + frame.size / 8 &&
+            area_begin_alias(a, block, range)) {
+        block_grow(block, frame.size - BLOCK_OWN_BYTES);
+        return;
+    }
+    block_append(block, bytes_skip(frame, BLOCK_OWN_BYTES));
+    free_sent(l, client, range.offset);
+}
+
+/* Returns a block with the waiting frame, or NULL if the frame must keep waiting. */
+static struct block *admit_waiting(struct local *l, uint32_t client)
 {
     const struct area *a = l->clients[client].area;
     struct block_pool *fallback = l->admit_record(
@@ -195,8 +353,7 @@ static struct block *copy_waiting(struct local *l, uint32_t client)
         block = block_new(fallback, a->waiting.bytes);
     }
     if (block != NULL) {
-        block_append(block, bytes_of(a->memory + a->waiting.offset, a->waiting.bytes));
-        free_waiting(l, client);
+        take_waiting(l, client, block);
     }
     return block;
 }
@@ -244,11 +401,12 @@ static enum local_input read_socket_frames(struct local *l, uint32_t client, str
 static enum local_input read_shared_frame(
         struct local *l, uint32_t client, struct frame *frame, struct block **block)
 {
-    *block = copy_waiting(l, client);
+    *block = admit_waiting(l, client);
     if (*block == NULL) {
         return hold_input(l, &l->clients[client]) ? LOCAL_NEED_MORE : LOCAL_PROTOCOL_ERROR;
     }
-    *frame = (struct frame){SHUFFLE_TAG_DATA, bytes_skip(block_bytes(*block), FRAME_HEADER_BYTES)};
+    frame->tag = SHUFFLE_TAG_DATA;
+    frame->payload = bytes_skip(block_outline(*block), FRAME_HEADER_BYTES);
     return LOCAL_FRAME;
 }
 
@@ -270,6 +428,7 @@ enum local_input area_transfer_next_frame(struct local *l, uint64_t now_ms, uint
     if (input == LOCAL_PROTOCOL_ERROR) {
         local_disconnect(l, client);
     } else if (input == LOCAL_FRAME && frame->tag == SHUFFLE_TAG_DATA) {
+        note_read(l, client, FRAME_HEADER_BYTES + frame->payload.size);
         note_frame(l, now_ms, client, FRAME_HEADER_BYTES + frame->payload.size);
     }
     return input;

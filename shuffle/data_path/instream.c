@@ -158,6 +158,18 @@ static bool fits_credit(const struct shuffle_instream *in, size_t bytes)
     return in->state == SHUFFLE_IN_OPEN && bytes <= in->credit_limit - in->received_bytes;
 }
 
+uint32_t shuffle_instream_find_handle(
+        const struct shuffle_streams *st, uint32_t link, uint32_t number, size_t bytes)
+{
+    const struct shuffle_instream *in = shuffle_instream_find(st, link, number);
+
+    if (in == NULL || !fits_credit(in, bytes) || !shuffle_sink_is_handle(in->sink) ||
+            in->format != SHUFFLE_FORMAT_WHOLE) {
+        return 0;
+    }
+    return in->sink->program.client;
+}
+
 bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_data *data, struct block **own)
 {

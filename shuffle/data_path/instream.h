@@ -259,3 +259,8 @@ void shuffle_instream_check(const struct shuffle_instream *in);
 
 /* True if the source has credit for a frame of the maximum size, or half of a small window. */
 bool shuffle_instream_has_credit(const struct shuffle_instream *in);
+
+/* Returns the client of the handle that would receive `bytes` more of this stream's records
+ * unchanged, or 0. */
+uint32_t shuffle_instream_find_handle(
+        const struct shuffle_streams *st, uint32_t link, uint32_t number, size_t bytes);

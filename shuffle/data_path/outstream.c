@@ -204,6 +204,7 @@ static struct block *share_kept_block(
 {
     struct block *copy;
 
+    block_materialize(block);
     if (block->owners == 1) {
         block->start = start;
         block->size = size;
@@ -627,6 +628,8 @@ static void send_records(
         shuffle_wire_encode_data_head(&w, out->number, first);
         block_prepend(block, writer_bytes(&w));
         block_frame(block, SHUFFLE_TAG_DATA);
+    } else {
+        block_materialize(block); /* A local sink may have to parse the record. */
     }
     if (out->link != SHUFFLE_LINK_SELF || out->source->mode->retains_records) {
         keep_sent(st, out, block, first);

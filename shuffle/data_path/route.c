@@ -550,6 +550,7 @@ static bool accept_records(struct shuffle_streams *st, struct shuffle_source *so
         *own = NULL;
         return true;
     }
+    block_materialize(*own);
     if (can_route(source)) {
         route(st, source, &records);
         source->input.records += source->stage->records_in - before;

@@ -514,6 +514,7 @@ void shuffle_window_store(struct shuffle_streams *st, struct shuffle_instream *i
     } else if (own != NULL && adopt(st, in, records, *own, intake)) {
         *own = NULL;
     } else {
+        block_materialize(own != NULL ? *own : NULL);
         copy_as_is(st, in, intake);
     }
 }

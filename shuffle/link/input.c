@@ -413,6 +413,22 @@ static bool decrypt_more(struct shuffle_pool *pool, struct shuffle_link *link)
     return true;
 }
 
+/* Lets the owner choose the memory for the next frame, if that is a long DATA frame. */
+static void place_frame(const struct shuffle_pool *pool, struct shuffle_link *link)
+{
+    struct bytes head = inbox_peek_long_head(&link->in);
+    struct block *block;
+
+    if (head.size == 0 || head.data[FRAME_LENGTH_BYTES] != SHUFFLE_TAG_DATA ||
+            phase_of(link) != PHASE_FROM_WEFT || pool->options.place_data == NULL) {
+        return;
+    }
+    block = pool->options.place_data(pool->options.owner, link->number, head);
+    if (block != NULL) {
+        inbox_continue_in(&link->in, block);
+    }
+}
+
 bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *action)
 {
     struct shuffle_link *link = shuffle_link_find(pool, pool->reading);
@@ -426,6 +442,7 @@ bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *a
     } else if (next_vnode_data(pool, link, action)) {
         return true;
     } else {
+        place_frame(pool, link);
         status = inbox_next(&link->in, &frame);
     }
     switch (status) {
@@ -464,7 +481,11 @@ uint8_t *shuffle_pool_room(const struct shuffle_pool *pool, uint32_t number, siz
 {
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
-    return link == NULL || link->secure != NULL ? NULL : inbox_room(&link->in, size);
+    if (link == NULL || link->secure != NULL) {
+        return NULL;
+    }
+    *size = MIN(*size, inbox_read_max(&link->in));
+    return inbox_room(&link->in, size);
 }
 
 /* Detects from its first byte whether an accepted connection is encrypted, and if so starts the

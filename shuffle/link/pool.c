@@ -242,7 +242,7 @@ int shuffle_pool_block(
     }
     was_empty = shuffle_link_is_queue_empty(link);
     shuffle_fair_queue_push(
-            &link->streams, flow_of(bytes_skip(block_bytes(block), FRAME_HEADER_BYTES)), block);
+            &link->streams, flow_of(bytes_skip(block_outline(block), FRAME_HEADER_BYTES)), block);
     link->count.frames_out++;
     pool->count.frames_out++;
     if (was_empty) {

@@ -53,6 +53,10 @@ enum {
 
 struct shuffle_pool_options {
     uint64_t id; /* this node's id, which is not 0 */
+    /* Given the head of a long DATA frame, returns a block with an alias that receives the rest
+     * (inbox_continue_in), or NULL. The callback may be NULL. */
+    struct block *(*place_data)(void *owner, uint32_t link, struct bytes head);
+    void *owner;
     /* Identifies this run of the node. Changing it does not affect established links. */
     uint64_t generation;
     const char *cluster; /* outlives the pool */
@@ -296,8 +300,9 @@ void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uin
         bool is_port_closed, const char *why);
 
 /* Returns the memory into which the link's next bytes can be read without a copy (see
- * base/frames/inbox.h). If the result is NULL, use any buffer of at most
- * SHUFFLE_SECURE_INPUT_BYTES. */
+ * base/frames/inbox.h), and stores its size. If the result is NULL, the caller uses its own buffer
+ * of at most SHUFFLE_SECURE_INPUT_BYTES. `*size` must be the size of that buffer, and may be
+ * lowered to the amount that is best to read. */
 uint8_t *shuffle_pool_room(const struct shuffle_pool *pool, uint32_t link, size_t *size);
 
 void shuffle_pool_received(

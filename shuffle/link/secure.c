@@ -306,6 +306,11 @@ static size_t decrypt(struct shuffle_secure *s, uint8_t *at, size_t room)
         if (plain == 0) {
             on_empty_message(s);
         }
+        /* A sender encrypts the head of a frame with an alias separately. The inbox may now find a
+         * place for the rest of that frame, which saves a copy. */
+        if (plain == BLOCK_OWN_BYTES) {
+            return size;
+        }
     }
 }
 

@@ -43,6 +43,7 @@ struct shuffle_tcp_conn {
     /* Fires when it is time to start the second connection attempt, or to stop waiting for it. */
     uv_timer_t race;
     uv_write_t writing;
+    char *writing_copy; /* The bytes of that write, because a block's alias may end meanwhile. */
     uv_shutdown_t finishing;
     size_t writing_bytes; /* the size of the write that is waiting for room, or 0 */
     uint64_t writing_ms; /* when that write began to wait */
@@ -94,6 +95,7 @@ static void on_conn_closed(uv_handle_t *handle)
 {
     struct shuffle_tcp_conn *conn = handle->data;
 
+    free(conn->writing_copy);
     uv_close((uv_handle_t *)&conn->race, on_timer_closed);
 }
 
@@ -226,7 +228,6 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer)
     (void)suggested;
     if (room == NULL) {
         room = self->read_buffer;
-        size = SHUFFLE_TCP_READ_BYTES;
     } else if (size > SHUFFLE_TCP_TURN_LINK_BYTES) {
         size = SHUFFLE_TCP_TURN_LINK_BYTES;
     }
@@ -392,6 +393,10 @@ static void wait_for_room(struct shuffle_tcp_conn *conn)
     if (gather(conn, &buffer, 1, SHUFFLE_TCP_WAIT_BYTES, &bytes) == 0) {
         return;
     }
+    if (conn->writing_copy == NULL) {
+        conn->writing_copy = xmalloc(SHUFFLE_TCP_WAIT_BYTES);
+    }
+    buffer.base = memcpy(conn->writing_copy, buffer.base, bytes);
     conn->writing_bytes = bytes;
     conn->writing_ms = now_ms(conn->self);
     conn->writing.data = conn;

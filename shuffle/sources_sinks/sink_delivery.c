@@ -134,7 +134,7 @@ static struct block *split_block(struct shuffle_streams *st, const struct shuffl
 {
     uint32_t count;
     size_t bytes = shuffle_records_prefix(
-            block_bytes(block), shuffle_window_first_format(in), records_max, credit, &count);
+            block_outline(block), shuffle_window_first_format(in), records_max, credit, &count);
     struct block *front = bytes == 0 ? NULL : block_new(&st->windows, bytes);
 
     if (front == NULL) {

@@ -1,5 +1,6 @@
 /* A peer's source and sink that use shared memory in any way, and scribble on it. The node must
- * stay within the area and its budget, copy nothing without credit, and free all memory.
+ * stay within the area and its budget, copy nothing without credit, and free all memory. Blocks
+ * with aliases live on for a while, as they do in a stream.
  *
  * The input is a list of steps: a client and an event. */
 #include "base/xmalloc.h"
@@ -8,7 +9,7 @@
 #include "tests/fuzz/fuzz.h"
 
 enum {
-    BUDGET_BYTES = 32 << 20,
+    BUDGET_BYTES = 64 << 20,
     FRAME_BYTES = 60000,
 };
 
@@ -18,6 +19,7 @@ struct fuzz {
     struct local local;
     uint64_t now_ms;
     size_t credit; /* So many further frames are admitted. */
+    struct block_list aliased[2]; /* The blocks that refer, or did, to each client's area. */
 };
 
 static uint8_t *map(void *owner, uint32_t client, size_t bytes)
@@ -59,9 +61,12 @@ static void take_frames(struct fuzz *f, uint32_t client)
     while (area_transfer_next_frame(&f->local, f->now_ms, client, &frame, &block) == LOCAL_FRAME) {
         assert(frame.tag == SHUFFLE_TAG_ATTACH || frame.tag == SHUFFLE_TAG_DATA);
         if (block != NULL) {
-            assert(credit > 0 && frame.payload.data + frame.payload.size == block_end(block));
+            assert(credit > 0 && FRAME_HEADER_BYTES + frame.payload.size == block->size);
             credit--;
-            block_free(block);
+            block_list_push(&f->aliased[client], block);
+            if (block->alias == NULL) {
+                block_list_free(&f->aliased[client]);
+            }
         }
     }
 }
@@ -118,9 +123,55 @@ static void attach(struct fuzz *f)
         frame.name = bytes_of("\0002:peer", 7);
     }
     put(f, client, SHUFFLE_TAG_ATTACH, &frame, 1);
-    put(f, client, SHUFFLE_TAG_AREA, &(struct shuffle_wire_area){SHUFFLE_AREA_WANT, 0}, 1);
+    put(f, client, SHUFFLE_TAG_AREA,
+            &(struct shuffle_wire_area){SHUFFLE_AREA_WANT, SHUFFLE_AREA_MAY_KEEP}, 1);
     move_data(f, client, 80);
     assert(f->local.clients[client].area->state == AREA_OFFERED || f->now_ms % 16 == 1);
+}
+
+/* Writes the head of a frame that consists of one record. */
+static void put_head(uint8_t head[static BLOCK_OWN_BYTES])
+{
+    struct writer w = writer_of(head + FRAME_HEADER_BYTES, BLOCK_OWN_BYTES - FRAME_HEADER_BYTES);
+
+    frame_put_header(head, SHUFFLE_TAG_DATA, FRAME_BYTES - FRAME_HEADER_BYTES);
+    shuffle_wire_encode_data_head(&w, 0, 0);
+    writer_u32le(&w, (uint32_t)(FRAME_BYTES - FRAME_HEADER_BYTES - w.size - sizeof(uint32_t)));
+}
+
+/* Receives frames from the network straight into the sink's area. */
+static void place(struct fuzz *f, size_t count)
+{
+    uint8_t head[BLOCK_OWN_BYTES] = {0};
+
+    put_head(head);
+    for (size_t i = 0; i < count; i++) {
+        struct block *block =
+                area_transfer_place(&f->local, 1, bytes_of(head, sizeof(head)), FRAME_BYTES);
+
+        if (block != NULL) {
+            memset(block_end(block), 1, block_room(block));
+            block_grow(block, block_room(block));
+            block_list_push(&f->aliased[1], block);
+        }
+    }
+}
+
+/* Delivers the sink's oldest blocks, or sends the source's. The others are dropped. */
+static void finish_blocks(struct fuzz *f, uint32_t client, struct reader *r)
+{
+    for (size_t i = fuzz_below(r, 50); i > 0 && f->aliased[client].head != NULL; i--) {
+        struct block *block = block_list_pop(&f->aliased[client]);
+        struct bytes body = block_piece(block, BLOCK_OWN_BYTES);
+        volatile uint8_t last = body.data[body.size - 1];
+
+        (void)last;
+        if (client == 1 && i % 4 != 0) {
+            area_transfer_push_block(&f->local, f->now_ms, client, block);
+        } else {
+            block_free(block);
+        }
+    }
 }
 
 static void refer(struct fuzz *f, uint32_t client, struct reader *r)
@@ -128,6 +179,9 @@ static void refer(struct fuzz *f, uint32_t client, struct reader *r)
     const struct area *a = f->local.clients[client].area;
     struct shuffle_wire_shared shared = {(uint32_t)a->bytes - FRAME_BYTES, FRAME_BYTES};
 
+    if (client == 0 && a->memory != NULL && fuzz_below(r, 4) > 0) {
+        put_head(a->memory + shared.offset);
+    }
     if (fuzz_below(r, 8) == 0) {
         shared.offset += (uint32_t)fuzz_number(r);
         shared.bytes += (uint32_t)fuzz_number(r);
@@ -150,10 +204,11 @@ static void step(struct fuzz *f, uint32_t client, struct reader *r)
     if (a->memory != NULL) {
         scribble(a->memory, a->bytes);
     }
-    switch (fuzz_below(r, 6)) {
+    switch (fuzz_below(r, 8)) {
     case 0:
         if (a->state != AREA_OFFERED) {
-            answer.code = (uint8_t)fuzz_below(r, 6);
+            answer.code = (uint8_t)fuzz_below(r, 8);
+            answer.bytes = (uint32_t)fuzz_below(r, 2);
         }
         put(f, client, SHUFFLE_TAG_AREA, &answer, 1);
         break;
@@ -167,6 +222,12 @@ static void step(struct fuzz *f, uint32_t client, struct reader *r)
     case 3:
         f->now_ms += fuzz_below(r, 3000);
         area_transfer_tick(&f->local, f->now_ms);
+        break;
+    case 6:
+        place(f, fuzz_below(r, 60));
+        break;
+    case 7:
+        finish_blocks(f, client, r);
         break;
     default:
         refer(f, client, r);
@@ -186,6 +247,7 @@ static void settle(struct fuzz *f, uint32_t client)
         local_written(&f->local, client, piece.size);
     }
     assert(f->local.areas.mapped_bytes <= BUDGET_BYTES / 4);
+    assert(f->local.areas.extension_bytes <= BUDGET_BYTES / 8);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -207,6 +269,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         settle(&f, client);
     }
     local_close(&f.local);
+    block_list_free(&f.aliased[0]);
+    block_list_free(&f.aliased[1]);
     block_pool_close(&f.blocks);
     assert(f.budget.used_bytes == 0 && f.local.areas.mapped_bytes == 0);
     return 0;

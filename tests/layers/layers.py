@@ -101,6 +101,7 @@ ARROWS = {
 # for their versions.
 LIBRARIES = {
     r"uv\.h": r".*_uv\.[ch]",
+    r"sanitizer/asan_interface\.h": r"base/frames/block\.c",
     r"ini\.h": r"conf/ini\.c",
     r"json-c/.*|json\.h": r".*_json\.[ch]|cli/run/cmd_version_uv\.c",
     r"sodium\.h|sodium/.*": r".*_sodium\.[ch]|cli/run/cmd_version_uv\.c",

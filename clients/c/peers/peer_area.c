@@ -4,7 +4,12 @@
 
 static void queue_code(const struct peer_area *a, enum shuffle_area_code code)
 {
-    peer_socket_queue(a->socket, SHUFFLE_TAG_AREA, &(struct shuffle_wire_area){(uint8_t)code, 0});
+    struct shuffle_wire_area frame = {.code = (uint8_t)code};
+
+    if (code == SHUFFLE_AREA_WANT) {
+        frame.bytes = SHUFFLE_AREA_MAY_KEEP;
+    }
+    peer_socket_queue(a->socket, SHUFFLE_TAG_AREA, &frame);
 }
 
 void peer_area_close(struct peer_area *a)
@@ -40,6 +45,9 @@ static void on_area(struct peer_area *a, const struct shuffle_wire_area *frame)
     if (frame->code == SHUFFLE_AREA_RECALL) {
         a->is_recalled = true;
         return_if_recalled(a);
+    } else if (frame->code == SHUFFLE_AREA_KEPT && a->memory != NULL) {
+        a->is_kept = true;
+        a->kept_bytes = frame->bytes;
     } else if (frame->code == SHUFFLE_AREA_OFFER && a->memory == NULL) {
         a->memory = io->map(io->owner, &a->socket->connection, frame->bytes);
         if (a->memory == NULL) {

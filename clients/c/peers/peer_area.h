@@ -2,6 +2,7 @@
  * source builds its frames directly in its area, and a sink's messages point into its area. */
 #pragma once
 
+#include "base/frames/block.h"
 #include "base/frames/extents.h"
 #include "clients/c/peers/peer_socket.h"
 
@@ -14,6 +15,8 @@ struct peer_area {
     bool is_recalled;
 
     struct extents sent; /* The frames that were sent and that the node has not freed yet. */
+    bool is_kept; /* The node sends large records straight from the area, and reports KEPT. */
+    size_t kept_bytes; /* The part of `sent` that the node has already read. */
     uint8_t *open_frame; /* The frame being built, if it is in the area. Otherwise NULL. */
 
     size_t held_frames; /* The frames that a sink has received and not released. */
@@ -36,6 +39,12 @@ void peer_area_on_frame(struct peer_area *a, const struct frame *frame);
  * memory if there is room. */
 uint8_t *peer_area_reserve(struct peer_area *a, size_t size);
 void peer_area_commit(struct peer_area *a, size_t size);
+
+/* True if a record of this size should get a frame of its own, which the nodes need not copy. */
+static inline bool peer_area_wants_alone(const struct peer_area *a, size_t record_bytes)
+{
+    return record_bytes >= BLOCK_ALIAS_MIN_BYTES && a->is_kept;
+}
 
 /* Resolves `reference`, the payload of a SHARED frame, to a DATA payload in the area, and sets
  * `*size`. Returns NULL for an invalid range. The memory is valid until peer_area_release(). */

@@ -40,7 +40,7 @@ static bool is_buffer_full(const struct peer_source *s)
     size_t extra_bytes = s->link.pace.held_ms != 0 ? LAPSE_EXTRA_BYTES : 0;
 
     return peer_socket_unsent_bytes(&s->socket) >= QUEUE_BYTES + extra_bytes ||
-           s->area.sent.used_bytes >= SHARED_QUEUE_BYTES + extra_bytes;
+           s->area.sent.used_bytes >= SHARED_QUEUE_BYTES + extra_bytes + s->area.kept_bytes;
 }
 
 static bool is_at_pace(const struct peer_sources *pool, const struct peer_source *s)
@@ -329,7 +329,8 @@ bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes 
     struct peer_source *s = find(pool, node);
 
     if (s == NULL || s->packer.capacity == 0 || s->line != NULL || shuffle_is_envelope(record) ||
-            is_at_pace(pool, s) || !packer_add_whole(&s->packer, record)) {
+            is_at_pace(pool, s) || peer_area_wants_alone(&s->area, record.size) ||
+            !packer_add_whole(&s->packer, record)) {
         return false;
     }
     s->link.pace.sent_records++;
@@ -401,6 +402,9 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
             s->unwritten_bytes + content.size >= QUEUE_BYTES) {
         write_source(pool, s);
         return true;
+    }
+    if (peer_area_wants_alone(&s->area, content.size)) {
+        close_frame(s);
     }
     pool->has_unsent = true;
     return true;

@@ -62,6 +62,31 @@ FIXTURE_TEST(a_frame_contains_head_and_body)
     block_free(b);
 }
 
+FIXTURE_TEST(alias_replaces_the_body_but_never_the_head)
+{
+    static uint8_t frame[BLOCK_ALIAS_MIN_BYTES];
+    struct fixture *f = *state;
+    struct block_alias alias = {.frame = frame, .size = sizeof(frame)};
+    struct block *b = block_new(&f->pool, sizeof(frame));
+
+    memset(frame, 'a', sizeof(frame));
+    block_append(b, bytes_of(frame, BLOCK_OWN_BYTES));
+    block_begin_alias(b, &alias);
+    block_grow(b, sizeof(frame) - BLOCK_OWN_BYTES);
+    assert_int_equal(block_room(b), 0);
+    memset(frame, 'b', sizeof(frame));
+    block_skip(b, 4);
+    assert_int_equal(block_piece(b, 0).size, BLOCK_OWN_BYTES - 4);
+    assert_ptr_equal(block_piece(b, BLOCK_OWN_BYTES - 4).data, frame + BLOCK_OWN_BYTES);
+
+    block_materialize(b);
+    assert_null(alias.block);
+    memset(frame, 'c', sizeof(frame));
+    assert_memory_equal(block_bytes(b).data + BLOCK_OWN_BYTES - 6, "aabb", 4);
+    assert_int_equal(block_bytes(b).data[b->size - 1], 'b');
+    block_free(b);
+}
+
 FIXTURE_TEST(blocks_in_use_count_against_the_budget)
 {
     struct fixture *f = *state;
