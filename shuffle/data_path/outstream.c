@@ -540,10 +540,11 @@ static void ask_once(struct shuffle_streams *st, struct shuffle_outstream *out, 
 }
 
 /* A handle that lacks memory asks for the acknowledgements that would free some, because the
- * receiving node may have postponed them (SHUFFLE_FLAG_PATIENT). */
+ * receiving node may have postponed them (SHUFFLE_FLAG_PATIENT). It asks once for each position,
+ * however many records collect meanwhile. */
 static void ask_for_acks(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
-    if (out->source->is_handle) {
+    if (out->source->is_handle && out->needed_limit <= out->sent_bytes) {
         ask_once(st, out, bytes);
     }
 }

@@ -510,6 +510,7 @@ void shuffle_window_store(struct shuffle_streams *st, struct shuffle_instream *i
     *intake = (struct shuffle_window_intake){
             .records = shuffle_records_of(records, in->format, largest_record(st, in->sink))};
     if (in->format != shuffle_window_format(in)) {
+        assert(own == NULL || *own == NULL || (*own)->alias == NULL);
         copy_without_keys(st, in, intake);
     } else if (own != NULL && adopt(st, in, records, *own, intake)) {
         *own = NULL;
