@@ -113,7 +113,7 @@ __attribute__((always_inline)) static inline uint32_t skip(
     uint32_t count = 0;
 
     while (count < records_max &&
-            (is_keyed ? shuffle_records_next_keyed(&next, &record)
+            (is_keyed ? shuffle_records_next_outline(&next, &record)
                       : shuffle_records_next(&next, &record)) &&
             (size_t)(next.at - r->at) <= bytes_max) {
         __builtin_prefetch(next.at + PREFETCH_BYTES);

@@ -89,8 +89,9 @@ static inline uint32_t shuffle_record_u32(const uint8_t *at)
     return (uint32_t)at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16 | (uint32_t)at[3] << 24;
 }
 
-/* Reads the next record of format 1 or 2. Returns false at the end or at a malformed record. */
-__attribute__((always_inline)) static inline bool shuffle_records_next_keyed(
+/* Like shuffle_records_next_keyed, but never reads the body, which may be an alias (block.h). The
+ * key of a record in format 1 therefore remains unset. */
+__attribute__((always_inline)) static inline bool shuffle_records_next_outline(
         struct shuffle_records *r, struct shuffle_record *record)
 {
     size_t left = (size_t)(r->end - r->at);
@@ -112,9 +113,7 @@ __attribute__((always_inline)) static inline bool shuffle_records_next_keyed(
     }
     record->whole = (struct bytes){r->at, head + length};
     record->body = (struct bytes){r->at + head, length};
-    if (r->format == SHUFFLE_FORMAT_WHOLE) {
-        record->key = bytes_line(record->body);
-    } else {
+    if (r->format != SHUFFLE_FORMAT_WHOLE) {
         size_t key_at = shuffle_record_u32(r->at + 4);
         size_t key_size = shuffle_record_u32(r->at + 8);
 
@@ -125,6 +124,19 @@ __attribute__((always_inline)) static inline bool shuffle_records_next_keyed(
         record->key = (struct bytes){record->body.data + key_at, key_size};
     }
     r->at += head + length;
+    return true;
+}
+
+/* Reads the next record of format 1 or 2. Returns false at the end or at a malformed record. */
+__attribute__((always_inline)) static inline bool shuffle_records_next_keyed(
+        struct shuffle_records *r, struct shuffle_record *record)
+{
+    if (!shuffle_records_next_outline(r, record)) {
+        return false;
+    }
+    if (r->format == SHUFFLE_FORMAT_WHOLE) {
+        record->key = bytes_line(record->body);
+    }
     return true;
 }
 
