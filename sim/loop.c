@@ -549,6 +549,7 @@ bool world_step_node(struct world *w, struct world_node *n)
 
 void world_settle(struct world *w, struct world_node *n)
 {
+    node_end_quiet(&n->core); /* The call may have gone straight to a control core. */
     drain(w, n);
     while (n->is_up && !n->is_paused && n->is_draining) {
         drain_one(w, n);

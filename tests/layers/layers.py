@@ -102,6 +102,7 @@ ARROWS = {
 LIBRARIES = {
     r"uv\.h": r".*_uv\.[ch]",
     r"sanitizer/asan_interface\.h": r"base/frames/block\.c",
+    r"stdatomic\.h": r"shuffle/wire/area_frames\.h|.*_(posix|uv)\.[ch]",
     r"ini\.h": r"conf/ini\.c",
     r"json-c/.*|json\.h": r".*_json\.[ch]|cli/run/cmd_version_uv\.c",
     r"sodium\.h|sodium/.*": r".*_sodium\.[ch]|cli/run/cmd_version_uv\.c",

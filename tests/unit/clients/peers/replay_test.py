@@ -23,6 +23,7 @@ import weft
 from weft._peer_messages import LOST_ENVELOPE, encode_barrier, encode_record
 from weft._peers.flow import Facts, count_postponed_loans, make_plan, plan_visit_loan
 from weft._peers.protocol import PeerCore
+from weft._peers.siblings import Visit
 from weft._protocol import wire
 from weft._streams.link import Link
 
@@ -131,7 +132,7 @@ class InPython:
                   "<": lambda: self.ends[argument][-1].sendall(data), "r": self.receive,
                   "s": lambda: peers.send_to(argument, data), "f": peers.flush, "l": peers.leave,
                   "b": lambda: peers.fan_out_barrier([argument], *struct.unpack("<3Q", data)),
-                  "v": lambda: peers._steps._visit(False, self.now + argument / 2000),
+                  "v": lambda: peers._steps._visit(Visit(True, False, self.now + argument / 2000)),
                   "u": lambda: peers.resume(argument)}[letter]
         try:
             result = action()

@@ -1,0 +1,141 @@
+/* Large records that stay in the programs' areas while the nodes pass them on, as the aliases of
+ * blocks. Each fault must hit such a record, and every byte must arrive. */
+#include "tests/repeat.h"
+#include "tests/sim/peers/pair.h"
+
+enum {
+    LIMIT_MS = 20000,
+};
+
+static void encrypt_all(struct node_options *o)
+{
+    o->keys = harness_keys();
+}
+
+static bool has_sent_alias(const struct pair *p)
+{
+    const struct block *last = pair_outstream(p)->kept.last;
+
+    return pair_outstream(p)->kept.first != NULL && last->alias != NULL;
+}
+
+static bool has_waiting_alias(const struct pair *p)
+{
+    const struct block *tail = pair_sink(p)->streams->waiting.blocks.tail;
+
+    return tail != NULL && tail->alias != NULL;
+}
+
+/* Streams until both programs have an area. Odd seeds are encrypted. */
+static struct pair *begin(uint64_t seed)
+{
+    static const size_t sizes[] = {20000, 65536, PAIR_RECORD_MAX};
+    struct pair *p = pair_open(
+            (struct world_options){.seed = seed,
+                    .link = {.delay_us = 500},
+                    .node_template = harness_settings(500, seed % 2 == 1 ? encrypt_all : NULL)},
+            sizes[seed % 3]);
+
+    for (int ms = 0; p->sender->areas == 0 || p->receiver->areas == 0 || !has_sent_alias(p); ms++) {
+        assert_true(ms < LIMIT_MS);
+        pair_step(p, 16);
+    }
+    return p;
+}
+
+/* The receiver's program reads nothing, but its handle maps and returns areas. */
+static void send_until_held(struct pair *p)
+{
+    for (int ms = 0; ms < 100; ms++) {
+        (void)pair_send(p);
+        (void)pair_send(p);
+        world_run(p->w, 1);
+        peer_handle_catch_up(&p->receiver->handle);
+    }
+    assert_true(has_waiting_alias(p));
+}
+
+TEST(records_are_resent_from_the_area_after_a_broken_connection)
+{
+    for (struct seeds s = seeds_from(1, 6); seeds_next(&s);) {
+        struct pair *p = begin(s.seed);
+
+        for (int breaks = 0, ms = 0; breaks < 3; ms++) {
+            assert_true(ms < LIMIT_MS);
+            pair_step(p, 16);
+            if (pair_outstream(p)->state == SHUFFLE_OUT_OPEN && has_sent_alias(p)) {
+                world_break(p->w, SENDER, RECEIVER);
+                breaks++;
+            }
+        }
+        pair_catch_up(p);
+        pair_close(p);
+    }
+}
+
+TEST(undelivered_records_survive_the_recall_of_both_areas)
+{
+    for (struct seeds s = seeds_from(1, 6); seeds_next(&s);) {
+        struct pair *p = begin(s.seed);
+
+        send_until_held(p);
+        world_run(p->w, 3000);
+        library_tend(p->sender);
+        pair_catch_up(p);
+        pair_close(p);
+    }
+}
+
+TEST(records_of_a_killed_sender_arrive_intact_or_not_at_all)
+{
+    for (struct seeds s = seeds_from(1, 6); seeds_next(&s);) {
+        struct pair *p = begin(s.seed);
+
+        library_close(p->sender, true);
+        p->sender = NULL;
+        for (int ms = 0; p->message.kind != WEFT_MESSAGE_LOST; ms++) {
+            assert_true(ms < LIMIT_MS);
+            pair_step(p, 0);
+        }
+        assert_int_equal(world_node(p->w, SENDER)->local.areas.extension_bytes, 0);
+        pair_close(p);
+    }
+}
+
+TEST(killed_receiver_leaves_no_memory_behind)
+{
+    for (struct seeds s = seeds_from(1, 2); seeds_next(&s);) {
+        struct pair *p = begin(s.seed);
+
+        send_until_held(p);
+        library_close(p->receiver, true);
+        p->receiver = NULL;
+        world_run(p->w, 1000);
+        assert_int_equal(node_queued_bytes(world_node(p->w, RECEIVER)), 0);
+        pair_close(p);
+    }
+}
+
+TEST(records_keep_flowing_when_both_budgets_are_full)
+{
+    for (struct seeds s = seeds_from(1, 3); seeds_next(&s);) {
+        struct pair *p = begin(s.seed);
+        uint64_t enough = p->sent + (8 << 20) / p->record_bytes;
+        size_t taken[RECEIVER + 1];
+
+        for (uint64_t node = SENDER; node <= RECEIVER; node++) {
+            struct budget *budget = &world_node(p->w, node)->budget;
+
+            taken[node] = budget->max_bytes - budget->used_bytes;
+            assert_true(budget_take(budget, taken[node]));
+        }
+        for (int ms = 0; p->received < enough; ms++) {
+            assert_true(ms < LIMIT_MS);
+            pair_step(p, 16);
+        }
+        for (uint64_t node = SENDER; node <= RECEIVER; node++) {
+            budget_release(&world_node(p->w, node)->budget, taken[node]);
+        }
+        pair_close(p);
+    }
+}
