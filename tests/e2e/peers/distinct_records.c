@@ -151,7 +151,9 @@ static void scribble(struct job *job)
     while (!has_input_ended()) {
         struct weft_message m;
 
-        (void)weft_peers_send_to(job->peers, other, job->sent, 200000);
+        if (weft_peers_send_to(job->peers, other, job->sent, 200000) == WEFT_ERROR) {
+            (void)poll(NULL, 0, 1); /* The other peer has not started yet. */
+        }
         while (weft_peers_recv(job->peers, &m) == WEFT_OK) {
             if (m.kind == WEFT_MESSAGE_RECORD &&
                     memchr(m.record.data, FILLER ^ 1, m.record.size) != NULL) {

@@ -2,6 +2,7 @@
 #include "tests/e2e/peers/c/fixture.h"
 
 #include <poll.h>
+#include <pthread.h>
 
 static void restart(unsigned node)
 {
@@ -76,8 +77,28 @@ PEERS_TEST(drain_never_waits_and_the_descriptor_announces_messages)
     assert_memory_equal(message.record.data, "two", 3);
 }
 
+static void *drain_once(void *peers)
+{
+    struct weft_message message;
+    size_t count;
+
+    return weft_peers_drain(peers, &message, 1, &count) == WEFT_OK && count == 0 ? peers : NULL;
+}
+
+/* A flush would read for a handle that belongs to its own thread. */
+static void give_to_another_thread(unsigned node)
+{
+    pthread_t thread;
+    void *result;
+
+    assert_int_equal(pthread_create(&thread, NULL, drain_once, peer[node]), 0);
+    assert_int_equal(pthread_join(thread, &result), 0);
+    assert_non_null(result);
+}
+
 PEERS_TEST(flush_waits_for_the_receiver_and_a_close_after_it_is_no_loss)
 {
+    give_to_another_thread(2);
     say(1, 2, "farewell");
     weft_peers_set_timeout(peer[1], 50);
     assert_int_equal(weft_peers_flush(peer[1]), WEFT_AGAIN);
