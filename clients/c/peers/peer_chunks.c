@@ -3,20 +3,24 @@
 #include <stdlib.h>
 
 enum {
-    /* Chunks between these sizes are reused. Their capacity is a multiple of SPARE_MIN_BYTES. */
+    /* Chunks between these sizes are reused. */
     SPARE_MIN_BYTES = 16 << 10,
     SPARE_MAX_BYTES = 5 << 20,
     ALL_SPARES_BYTES = 16 << 20,
+    /* The inbox's limit counts sizes, so a chunk may be too large only by its size divided by this.
+     * A new chunk has half of that room, which lets it be reused for larger and smaller frames. */
+    UNUSED_SHARE = 8,
 };
 
-static struct peer_chunk *take_spare(struct peer_chunks *pool, size_t capacity)
+static struct peer_chunk *take_spare(struct peer_chunks *pool, size_t size)
 {
     for (size_t i = 0; i < PEER_CHUNKS_SPARES; i++) {
         struct peer_chunk *spare = pool->spares[i];
 
-        if (spare != NULL && spare->capacity == capacity) {
+        if (spare != NULL && spare->capacity >= size &&
+                spare->capacity <= size + size / UNUSED_SHARE) {
             pool->spares[i] = NULL;
-            pool->spare_bytes -= capacity;
+            pool->spare_bytes -= spare->capacity;
             return spare;
         }
     }
@@ -29,8 +33,8 @@ struct peer_chunk *peer_chunks_new(struct peer_chunks *pool, size_t size, struct
     size_t capacity = size;
 
     if (size >= SPARE_MIN_BYTES) {
-        capacity = (size + SPARE_MIN_BYTES - 1) / SPARE_MIN_BYTES * SPARE_MIN_BYTES;
-        chunk = take_spare(pool, capacity);
+        chunk = take_spare(pool, size);
+        capacity = chunk != NULL ? chunk->capacity : size + size / UNUSED_SHARE / 2;
     }
     if (chunk == NULL) {
         chunk = malloc(sizeof(*chunk) + capacity + PEER_CHUNK_SLACK_BYTES);

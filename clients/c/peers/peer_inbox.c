@@ -128,7 +128,7 @@ static bool push(struct peer_inbox *in, struct peer_queue *q, struct peer_chunk 
     }
     q->last = chunk;
     chunk->arrival = ++in->clock;
-    in->queued_bytes += sizeof(*chunk) + chunk->capacity;
+    in->queued_bytes += sizeof(*chunk) + chunk->size;
     return true;
 }
 
@@ -450,7 +450,7 @@ static void retire_first(struct peer_inbox *in, struct peer_queue *q)
     struct peer_chunk *chunk = q->first;
 
     q->first = chunk->next;
-    in->queued_bytes -= sizeof(*chunk) + chunk->capacity;
+    in->queued_bytes -= sizeof(*chunk) + chunk->size;
     if (chunk->kind == WEFT_MESSAGE_RECORD) {
         in->queued_frames--;
     } else {

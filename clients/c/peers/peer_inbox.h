@@ -68,7 +68,7 @@ struct peer_inbox {
     uint64_t received_bytes;
     uint64_t taken_records;
     uint64_t taken_bytes;
-    size_t queued_bytes; /* The memory of all queued chunks. */
+    size_t queued_bytes; /* The size of all queued chunks, without their spare capacity. */
     size_t queued_frames;
     size_t queued_notices;
     bool owes_credit; /* A CREDIT frame may be due. peer_inbox_take_credit() clears this. */
