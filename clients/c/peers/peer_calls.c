@@ -478,11 +478,21 @@ static int step(struct peer_handle *h, struct peer_call *call)
     return PEER_CALL_SLEEPS;
 }
 
-int peer_calls_resume(struct peer_handle *h, struct peer_call *call)
+int peer_calls_retry(struct peer_handle *h, struct peer_call *call)
 {
     (void)note_receiver(h, call);
-    (void)peer_handle_advance(h);
     return step(h, call);
+}
+
+int peer_calls_resume(struct peer_handle *h, struct peer_call *call)
+{
+    (void)peer_handle_advance(h);
+    return peer_calls_retry(h, call);
+}
+
+void peer_calls_cancel(struct peer_handle *h, struct peer_call *call)
+{
+    (void)end_call(h, call, WEFT_AGAIN);
 }
 
 int peer_calls_begin(struct peer_handle *h, struct peer_call *call)

@@ -50,6 +50,12 @@ struct peer_call {
 int peer_calls_begin(struct peer_handle *h, struct peer_call *call);
 int peer_calls_resume(struct peer_handle *h, struct peer_call *call);
 
+/* Like peer_calls_resume, for a caller that has already called peer_handle_advance. */
+int peer_calls_retry(struct peer_handle *h, struct peer_call *call);
+
+/* Ends a sleeping call as if it had timed out. Another call may have performed its sends. */
+void peer_calls_cancel(struct peer_handle *h, struct peer_call *call);
+
 /* Lets the inbox of `h` take what the senders' existing credit allows, while its thread is blocked
  * on another handle. Returns false if the node has no such credit. */
 bool peer_calls_fill_inbox(struct peer_handle *h);

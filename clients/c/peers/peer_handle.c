@@ -58,13 +58,22 @@ static uint64_t traffic_bytes(const struct peer_handle *h)
     return h->sources.accepted_bytes + h->sink.inbox.received_bytes;
 }
 
+static void report_end(struct peer_handle *h, bool is_planned)
+{
+    if (is_planned && !h->has_crashed) {
+        peer_sink_report_exit(&h->sink);
+    } else {
+        peer_sink_report_progress(&h->sink);
+    }
+}
+
 /* Sends DONE, which reports a clean close, only if nothing was sent or received since the last
  * successful flush. In any other case the peers must see a broken stream, because that is how they
  * detect an abort. */
 void peer_handle_prepare_close(struct peer_handle *h)
 {
     peer_sources_prepare_close(&h->sources);
-    peer_sink_report_exit(&h->sink);
+    report_end(h, true);
     if (h->flushed_bytes == traffic_bytes(h)) {
         peer_sink_report_done(&h->sink);
     }
@@ -72,11 +81,7 @@ void peer_handle_prepare_close(struct peer_handle *h)
 
 void peer_handle_prepare_exit(struct peer_handle *h)
 {
-    if (h->sink.inbox.queued_frames == 0 && peer_sources_are_flushed(&h->sources)) {
-        peer_sink_report_exit(&h->sink);
-    } else {
-        peer_sink_report_progress(&h->sink);
-    }
+    report_end(h, h->sink.inbox.queued_frames == 0 && peer_sources_are_flushed(&h->sources));
 }
 
 void peer_handle_close(struct peer_handle *h)

@@ -37,6 +37,7 @@ struct peer_handle {
     size_t other_calls; /* The number of list, send and flush calls in progress. */
     uint64_t alignment_began_ms;
     bool has_reported_end;
+    bool has_crashed; /* The program is failing, so its end must not be reported as planned. */
 
     /* The *surplus* is how many more bytes the program has sent than consumed. Each receive clamps
      * the surplus to 0..PEER_INBOX_BYTES, and this field is the sum of those adjustments. */

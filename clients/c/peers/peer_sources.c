@@ -81,12 +81,14 @@ static struct peer_source *find(const struct peer_sources *pool, uint64_t node)
 /* Frees a source. Returns false if it is in use. */
 static bool forget(struct peer_sources *pool, size_t i)
 {
-    if (peer_socket_is_open(&pool->items[i]->socket) || pool->items[i]->line != NULL) {
+    struct peer_source *s = pool->items[i];
+
+    if (peer_socket_is_open(&s->socket) || s->line != NULL) {
         return false;
     }
-    pool->has_forgotten_break |= pool->items[i]->link.owes_lost;
-    free(pool->items[i]);
+    pool->has_forgotten_break |= s->link.owes_lost;
     array_remove(pool->items, &pool->count, i, 1, sizeof(*pool->items));
+    free(s);
     return true;
 }
 
@@ -248,7 +250,8 @@ static void perform(struct peer_sources *pool, struct peer_source *s, enum peer_
     case PEER_LINK_BROKE:
         break;
     case PEER_LINK_BROKE_WITH_LOSS:
-        pool->losses++;
+        s->loss_number = ++pool->losses;
+        s->loss = s->link.reason;
         (void)error_set(&pool->loss, 0, "messages to node %" PRIu64 " may have been lost: %s",
                 s->node, reason);
         break;
@@ -505,6 +508,9 @@ static void report(struct peer_send *send, int result, const char *reason)
     struct peer_outcome *outcome = send->outcome;
 
     send->result = result;
+    if (reason != NULL && send->reason != NULL) {
+        (void)error_set_text(send->reason, 0, reason);
+    }
     if (reason != NULL && outcome->failure == 0) {
         outcome->failure = MIN(result, 0);
         (void)error_set(&outcome->reason, 0, "nothing was sent to node %" PRIu64 ": %s", send->node,
@@ -552,7 +558,7 @@ void peer_sources_send(struct peer_sources *pool, struct peer_send *send)
         join_line(s, send);
     }
     while (s->line != NULL) {
-        int rc = try_send(pool, s->line, &err);
+        int rc = s->line->only_waits ? WEFT_OK : try_send(pool, s->line, &err);
 
         if (rc == WEFT_AGAIN) {
             break;
@@ -566,7 +572,7 @@ void peer_sources_send(struct peer_sources *pool, struct peer_send *send)
 
 /* --- the end --- */
 
-static bool is_flushed(const struct peer_source *s)
+bool peer_source_is_flushed(const struct peer_source *s)
 {
     return s->packer.records == 0 || s->link.state == PEER_LINK_DELIVERED;
 }
@@ -574,7 +580,7 @@ static bool is_flushed(const struct peer_source *s)
 bool peer_sources_are_flushed(const struct peer_sources *pool)
 {
     for (size_t i = 0; i < pool->count; i++) {
-        if (!is_flushed(pool->items[i])) {
+        if (!peer_source_is_flushed(pool->items[i])) {
             return false;
         }
     }
@@ -588,7 +594,7 @@ int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct 
     for (size_t i = 0; i < pool->count; i++) {
         struct peer_source *s = pool->items[i];
 
-        if (is_flushed(s) || s->number > last_number) {
+        if (peer_source_is_flushed(s) || s->number > last_number) {
             continue;
         }
         if (s->link.state == PEER_LINK_RUNNING) {

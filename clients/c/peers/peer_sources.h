@@ -28,11 +28,13 @@ struct peer_outcome {
     uint64_t retry_ms; /* The call must try again at this time even without an event. */
 };
 
-/* One message for one peer. The caller sets the first three fields, and zeroes the others. */
+/* One message for one peer. The caller sets the fields before `outcome`, and zeroes the others. */
 struct peer_send {
     uint64_t node;
     enum shuffle_envelope_kind kind;
     struct bytes content;
+    bool only_waits; /* It sends nothing, and succeeds when the earlier sends have ended. */
+    struct error *reason; /* Receives why this send waits or has failed. It may be NULL. */
     struct peer_outcome *outcome;
     bool may_overdraw; /* The send may exceed the limit of its buffer. */
     int result;
@@ -63,6 +65,8 @@ struct peer_source {
      * peer. A value above 0 means that the peer may have paused this stream. */
     uint64_t open_barriers;
     struct peer_link link;
+    uint64_t loss_number; /* The pool's `losses` after this source's latest loss, or 0. */
+    struct error loss; /* The reason for that loss. */
 };
 
 /* Initialize this with zeros, except for the first two fields. */
@@ -130,4 +134,5 @@ int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct 
 void peer_sources_sweep(struct peer_sources *pool, const struct peer_list *peers);
 
 /* True if a flush would have nothing to wait for. */
+bool peer_source_is_flushed(const struct peer_source *s);
 bool peer_sources_are_flushed(const struct peer_sources *pool);

@@ -131,12 +131,6 @@ static void on_tended(void *owner)
 
 /* --- sleeping --- */
 
-struct sleeper {
-    struct sharing *sharing;
-    bool is_sleeping;
-    pthread_cond_t *condition; /* The condition on which a queued call sleeps, or NULL. */
-};
-
 static void wake_call(void *sleeper)
 {
     const struct sleeper *s = sleeper;
@@ -178,13 +172,20 @@ static void visit_handle(struct weft_peers *other, const struct peer_call *call,
     (void)handle_unlock(other, WEFT_OK);
 }
 
-static int sleep_and_resume(struct weft_peers *p, struct peer_call *call)
+int handle_begin(struct weft_peers *p, struct peer_call *call, struct sleeper *sleeper)
+{
+    *sleeper = (struct sleeper){.sharing = &p->sharing};
+    call->outcome.wake = wake_call;
+    call->outcome.sleeper = sleeper;
+    p->core.sources.process_wakeups = siblings_wakeups();
+    return peer_calls_begin(&p->core, call);
+}
+
+void handle_sleep(struct weft_peers *p, const struct peer_call *call, uint64_t until_ms)
 {
     struct sleeper *s = call->outcome.sleeper;
-    uint64_t visit_ms = siblings_visit(&p->sibling, call, visit_handle);
-    uint64_t until_ms = MIN(call->outcome.retry_ms, visit_ms);
-    int rc;
 
+    until_ms = MIN(until_ms, call->outcome.retry_ms);
     background_notify(&p->background);
     announce_changes(p);
     s->is_sleeping = true;
@@ -194,7 +195,13 @@ static int sleep_and_resume(struct weft_peers *p, struct peer_call *call)
         peer_epoll_wait(&p->sockets, &p->sharing, until_ms);
     }
     s->is_sleeping = false;
-    rc = peer_calls_resume(&p->core, call);
+    (void)peer_handle_advance(&p->core);
+}
+
+int handle_retry(struct weft_peers *p, struct peer_call *call)
+{
+    int rc = peer_calls_retry(&p->core, call);
+
     if (rc == WEFT_OK && call->kind == PEER_CALL_RECEIVE) {
         siblings_note_wakeup();
     }
@@ -203,18 +210,16 @@ static int sleep_and_resume(struct weft_peers *p, struct peer_call *call)
 
 int handle_run(struct weft_peers *p, struct peer_call *call)
 {
-    struct sleeper sleeper = {.sharing = &p->sharing};
+    struct sleeper sleeper;
     int rc;
 
     call->thread = handle_thread();
     call->timeout_ms = p->timeout_ms;
-    call->outcome.wake = wake_call;
-    call->outcome.sleeper = &sleeper;
     siblings_note_call(&p->sibling, call->thread, false);
-    p->core.sources.process_wakeups = siblings_wakeups();
-    rc = peer_calls_begin(&p->core, call);
+    rc = handle_begin(p, call, &sleeper);
     while (rc == PEER_CALL_SLEEPS) {
-        rc = sleep_and_resume(p, call);
+        handle_sleep(p, call, siblings_visit(&p->sibling, call, visit_handle));
+        rc = handle_retry(p, call);
     }
     call->outcome.sleeper = NULL;
     if (rc != WEFT_OK) {
@@ -343,6 +348,31 @@ __attribute__((destructor)) static void prepare_all_for_exit(void)
     siblings_try_each(prepare_exit);
 }
 
+static void close_descriptors(struct weft_peers *p)
+{
+    sharing_close(&p->sharing, is_inherited(p));
+    descriptor_close(&p->timer_fd);
+    descriptor_close(&p->loop_fd);
+    descriptor_close(&p->sockets.fd);
+}
+
+static void abandon_socket(struct weft_peers *p, struct peer_socket *s)
+{
+    if (peer_socket_is_open(s)) {
+        p->core.sockets.io.close(&p->sockets, &s->connection);
+    }
+}
+
+void handle_abandon(struct weft_peers *p)
+{
+    background_abandon(&p->background);
+    abandon_socket(p, &p->core.sink.socket);
+    for (size_t i = 0; i < p->core.sources.count; i++) {
+        abandon_socket(p, &p->core.sources.items[i]->socket);
+    }
+    close_descriptors(p);
+}
+
 void weft_peers_close(struct weft_peers *p)
 {
     if (p == NULL) {
@@ -357,10 +387,7 @@ void weft_peers_close(struct weft_peers *p)
         peer_handle_prepare_close(&p->core);
     }
     peer_handle_close(&p->core);
-    sharing_close(&p->sharing, is_inherited(p));
-    descriptor_close(&p->timer_fd);
-    descriptor_close(&p->loop_fd);
-    descriptor_close(&p->sockets.fd);
+    close_descriptors(p);
     if (p->is_own_process != NULL) {
         (void)munmap(p->is_own_process, 1);
     }

@@ -35,6 +35,12 @@ struct weft_peers {
     struct background background;
 };
 
+struct sleeper {
+    struct sharing *sharing;
+    bool is_sleeping;
+    pthread_cond_t *condition; /* The condition on which a queued call sleeps, or NULL. */
+};
+
 static inline uintptr_t handle_thread(void)
 {
     return (uintptr_t)pthread_self();
@@ -53,3 +59,14 @@ void handle_acknowledge_timer(struct weft_peers *p);
 /* Runs a call with the handle's timeout. The lock is released while the call sleeps. If the result
  * is not WEFT_OK, the reason is stored in `p->error`. */
 int handle_run(struct weft_peers *p, struct peer_call *call);
+
+/* The steps of handle_run, for a caller that has work to do between them. It sets the call's thread
+ * and timeout, and may release the lock between a sleep and the retry. A sleep ends by `until_ms`,
+ * and then serves the sockets. */
+int handle_begin(struct weft_peers *p, struct peer_call *call, struct sleeper *sleeper);
+void handle_sleep(struct weft_peers *p, const struct peer_call *call, uint64_t until_ms);
+int handle_retry(struct weft_peers *p, struct peer_call *call);
+
+/* Closes a forked child's copies of the descriptors. It frees nothing, because another thread of
+ * the parent may have been changing the handle. */
+void handle_abandon(struct weft_peers *p);
