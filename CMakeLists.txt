@@ -211,7 +211,11 @@ endfunction()
 
 weft_program(weft)
 
-# A wheel gets only the program; see pyproject.toml.
+if(PROJECT_IS_TOP_LEVEL AND NOT WEFT_STATIC)
+    include(clients/python/native/extension.cmake)
+endif()
+
+# A wheel gets only the program and the extension; see pyproject.toml.
 if(SKBUILD AND PROJECT_IS_TOP_LEVEL)
     install(TARGETS weft RUNTIME DESTINATION ${SKBUILD_SCRIPTS_DIR})
     return()

@@ -25,7 +25,7 @@ if(TARGET weft)
         OUTPUT_VARIABLE python OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
     add_library(suspended MODULE e2e/support/suspended.c) # loaded ahead of sanitizers
     target_compile_options(suspended PRIVATE -Wall -Wextra -Wconversion -Wshadow)
-    set(programs weft suspended)
+    set(programs weft python suspended)
     if(TARGET libweft)
         foreach(program client collective_member member)
             add_executable(${program} e2e/${program}.c)

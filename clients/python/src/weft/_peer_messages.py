@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import operator
 import struct
+import warnings
 from itertools import repeat
 from typing import Any, Iterable, Literal, NamedTuple, Optional, SupportsIndex, Union
 
@@ -73,6 +74,24 @@ class Message(NamedTuple):
     barrier: Optional[Barrier] = None
 
 
+def name_nodes(nodes: list[int]) -> str:
+    return ("node " if len(nodes) == 1 else "nodes ") + ", ".join(map(str, nodes))
+
+
+def loss_error(losses: dict[int, str], text: str = "") -> LostMessagesError:
+    """`losses` maps peers to reasons. Without any, the error needs a text."""
+    return LostMessagesError(text or f"messages to {name_nodes(list(losses))} may have been lost: "
+                                     f"{next(iter(losses.values()))}", losses)
+
+
+def warn_unflushed(stage: str, nodes: list[int]) -> None:
+    if nodes:
+        # Python hides a ResourceWarning by default.
+        warnings.warn(f"a peer of stage {stage} ended without a flush, so its last messages to "
+                      f"{name_nodes(nodes)} may have been dropped; call flush() first",
+                      RuntimeWarning, stacklevel=1)
+
+
 def to_u64(name: str, value: SupportsIndex, least: int = 0) -> int:
     try:
         number = operator.index(value)
@@ -123,6 +142,11 @@ def view_record(record: object) -> Buffer:
 
 def encode_record(record: object) -> bytes:
     return bytes(view_record(record))
+
+
+def to_barrier(*numbers: SupportsIndex) -> Barrier:
+    barrier: Barrier = _new_tuple(Barrier, map(to_u64, Barrier._fields, numbers))
+    return barrier
 
 
 def encode_barrier(*numbers: SupportsIndex) -> bytes:

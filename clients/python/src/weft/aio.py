@@ -66,9 +66,9 @@ from ._peer_messages import (
     encode_record,
     node_id,
     node_ids,
-    owner_of,
 )
 from ._peers import waits as _peer_waits
+from ._peers.choice import any_owner, quick_owner
 from ._peers.protocol import PeerCore
 from ._peers.siblings import owner_for_task
 from ._peers.steps import PeerSteps
@@ -745,7 +745,7 @@ class Peers:
     @staticmethod
     def owner(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
         """The asyncio version of [`weft.Peers.owner`](#weftpeersowner). It is not a coroutine."""
-        return owner_of(nodes, key)
+        return quick_owner(nodes, key) or any_owner(nodes, key)
 
     async def send_to(self, node: NodeId, record: object, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Peers.send_to`](#weftpeerssend_to)."""

@@ -8,6 +8,7 @@ import contextlib
 import math
 import operator
 import os
+import os
 import pathlib
 import random
 import socket
@@ -18,6 +19,8 @@ import unittest
 from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "clients/python/src"))
+
+os.environ["PYWEFT_ENGINE"] = "pure"
 
 import weft
 from weft._peer_messages import LOST_ENVELOPE, encode_barrier, encode_record
@@ -96,7 +99,7 @@ class InPython:
         self.ends = collections.defaultdict(list)
         for name, fake in (("weft._peers.sockets.connect", self.connect),
                            ("time.monotonic", lambda: self.now),
-                           ("weft._peers.peers.monotonic", lambda: math.inf),
+                           ("weft._peers.pure.monotonic", lambda: math.inf),
                            ("threading.Thread", mock.Mock())):
             stack.enter_context(mock.patch(name, fake))
         self.core = PeerCore("mesh", bool(options & 1), bool(options & 2), bool(options & 4))
@@ -132,7 +135,8 @@ class InPython:
                   "<": lambda: self.ends[argument][-1].sendall(data), "r": self.receive,
                   "s": lambda: peers.send_to(argument, data), "f": peers.flush, "l": peers.leave,
                   "b": lambda: peers.fan_out_barrier([argument], *struct.unpack("<3Q", data)),
-                  "v": lambda: peers._steps._visit(Visit(True, False, self.now + argument / 2000)),
+                  "v": lambda: peers._engine._steps._visit(
+                      Visit(True, False, self.now + argument / 2000)),
                   "u": lambda: peers.resume(argument)}[letter]
         try:
             result = action()

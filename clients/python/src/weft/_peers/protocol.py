@@ -35,7 +35,6 @@ from .area import SHARED_QUEUE_BYTES, Area
 from .inbox import CREDIT_STEP_BYTES, Inbox, Queue
 from .pace import START_BYTES, WINDOW_MAX
 
-# Every container has a process 1, so a process is identified by its id and this random number.
 _PROCESS_SALT = int.from_bytes(os.urandom(8), "little")
 ABSENT_S = 3  # How long to wait for an absent peer before sends start to fail.
 CONNECT_S = 30  # How long a send waits for a live peer that does not answer.
@@ -60,6 +59,11 @@ _GAP = LOST_ENVELOPE + b"an earlier stream from that node has broken"
 _RUN_BYTES = 200 << 10
 _NO_LIMIT = 1 << 64
 _ACCEPTED_BYTES = operator.attrgetter("accepted_bytes")
+
+
+def process_number() -> int:
+    """Identifies this process. Its id alone would not, because every container has a process 1."""
+    return _PROCESS_SALT ^ os.getpid()
 
 
 class PeerStream(SourceStream):
@@ -559,7 +563,7 @@ class PeerCore(Stream):
         (wait, awaited), (alignments, seconds) = self._find_wait(), self.inbox.alignments
         taken = self.acknowledged() if is_all_read else self.inbox.taken_records()
         progress = wire.PROGRESS_FIELDS.pack(taken, wait, awaited, alignments,
-                                             round(1000 * seconds), _PROCESS_SALT ^ os.getpid())
+                                             round(1000 * seconds), process_number())
         if self._progress is not None and (progress != self._progress or (wait and repeats_wait)):
             self.output += wire.frame(wire.PROGRESS, progress)
             self._progress = progress

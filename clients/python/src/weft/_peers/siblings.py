@@ -28,8 +28,13 @@ def _owner_of(runner: object, has_ended: Callable[[Any], bool]) -> Owner:
     return _owners.setdefault(runner, owner)
 
 
+class _Thread(threading.local):
+    def __init__(self) -> None:
+        self.owner = _owner_of(threading.current_thread(), lambda thread: not thread.is_alive())
+
+
 def owner_for_thread() -> Owner:
-    return _owner_of(threading.current_thread(), lambda thread: not thread.is_alive())
+    return _thread.owner
 
 
 def owner_for_task(task: object) -> Owner:
@@ -85,5 +90,6 @@ class Sibling:
         return next_at
 
 
+_thread = _Thread()
 _NOBODY = Owner(lambda: False)
 _visits: dict[Sibling, Callable[[Visit], None]] = {}

@@ -15,14 +15,13 @@ import contextlib
 import math
 import select
 import time
-import warnings
 import weakref
 from operator import length_hint
 from typing import Callable, Optional, SupportsIndex, TypeVar
 
 from .._base.buffers import Buffer
 from .._base.threads import Abandoned, Lock, start_daemon, uncaught_exception
-from .._peer_messages import PREFIX, LostMessagesError, to_u64
+from .._peer_messages import PREFIX, loss_error, name_nodes, to_u64, warn_unflushed
 from .._protocol import WeftError
 from .._protocol.wire import LENGTH_BYTES
 from .._streams.link import fork_flag, left_to_parent
@@ -35,17 +34,24 @@ from .waits import Call, Caller, PeerWaits, Wait, Waits
 
 SERVE_S = 0.004  # How often the sockets are served while the inbox has a backlog.
 
+BUSY = "the local node is not accepting connections"
+CLOSED = "the handle is closed"
+INHERITED = "this handle belongs to the process that opened it; open it after the fork"
+
 _Result = TypeVar("_Result")
-_BUSY = "the local node is not accepting connections"
 _IN_LINE = Wait("earlier sends to that peer are still waiting")
+
+
+def check_has_epoll() -> None:
+    if not hasattr(select, "epoll"):
+        raise WeftError("peers need select.epoll(), which gevent and eventlet remove; use threads "
+                        "or asyncio instead")
 
 
 class PeerSteps:
     def __init__(self, handle: object, path: str, core: PeerCore) -> None:
         """`handle` is the object that the program holds."""
-        if not hasattr(select, "epoll"):
-            raise WeftError("peers need select.epoll(), which gevent and eventlet remove; use "
-                            "threads or asyncio instead")
+        check_has_epoll()
         self.core = core
         self.inbox = core.inbox
         self.is_closed = self.is_inherited = False
@@ -71,8 +77,7 @@ class PeerSteps:
         if not self._is_own_process[0]:
             left_to_parent.detect_fork()
         if self.is_inherited:
-            raise WeftError("this handle belongs to the process that opened it; open it after the "
-                            "fork")
+            raise WeftError(INHERITED)
         if self._lock.is_owned():
             raise WeftError("a signal handler may call only leave() and close() of a handle that "
                             "it has interrupted")
@@ -92,7 +97,7 @@ class PeerSteps:
 
     def _check_open(self) -> None:
         if self.is_closed:
-            raise WeftError("the handle is closed")
+            raise WeftError(CLOSED)
 
     def _tend(self) -> select.poll:
         """Does the background thread's work. A call that times out is usually retried, so its wait
@@ -172,11 +177,8 @@ class PeerSteps:
         left_to_parent.detect_fork()
         nodes = [stream.node for stream in self._open_streams()]
         nodes += self._losses_after(self._reported_losses).keys() - nodes
-        if nodes and not (self.is_closed or self.is_inherited):
-            # Python hides a ResourceWarning by default.
-            warnings.warn(f"a peer of stage {self.core.stage} ended without a flush, so its last "
-                          f"messages to {_name(nodes)} may have been dropped; call flush() first",
-                          RuntimeWarning, stacklevel=1)
+        if not (self.is_closed or self.is_inherited):
+            warn_unflushed(self.core.stage, nodes)
 
     def _has_unfinished_work(self) -> bool:
         return bool(self._open_streams()) or self.inbox.has_unread_data()
@@ -300,7 +302,7 @@ class PeerSteps:
             if self._sockets.connect(self.core):
                 yield Wait(self.core.waits_for)
             else:
-                yield Wait(_BUSY, time.monotonic() + PAUSE_S)
+                yield Wait(BUSY, time.monotonic() + PAUSE_S)
 
     def await_peers(self, wanted: SupportsIndex, found: list[int]) -> Waits:
         count, core = to_u64("wait", wanted), self.core
@@ -437,7 +439,7 @@ class PeerSteps:
             failed[node] = stream.waits_for
             return None
         if not self._sockets.connect(stream):
-            return Wait(_BUSY, now + PAUSE_S)
+            return Wait(BUSY, now + PAUSE_S)
         if not stream.has_receiver:
             return Wait(stream.waits_for, min(stream.deadline, now + UNUSED_S / 2))
         keeps_pace = not (stream.is_ending or is_barrier or self._waits.ignores_pace)
@@ -468,7 +470,7 @@ class PeerSteps:
                 call.nodes = nodes = list(waits)
                 if nodes:
                     call.is_queued = all(wait is _IN_LINE for wait in waits.values())
-                    yield Wait(f"nothing was sent to {_name(nodes)}: {waits[nodes[0]].reason}",
+                    yield Wait(f"nothing was sent to {name_nodes(nodes)}: {waits[nodes[0]].reason}",
                                min(wait.until for wait in waits.values()))
         except TimeoutError as timeout:
             if not failed:
@@ -480,7 +482,7 @@ class PeerSteps:
     def _raise_failure(self, failed: dict[int, str], timed_out: list[int]) -> None:
         node, reason = next(iter(failed.items()))
         kind = self.core.error_class(node)
-        error = kind(f"nothing was sent to {_name([*failed, *timed_out])}: {reason}", failed)
+        error = kind(f"nothing was sent to {name_nodes([*failed, *timed_out])}: {reason}", failed)
         error.timed_out = timed_out
         raise error
 
@@ -515,8 +517,7 @@ class PeerSteps:
         losses = self._losses_after(call.caller.known_losses or 0)
         call.caller.known_losses, self._reported_losses = None, self.core.loss_count
         if losses:
-            raise LostMessagesError(f"messages to {_name(list(losses))} may have been lost: "
-                                    f"{next(iter(losses.values()))}", losses)
+            raise loss_error(losses)
         if not self.inbox.has_unread_data():
             self._flushed_bytes = self._traffic_bytes()
 
@@ -614,7 +615,3 @@ class PeerSteps:
     def _resume(self, node: int) -> None:
         self._waits.wake_all()
         self.core.resume(node)
-
-
-def _name(nodes: list[int]) -> str:
-    return ("node " if len(nodes) == 1 else "nodes ") + ", ".join(map(str, nodes))

@@ -1,0 +1,67 @@
+/* The extension weft._native puts the C library's peers behind weft/_peers/extension.py, which
+ * checks unusual arguments and chooses the exceptions. _native.pyi documents its interface.
+ *
+ * Two rules keep the handle's lock and the GIL from deadlocking, and make signals harmless:
+ *
+ * - A thread that holds the lock never waits for the GIL, and never runs Python code. In Python
+ *   3.11, any new container can start the garbage collector, so taking the lock suspends it.
+ * - A call releases the GIL only to sleep. Python code runs between its sleeps, without the lock,
+ *   so the handle may be closed or inherited when the call continues. */
+#pragma once
+
+#define Py_LIMITED_API 0x030B0000
+#define PY_SSIZE_T_CLEAN
+#include <Python.h>
+
+#include "clients/c/peers/posix/handle_posix.h"
+
+/* These results extend enum peer_failure. After any of them, the lock is not held. */
+enum {
+    NATIVE_CLOSED = -10,
+    NATIVE_INHERITED = -11,
+    NATIVE_RAISED = -12, /* A Python exception is set. */
+};
+
+struct native_call;
+
+/* The GIL protects all fields but `sleepers`, which the lock protects. */
+struct native_handle {
+    PyObject ob_base;
+    struct weft_peers *peers; /* NULL once the handle is closed or inherited. */
+    bool is_inherited;
+    bool was_collecting; /* The garbage collector was enabled when the lock was taken. */
+    uintptr_t reader; /* The thread that `sibling` knows as the latest to receive. */
+    struct native_call *calls; /* The calls in progress. */
+    size_t sleepers; /* The number of threads that use `peers` without the GIL. */
+    pthread_cond_t sleeper_left;
+
+    /* The Python objects that the constructor was given. */
+    PyObject *message_type;
+    PyObject *barrier_type;
+    PyObject *kinds;
+    PyObject *explain;
+    PyObject *sibling;
+};
+
+/* Identifies the calling thread. Unlike a pthread_t, the number is never reused. */
+static inline uintptr_t native_thread(void)
+{
+    return (uintptr_t)PyThreadState_GetID(PyThreadState_Get()) + 1;
+}
+
+/* Returns WEFT_OK with the lock, NATIVE_CLOSED or NATIVE_INHERITED. */
+int native_lock(struct native_handle *h);
+
+/* Takes the lock, or raises an exception and returns false. */
+bool native_lock_or_raise(struct native_handle *h);
+void native_unlock(struct native_handle *h);
+
+/* Raises the exception for a result, unless one is set, and returns NULL. `details` may be NULL.
+ * The caller must not hold the lock. */
+PyObject *native_raise(struct native_handle *h, int rc, const char *text, PyObject *details);
+
+/* Moves `item` into the list. If either is NULL, or memory runs out, the list becomes NULL. */
+void native_append(PyObject **list, PyObject *item);
+
+/* Returns the id that an exact int contains, and 0 for any other object. It raises nothing. */
+uint64_t native_node_id(PyObject *node);

@@ -1,0 +1,169 @@
+/* Opening a handle, asking for its state, and the ways in which it ends. */
+#include "clients/python/native/methods_posix.h"
+
+#include "clients/python/native/call_posix.h"
+
+PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
+{
+    PyObject *objects[5];
+    const char *path;
+    const char *stage;
+    unsigned options;
+    unsigned long long process;
+    struct native_handle *h;
+
+    (void)keywords;
+    if (!PyArg_ParseTuple(arguments, "ysIKO!O!O!OO", &path, &stage, &options, &process,
+                &PyType_Type, &objects[0], &PyType_Type, &objects[1], &PyTuple_Type, &objects[2],
+                &objects[3], &objects[4])) {
+        return NULL;
+    }
+    h = (struct native_handle *)PyType_GenericAlloc(type, 0);
+    if (h == NULL) {
+        return NULL;
+    }
+    h->message_type = Py_NewRef(objects[0]);
+    h->barrier_type = Py_NewRef(objects[1]);
+    h->kinds = Py_NewRef(objects[2]);
+    h->explain = Py_NewRef(objects[3]);
+    h->sibling = Py_NewRef(objects[4]);
+    h->peers = weft_peers_open_with(path, stage, options);
+    if (native_lock(h) != WEFT_OK) {
+        Py_DECREF((PyObject *)h);
+        return PyErr_NoMemory();
+    }
+    (void)pthread_cond_init(&h->sleeper_left, NULL);
+    h->peers->core.sink.progress.process = process;
+    native_unlock(h);
+    return (PyObject *)h;
+}
+
+/* This does not close the handle. extension.py closes one that the program has dropped. A handle
+ * that is still open when Python exits must not look as if it had been closed on purpose. */
+void native_free(PyObject *self)
+{
+    struct native_handle *h = (struct native_handle *)self;
+    PyObject *type = (PyObject *)Py_TYPE(self);
+
+    Py_DECREF(h->message_type);
+    Py_DECREF(h->barrier_type);
+    Py_DECREF(h->kinds);
+    Py_DECREF(h->explain);
+    Py_DECREF(h->sibling);
+    PyObject_Free(self);
+    Py_DECREF(type);
+}
+
+static PyObject *describe_peers(const struct peer_list *peers)
+{
+    PyObject *ids = PyList_New(0);
+
+    for (size_t i = 0; i < peers->count; i++) {
+        native_append(&ids, PyLong_FromUnsignedLongLong(peers->nodes[i]));
+    }
+    return Py_BuildValue("KN", (unsigned long long)peers->self, ids);
+}
+
+PyObject *native_list(PyObject *self, PyObject *arguments)
+{
+    struct native_handle *h = (struct native_handle *)self;
+    unsigned long long wanted;
+    PyObject *seconds;
+    struct native_call *c;
+    int rc;
+
+    if (!PyArg_ParseTuple(arguments, "KO", &wanted, &seconds)) {
+        return NULL;
+    }
+    c = native_call_lock(h, PEER_CALL_LIST, 0, seconds);
+    if (c == NULL) {
+        return NULL;
+    }
+    c->core.wanted = wanted;
+    peer_handle_catch_up(&h->peers->core);
+    rc = native_call_run(h, c);
+    return native_call_finish(
+            h, c, rc, rc == WEFT_OK ? describe_peers(&h->peers->core.sink.peers) : NULL);
+}
+
+PyObject *native_status(PyObject *self, PyObject *nothing)
+{
+    struct native_handle *h = (struct native_handle *)self;
+    const struct peer_sink *sink;
+    PyObject *status;
+
+    (void)nothing;
+    if (native_lock(h) != WEFT_OK) {
+        return PyTuple_New(0);
+    }
+    sink = &h->peers->core.sink;
+    status = Py_BuildValue("NNNyK", PyBool_FromLong(true),
+            PyBool_FromLong(sink->state == PEER_SINK_LEAVING),
+            PyBool_FromLong(peer_sink_is_node_stopping(sink)),
+            sink->failure == 0 ? "" : sink->reason.text,
+            (unsigned long long)sink->inbox.received_records);
+    native_unlock(h);
+    return status;
+}
+
+PyObject *native_leave(PyObject *self, PyObject *nothing)
+{
+    struct native_handle *h = (struct native_handle *)self;
+    struct error reason = {.text = ""};
+    int rc = native_lock(h);
+
+    (void)nothing;
+    if (rc == WEFT_OK) {
+        if (h->peers->core.sink.failure == 0) {
+            rc = peer_sink_leave(&h->peers->core.sink, &reason);
+            h->peers->core.sink.changes++; /* A sleeping receive may have reached the end. */
+        }
+        native_unlock(h);
+    }
+    if (rc != WEFT_OK && rc != NATIVE_CLOSED) {
+        return native_raise(h, rc, reason.text, NULL);
+    }
+    Py_RETURN_NONE;
+}
+
+PyObject *native_prepare_exit(PyObject *self, PyObject *arguments)
+{
+    struct native_handle *h = (struct native_handle *)self;
+    int has_crashed;
+
+    if (!PyArg_ParseTuple(arguments, "p", &has_crashed)) {
+        return NULL;
+    }
+    if (native_lock(h) == WEFT_OK) {
+        h->peers->core.has_crashed = has_crashed != 0;
+        peer_handle_prepare_exit(&h->peers->core);
+        native_unlock(h);
+    }
+    Py_RETURN_NONE;
+}
+
+PyObject *native_close(PyObject *self, PyObject *arguments)
+{
+    struct native_handle *h = (struct native_handle *)self;
+    int has_crashed = false;
+    int is_aborted = false;
+
+    if (!PyArg_ParseTuple(arguments, "|pp", &has_crashed, &is_aborted)) {
+        return NULL;
+    }
+    if (native_lock(h) == WEFT_OK) {
+        h->peers->core.has_crashed |= has_crashed != 0;
+        if (is_aborted) {
+            h->peers->core.flushed_bytes = UINT64_MAX;
+        }
+        native_calls_wake_all(h);
+        native_unlock(h);
+        weft_peers_close(h->peers);
+        (void)pthread_cond_destroy(&h->sleeper_left);
+    } else if (h->peers != NULL) {
+        handle_abandon(h->peers);
+        h->is_inherited = true;
+    }
+    h->peers = NULL;
+    Py_RETURN_NONE;
+}

@@ -1,0 +1,29 @@
+/* The methods of weft._native.Handle, and the module's function. _native.pyi describes them. */
+#pragma once
+
+#include "clients/python/native/handle_posix.h"
+
+/* life_cycle_posix.c */
+PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keywords);
+void native_free(PyObject *self);
+PyObject *native_list(PyObject *self, PyObject *arguments);
+PyObject *native_status(PyObject *self, PyObject *nothing);
+PyObject *native_leave(PyObject *self, PyObject *nothing);
+PyObject *native_prepare_exit(PyObject *self, PyObject *arguments);
+PyObject *native_close(PyObject *self, PyObject *arguments);
+
+/* send_posix.c */
+PyObject *native_try_append(PyObject *self, PyObject *const *arguments, Py_ssize_t count);
+PyObject *native_send(PyObject *self, PyObject *arguments);
+PyObject *native_fan_out(PyObject *self, PyObject *arguments);
+PyObject *native_flush(PyObject *self, PyObject *arguments);
+PyObject *native_unflushed(PyObject *self, PyObject *nothing);
+
+/* receive_posix.c */
+PyObject *native_receive(PyObject *self, PyObject *seconds);
+PyObject *native_drain(PyObject *self);
+PyObject *native_resume(PyObject *self, PyObject *node);
+PyObject *native_visit(PyObject *self, PyObject *arguments);
+
+/* owner_posix.c */
+PyObject *native_owner(PyObject *module, PyObject *const *arguments, Py_ssize_t count);

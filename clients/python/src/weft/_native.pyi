@@ -1,0 +1,54 @@
+"""The optional extension in clients/python/native. Timeouts are seconds, or None for no limit."""
+
+from __future__ import annotations
+
+import builtins
+from typing import Any, Callable, Iterator, Optional, Protocol, final
+
+from ._base.buffers import Buffer
+from ._peer_messages import Barrier, Message
+
+# For each peer that a failure concerns: its id, a result of the C library, and the reason.
+_Results = builtins.list[tuple[int, int, bytes]]
+
+class _Sibling(Protocol):
+    def note_reader(self) -> None: ...
+    def visit_during(self, kind: int, halfway_s: float) -> float: ...
+
+def owner(nodes: object, key: object, /) -> int:
+    """Returns 0 unless `nodes` is a list or tuple of valid ids, and the key is bytes or a str."""
+
+@final
+class Handle:
+    def __new__(cls, path: bytes, stage: str, options: int, process: int, message: type[Message],
+                barrier: type[Barrier], kinds: tuple[Optional[str], ...],
+                explain: Callable[[Handle, int, bytes, Optional[_Results]], Exception],
+                sibling: _Sibling, /) -> Handle:
+        """`kinds` has the names of enum weft_message_kind. A call that fails raises the exception
+        that `explain` returns for its result, its reason and the results of its peers."""
+
+    def list(self, wait: int, timeout: Optional[float], /) -> tuple[int, builtins.list[int]]:
+        """Returns the id of the local node, and the ids of the peers."""
+
+    def status(self) -> tuple[Any, ...]:
+        """Returns the fields of extension.py's `_Status`, or none if the handle is not usable."""
+
+    def append(self, node: object, record: object, /) -> bool:
+        """Adds the record to the open frame. Returns False if it has to be sent with `send`."""
+
+    def send(self, node: int, record: Buffer, timeout: Optional[float], /) -> None: ...
+    def fan_out(self, nodes: tuple[int, ...], barrier: Barrier, timeout: Optional[float],
+                /) -> None: ...
+    def flush(self, timeout: Optional[float], is_final: bool, /) -> None: ...
+    def unflushed(self) -> _Results:
+        """Returns the unreported losses, and then the streams that a flush would wait for."""
+
+    def __getitem__(self, timeout: Optional[float], /) -> Message: ...
+    def __iter__(self) -> Iterator[Message]: ...
+    def resume(self, node: int, /) -> None: ...
+    def visit(self, may_lend: bool, may_forward: bool, halfway_s: float, /) -> None: ...
+    def leave(self) -> None: ...
+    def prepare_exit(self, has_crashed: bool, /) -> None: ...
+    def close(self, has_crashed: bool = False, is_aborted: bool = False, /) -> None:
+        """After `is_aborted`, the peers see a broken stream even if everything was flushed. In a
+        forked child, this closes only the child's descriptors."""
