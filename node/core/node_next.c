@@ -218,7 +218,7 @@ static bool is_quiet(const struct node *n)
 static enum step next_while_quiet(struct node *n, struct node_action *action)
 {
     while (is_quiet(n)) {
-        if (next_of_pool(n, action) == RETURNED) {
+        if (shuffle_pool_may_have_actions(&n->pool) && next_of_pool(n, action) == RETURNED) {
             return RETURNED;
         }
         if (is_quiet(n) && next_of_streams(n, action) == IDLE) {

@@ -127,7 +127,8 @@ static void wipe_input(struct shuffle_pool *pool)
 
 bool shuffle_pool_may_have_actions(const struct shuffle_pool *pool)
 {
-    return pool->events.count > 0 || pool->reading != 0 || pool->waiting != NULL;
+    return pool->events.count > 0 || pool->reading != 0 || pool->waiting != NULL ||
+           pool->has_secret;
 }
 
 bool shuffle_pool_next(struct shuffle_pool *pool, struct shuffle_pool_action *action)
