@@ -78,7 +78,7 @@ static bool visit_siblings(struct native_handle *h, struct native_call *c, uint6
         halfway_s = ((double)core->deadline_ms - (double)now_ms - core->timeout_ms / 2.0) / 1000;
     }
     native_unlock(h);
-    delay = PyObject_CallMethod(h->sibling, "visit_during", "id", (int)core->kind, halfway_s);
+    delay = PyObject_CallFunction(h->visit_during, "id", (int)core->kind, halfway_s);
     if (delay == NULL) {
         return false;
     }

@@ -30,7 +30,7 @@ struct native_handle {
     struct weft_peers *peers; /* NULL once the handle is closed or inherited. */
     bool is_inherited;
     bool was_collecting; /* The garbage collector was enabled when the lock was taken. */
-    uintptr_t reader; /* The thread that `sibling` knows as the latest to receive. */
+    uintptr_t reader; /* The thread that has last called `note_reader`. */
     struct native_call *calls; /* The calls in progress. */
     size_t sleepers; /* The number of threads that use `peers` without the GIL. */
     pthread_cond_t sleeper_left;
@@ -40,7 +40,8 @@ struct native_handle {
     PyObject *barrier_type;
     PyObject *kinds;
     PyObject *explain;
-    PyObject *sibling;
+    PyObject *note_reader;
+    PyObject *visit_during;
 };
 
 /* Identifies the calling thread. Unlike a pthread_t, the number is never reused. */

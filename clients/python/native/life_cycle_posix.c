@@ -5,7 +5,7 @@
 
 PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
 {
-    PyObject *objects[5];
+    PyObject *objects[6];
     const char *path;
     const char *stage;
     unsigned options;
@@ -13,9 +13,9 @@ PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keyword
     struct native_handle *h;
 
     (void)keywords;
-    if (!PyArg_ParseTuple(arguments, "ysIKO!O!O!OO", &path, &stage, &options, &process,
+    if (!PyArg_ParseTuple(arguments, "ysIKO!O!O!OOO", &path, &stage, &options, &process,
                 &PyType_Type, &objects[0], &PyType_Type, &objects[1], &PyTuple_Type, &objects[2],
-                &objects[3], &objects[4])) {
+                &objects[3], &objects[4], &objects[5])) {
         return NULL;
     }
     h = (struct native_handle *)PyType_GenericAlloc(type, 0);
@@ -26,7 +26,8 @@ PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keyword
     h->barrier_type = Py_NewRef(objects[1]);
     h->kinds = Py_NewRef(objects[2]);
     h->explain = Py_NewRef(objects[3]);
-    h->sibling = Py_NewRef(objects[4]);
+    h->note_reader = Py_NewRef(objects[4]);
+    h->visit_during = Py_NewRef(objects[5]);
     h->peers = weft_peers_open_with(path, stage, options);
     if (native_lock(h) != WEFT_OK) {
         Py_DECREF((PyObject *)h);
@@ -49,7 +50,8 @@ void native_free(PyObject *self)
     Py_DECREF(h->barrier_type);
     Py_DECREF(h->kinds);
     Py_DECREF(h->explain);
-    Py_DECREF(h->sibling);
+    Py_DECREF(h->note_reader);
+    Py_DECREF(h->visit_during);
     PyObject_Free(self);
     Py_DECREF(type);
 }

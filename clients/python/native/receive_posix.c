@@ -73,7 +73,7 @@ static bool begin_receive(struct native_handle *h)
     uintptr_t thread = native_thread();
 
     if (thread != h->reader) {
-        PyObject *nothing = PyObject_CallMethod(h->sibling, "note_reader", NULL);
+        PyObject *nothing = PyObject_CallNoArgs(h->note_reader);
 
         if (nothing == NULL) {
             return false;

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import builtins
-from typing import Any, Callable, Iterator, Optional, Protocol, final
+from typing import Any, Callable, Iterator, Optional, final
 
 from ._base.buffers import Buffer
 from ._peer_messages import Barrier, Message
 
 # For each peer that a failure concerns: its id, a result of the C library, and the reason.
 _Results = builtins.list[tuple[int, int, bytes]]
-
-class _Sibling(Protocol):
-    def note_reader(self) -> None: ...
-    def visit_during(self, kind: int, halfway_s: float) -> float: ...
 
 def owner(nodes: object, key: object, /) -> int:
     """Returns 0 unless `nodes` is a list or tuple of valid ids, and the key is bytes or a str."""
@@ -23,9 +19,11 @@ class Handle:
     def __new__(cls, path: bytes, stage: str, options: int, process: int, message: type[Message],
                 barrier: type[Barrier], kinds: tuple[Optional[str], ...],
                 explain: Callable[[Handle, int, bytes, Optional[_Results]], Exception],
-                sibling: _Sibling, /) -> Handle:
+                note_reader: Callable[[], None], visit_during: Callable[[int, float], float],
+                /) -> Handle:
         """`kinds` has the names of enum weft_message_kind. A call that fails raises the exception
-        that `explain` returns for its result, its reason and the results of its peers."""
+        that `explain` returns for its result, its reason and the results of its peers. The last
+        two arguments are the methods of extension.py's `_ThreadSibling`."""
 
     def list(self, wait: int, timeout: Optional[float], /) -> tuple[int, builtins.list[int]]:
         """Returns the id of the local node, and the ids of the peers."""

@@ -40,10 +40,10 @@ def _no_quick_owner(nodes: object, key: object, /) -> int:
 
 open_engine: Callable[[object, str, PeerCore, float], Engine]
 if _can_use_extension():
-    from .._native import owner as quick_owner
+    from .. import _native
     from .extension import ExtensionEngine
 
-    ENGINE, open_engine = "extension", ExtensionEngine
+    ENGINE, open_engine, quick_owner = "extension", ExtensionEngine, _native.owner
 else:
     ENGINE, open_engine, quick_owner = "pure", PureEngine, _no_quick_owner
 

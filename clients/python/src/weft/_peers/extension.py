@@ -130,7 +130,8 @@ class ExtensionEngine:
                 os.fsencode(path), core.stage,
                 bool(inbox.aligns) | bool(inbox.watches) << 1 | bool(inbox.paces) << 2,
                 process_number(), Message, Barrier, _MESSAGE_KINDS,
-                functools.partial(_explain, path), self._sibling)
+                functools.partial(_explain, path), self._sibling.note_reader,
+                self._sibling.visit_during)
             self.append = self._handle.append
             left_to_parent.add(self)
             weakref.finalize(peers, self._drop).atexit = False
