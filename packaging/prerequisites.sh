@@ -9,10 +9,11 @@ compile_packages=(gcc make libc6-dev cmake ninja-build pkg-config libuv1-dev lib
 # Without these packages, ./dev install has to use the system's libsodium.
 libsodium_packages=(debian-archive-keyring dpkg-dev)
 unit_packages=("${compile_packages[@]}" libcmocka-dev)
-test_packages=("${unit_packages[@]}" python3 python3-pip iproute2 nftables libsqlite3-dev mandoc)
+test_packages=("${unit_packages[@]}" python3 python3-dev python3-pip iproute2 nftables
+    libsqlite3-dev mandoc)
 clang_packages=(clang libclang-rt-dev)
-lint_packages=("${clang_packages[@]}" python3 python3-pip git clang-format clang-tidy shellcheck
-    libzmq3-dev libsqlite3-dev)
+lint_packages=("${clang_packages[@]}" python3 python3-dev python3-pip git clang-format clang-tidy
+    shellcheck libzmq3-dev libsqlite3-dev)
 
 # packages_of COMMAND: prints the packages that the command needs whatever its arguments are.
 packages_of() {
@@ -23,7 +24,7 @@ packages_of() {
     lint) echo "${unit_packages[@]}" "${lint_packages[@]}" ;;
     reference) echo python3 python3-pip ;;
     package) echo "${compile_packages[@]}" build-essential ca-certificates file \
-        python3 python3-venv qemu-user ;;
+        python3 python3-dev python3-venv qemu-user ;;
     fuzz) echo "${unit_packages[@]}" "${clang_packages[@]}" python3 ;;
     coverage) echo "${test_packages[@]}" "${clang_packages[@]}" llvm ;;
     mutate) echo "${unit_packages[@]}" python3 git ;;

@@ -82,7 +82,7 @@ class Project(unittest.TestCase):
         self.addCleanup(shutil.rmtree, self.tree)
         for name in ("compose.yaml", ".dockerignore"):
             shutil.copy(ROOT / name, self.tree)
-        for name in ("docker", "docs/examples", "clients/python/src"):
+        for name in ("docker", "docs/examples", "api", "base", "clients", "conf", "shuffle"):
             shutil.copytree(ROOT / name, self.tree / name, ignore=shutil.ignore_patterns("secret"))
         self.addCleanup(self.down, "--volumes", "--timeout", "0")
 

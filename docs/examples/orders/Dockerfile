@@ -1,5 +1,18 @@
 # The image of the example application. Build it in the root of the source tree:
 #   docker build -t weft-orders -f docs/examples/orders/Dockerfile .
+
+# Only this stage has a compiler, which the library's extension needs.
+FROM debian:bookworm-slim AS library
+RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev libxxhash-dev \
+    python3-dev python3-pip python3-setuptools python3-wheel
+COPY api /weft/api
+COPY base /weft/base
+COPY clients /weft/clients
+COPY conf /weft/conf
+COPY shuffle /weft/shuffle
+RUN pip install --no-index --no-build-isolation --target /library /weft/clients/python \
+    && PYTHONPATH=/library PYWEFT_ENGINE=extension python3 -c 'import weft'
+
 FROM debian:bookworm-slim
 # The psycopg of Debian 12 is too old, so two pure Python packages come from Debian 13.
 RUN apt-get update && apt-get install -y --no-install-recommends python3 libpq5 \
@@ -16,7 +29,7 @@ RUN if grep -q '^[[:space:]]*[^#[:space:]]' /app/requirements.txt; then \
         && python3 -m venv --system-site-packages /opt/venv \
         && /opt/venv/bin/pip install --no-cache-dir --requirement /app/requirements.txt; \
     fi
-COPY clients/python/src/weft /usr/lib/python3/dist-packages/weft
+COPY --from=library /library/weft /usr/lib/python3/dist-packages/weft
 COPY docs/examples/orders /app
 WORKDIR /app
 # The node runs as the same user, which gives the programs access to its socket.
