@@ -3,9 +3,10 @@
 
     tests/bench/peers_bench.py --weft build/release/weft [--rounds 9] [--json] [GROUP...]
 
-All systems run peers/mesh.c or peers/mesh.py on loopback, in turns. libweft must be beside the
-program. The groups are the kinds of connection, and ZeroMQ uses CURVE where Weft encrypts. The
-group "eight" is an unencrypted mesh of eight peers, and all other groups have three.
+All systems run peers/mesh.c or peers/mesh.py on loopback, in turns. libweft and the directory
+python must be beside the program. The groups are the kinds of connection, and ZeroMQ uses CURVE
+where Weft encrypts. The group "eight" is an unencrypted mesh of eight peers, and all other groups
+have three.
 """
 
 import contextlib
@@ -28,8 +29,9 @@ CIPHERS = {"unencrypted": "none", "ChaCha": "chacha20poly1305", "AEGIS": "aegis1
 # With these thresholds, glibc keeps the pages of ZeroMQ's large messages.
 TUNED = {"MALLOC_MMAP_THRESHOLD_": str(32 << 20), "MALLOC_TRIM_THRESHOLD_": str(1 << 30),
          "MALLOC_TOP_PAD_": str(64 << 20)}
-SYSTEMS = {"Weft": ("peers", {}), "ZeroMQ": ("zeromq", {}), "bare TCP": ("tcp", {}),
-           "tuned ZeroMQ": ("zeromq", TUNED),
+SYSTEMS = {"Weft": ("peers", {"PYWEFT_ENGINE": "extension"}), "ZeroMQ": ("zeromq", {}),
+           "bare TCP": ("tcp", {}), "tuned ZeroMQ": ("zeromq", TUNED),
+           "pure engine": ("peers", {"PYWEFT_ENGINE": "pure"}),
            "receiving thread": ("peers", {"RECEIVING_THREAD": "1"})}
 
 
@@ -48,6 +50,7 @@ LOADS = [
         ("4 KiB", 4 << 10, 1024, 9), ("64 KiB", 64 << 10, 64, 15), ("1 MiB", 1 << 20, 4, 15),
         ("round trip", 64, 0, 1500))),
 ]
+WORD_COUNT = Load("Python", "word count", 8, 10_000, 9)
 # A round among eight peers moves nine times as much as a round among three.
 LOADS_OF_EIGHT = [Load("C", "64 KiB", 64 << 10, 64, 6), Load("C", "1 MiB", 1 << 20, 4, 6)]
 
@@ -70,7 +73,7 @@ class Mesh:
         self.compile("zeromq", "mesh.c", "over_zeromq.c", "-lzmq")
         self.compile("peers", "mesh.c", "over_peers.c", f"-L{library}", "-lweft",
                      f"-Wl,-rpath,{library}")
-        self.env = {**os.environ, "PYTHONPATH": f"{ROOT}/clients/python/src:{ROOT}/build/pyzmq"}
+        self.env = {**os.environ, "PYTHONPATH": f"{library}/python:{ROOT}/build/pyzmq"}
         self.env.pop("RECEIVING_THREAD", None)
         settings, self.nodes = {"gossip.interval": "500ms", **self.encryption()}, []
         for n in range(1, self.size + 1):
@@ -106,11 +109,13 @@ class Mesh:
         return inner, outer
 
     def measure(self, system, load):
-        """Returns MB/s and processor seconds per GB, or microseconds of both for a round trip."""
+        """Returns MB/s and processor seconds per GB, or microseconds of both for a round trip. For
+        the word count, it returns thousands of words a second, and microseconds for a word."""
         name, tuning = SYSTEMS[system]
         command = [self.folder / name]
         if load.language == "Python":
-            command = [sys.executable, SOURCES / "mesh.py", name]
+            command = [sys.executable, SOURCES / "mesh.py", name,
+                       "words" if load is WORD_COUNT else "records"]
         env = {**self.env, **tuning, "STAGE": secrets.token_hex(8)}
         with contextlib.ExitStack() as stack:
             programs = [
@@ -124,6 +129,9 @@ class Mesh:
             self.check_counts(system, load, *counts)
         if load.records == 0:
             return max(elapsed) / load.rounds * 1e6, sum(used) / load.rounds * 1e6
+        if load is WORD_COUNT:
+            words = self.size * load.records * load.rounds
+            return words / max(elapsed) / 1e3, sum(used) / words * 1e6
         total = self.size * (self.size - 1) * load.record_bytes * load.records * load.rounds
         return total / max(elapsed) / 1e6, sum(used) / total * 1e9
 
@@ -140,18 +148,24 @@ class Mesh:
     def compare(self, load, turns):
         systems = ["Weft", "ZeroMQ"]
         if self.group == "unencrypted" and load.language == "C":
-            systems += ["bare TCP", "tuned ZeroMQ"] if load.name == "1 MiB" else ["bare TCP"]
+            systems += ["bare TCP"] + ["tuned ZeroMQ"] * (load.record_bytes >= 64 << 10)
             if load.records == 0:
                 systems.append("receiving thread")
+        elif self.group == "unencrypted":
+            systems.append("pure engine")
         results = [[self.measure(system, load) for system in systems] for _ in range(turns)]
         (rates, costs), *baselines = (tuple(zip(*column)) for column in zip(*results))
         name = f"{load.language} peers, {self.group}, {load.name}"
         units = ("MB/s", "s/GB") if load.records else ("us", "us")
+        if load is WORD_COUNT:
+            units = "kwords/s", "us"
         rows.compare(name, units[0], "ZeroMQ", rates, baselines[0][0])
         rows.compare(f"{name}, processor", units[1], "ZeroMQ", costs, baselines[0][1])
         for system, (others, _) in zip(systems[2:], baselines[1:]):
             if system == "receiving thread":
                 rows.compare(f"{name}, {system}", units[0], "one thread", others, rates)
+            elif system == "pure engine":
+                rows.compare(f"{name}, {system}", units[0], "ZeroMQ", others, baselines[0][0])
             else:
                 rows.compare(f"{name}, {system}", units[0], system, rates, others)
 
@@ -180,6 +194,8 @@ def bench(arguments, group, cluster):
         for load in sorted(loads, key=lambda load: load.language):
             if is_measured(group, load):
                 mesh.compare(load, arguments.rounds)
+        if group == "unencrypted":
+            mesh.compare(WORD_COUNT, arguments.rounds)
         mesh.check_nodes()
 
 
