@@ -146,12 +146,12 @@ if(TARGET weft)
         string(TOLOWER docs_${name} name)
         process_test(${name} extended 30 docs/commands_test.py ${extended_build}/weft
             ${PROJECT_SOURCE_DIR}/${page})
-        label_test(${name} extended TARGETS weft TOOLS sqlite3 ${${name}_tools})
+        label_test(${name} extended TARGETS weft python TOOLS sqlite3 ${${name}_tools})
     endforeach()
     if(TARGET libweft)
         process_test(docs_readme basic 30 docs/commands_test.py ${basic_build}/weft
             ${PROJECT_SOURCE_DIR}/README.md)
-        label_test(docs_readme basic TARGETS weft libweft)
+        label_test(docs_readme basic TARGETS weft libweft python)
         foreach(name peers groupby auctions pagerank)
             process_test(docs_${name} extended 30 docs/commands_test.py ${extended_build}/weft
                 ${PROJECT_SOURCE_DIR}/docs/learn/${name}.md)

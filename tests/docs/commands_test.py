@@ -177,9 +177,11 @@ def check(weft: str, title: str, steps: list[Step], timeout_s: int) -> int:
     environment.setdefault("RUSTUP_HOME", os.path.expanduser("~/.rustup"))
     with (tempfile.TemporaryDirectory(prefix="weft-docs-") as directory,
           contextlib.ExitStack() as cleanups):
-        scratch = pathlib.Path(directory)
+        scratch, library = pathlib.Path(directory), pathlib.Path(weft).resolve().parent / "python"
+        if not (library / "weft/_native.abi3.so").exists():
+            library = ROOT / "clients/python/src"
         environment.update(PATH=path, HOME=directory, LC_ALL="C", PYTHONDONTWRITEBYTECODE="1",
-                           TMPDIR=directory, PYTHONPATH=str(ROOT / "clients/python/src"))
+                           TMPDIR=directory, PYTHONPATH=str(library))
         if "postgresql" in needs:
             start_postgres(directory, environment, cleanups)
             steps = setup_steps("PostgreSQL") + steps

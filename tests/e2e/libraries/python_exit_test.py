@@ -54,10 +54,11 @@ class Finalizers(ClusterTest):
         super().setUp()
         self.node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
 
-    def start(self, code):
+    def start(self, code, **env):
         return self.start_process(
             [sys.executable, "-c", PROLOGUE + textwrap.dedent(code)],
-            {"WEFT_NODE_SOCKET": self.node.socket}, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+            {"WEFT_NODE_SOCKET": self.node.socket, **env},
+            stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
     def expect(self, program, outcomes):
         output, errors = program.communicate(timeout=LIMIT_S)
@@ -68,12 +69,13 @@ class Finalizers(ClusterTest):
             @atexit.register  # This runs after the handle's exit function, which takes the lock.
             def send():
                 peers.send_to(1, "last")
-                slow_down(type(peers._steps), "_tend")
-                peers._steps._sockets.wakeup.notify()
+                slow_down(type(peers._engine._steps), "_tend")
+                peers._engine._steps._sockets.wakeup.notify()
                 is_inside.wait()
 
             peers = node.peers("mesh")
-            at_the_end(peers.recv, peers.flush, peers.close)"""), "returned returned returned")
+            at_the_end(peers.recv, peers.flush, peers.close)""", PYWEFT_ENGINE="pure"),
+            "returned returned returned")
 
     def test_source_delivers_although_its_thread_held_the_lock(self):
         with weft.connect(self.node.socket).sink("words", timeout=LIMIT_S) as sink:

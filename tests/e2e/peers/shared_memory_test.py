@@ -194,18 +194,18 @@ class Areas(Busy):
             for _ in range(10_000):
                 peers.send_to(1, bytes(50_000))
                 peers.recv()
-                stream = peers._steps.core.streams[1]
+                stream = peers._engine._steps.core.streams[1]
                 if stream.area.memory is not None:
                     break
             with contextlib.suppress(PermissionError):
                 stream.area.memory.resize(4096)
                 sys.exit("the size is not sealed")
-            with peers._steps._lock.inner:
+            with peers._engine._steps._lock.inner:
                 stream.add_message(bytes(50_000))
                 stream.area.memory[:] = os.urandom(len(stream.area.memory))
-                peers._steps._sockets.write(stream)
+                peers._engine._steps._sockets.write(stream)
             print(*sorted(message.kind for message in itertools.islice(peers, 2)))
-            peers.close()""")
+            peers.close()""", PYWEFT_ENGINE="pure")
         self.exchange(peers)
         self.assertEqual(careless.communicate(timeout=LIMIT_S), (b"lost reset\n", b""))
         self.exchange(peers)

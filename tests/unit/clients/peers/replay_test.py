@@ -8,7 +8,6 @@ import contextlib
 import math
 import operator
 import os
-import os
 import pathlib
 import random
 import socket

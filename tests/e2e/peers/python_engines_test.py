@@ -1,0 +1,170 @@
+"""The choice between Python's two engines, and what the extension could easily get wrong."""
+
+import asyncio
+import pathlib
+import pickle
+import random
+import subprocess
+import sys
+import sysconfig
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import weft
+import weft.aio
+from support import BUILD, ROOT
+from support.cluster import LIMIT_S, ClusterTest, ProcessTest
+from support.peers import Handles, records, send_until_held
+from support.programs import FAST, Shared
+from weft._peer_messages import owner_of
+
+STRESS = pathlib.Path(__file__).with_name("engine_stress.py")
+
+
+class Choice(ProcessTest):
+    def engine(self, wanted, **env):
+        program = self.start_process(
+            [sys.executable, "-c", "import weft; print(weft.Peers.engine)"],
+            {"PYWEFT_ENGINE": wanted, **env}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        return program.communicate(timeout=LIMIT_S)[0].decode().splitlines()[-1]
+
+    def test_extension_runs_if_it_is_installed_and_not_turned_off(self):
+        source = {"PYTHONPATH": f"{ROOT}/clients/python/src"}
+        self.assertEqual((self.engine(""), self.engine("pure"), self.engine("", **source)),
+                         ("extension", "pure", "pure"))
+        self.assertIn("cannot be loaded", self.engine("extension", **source))
+        self.assertIn('must be "extension" or "pure"', self.engine("fast"))
+
+    def test_owner_is_the_same_for_all_kinds_of_arguments(self):
+        chance = random.Random(1)
+        for _ in range(1000):
+            ids = [chance.getrandbits(64) | 1 for _ in range(chance.choice([1, 3, 9]))]
+            key = chance.randbytes(chance.randrange(300)).decode("latin-1")
+            owners = {weft.Peers.owner(ids, key), weft.Peers.owner(tuple(ids), key.encode()),
+                      weft.aio.Peers.owner(map(str, ids), bytearray(key.encode()))}
+            self.assertEqual(owners, {owner_of(ids, key)})
+        self.assertEqual(weft.Peers.owner([*range(1, 2000)], "k"), owner_of(range(1, 2000), "k"))
+
+
+class Alike(Shared, Handles):
+    """Both engines must pass these tests."""
+
+    is_quick_on_both_engines = True
+
+    def test_messages_are_ordinary_named_tuples(self):
+        peers = self.open(self.nodes[0])
+        peers.send_to("1", memoryview(b"abcd")[::2])
+        peers.fan_out_barrier([1], 2 ** 64 - 1)
+        for message in peers.recv(), peers.recv():
+            self.assertEqual(hash(message), hash(tuple(message)))
+            self.assertEqual(pickle.loads(pickle.dumps(message)), message)
+        self.assertEqual(message.barrier, weft.Barrier(2 ** 64 - 1, 0, 0))
+
+    def test_flush_covers_the_send_in_which_another_thread_is_blocked(self):
+        one, two = self.open_all(self.nodes[:2])
+        record = bytes(1 << 20)
+        with ThreadPoolExecutor(1) as reader, ThreadPoolExecutor() as pool:
+            reader.submit(two.drain).result()
+            count = send_until_held(one, 2, record)
+            sending = pool.submit(one.send_to, 2, record)
+            time.sleep(0.3)
+            self.assertRaisesRegex(TimeoutError, "earlier sends", one.flush, 0.1)
+            received = reader.submit(records, two, count + 1)
+            one.flush()
+            sending.result(LIMIT_S)
+            self.assertEqual(len(received.result(LIMIT_S)), count + 1)
+
+    def test_blocked_call_serves_the_handles_of_ended_threads_and_tasks(self):
+        async def open_in_task():
+            peers = (await weft.aio.connect(self.nodes[1].socket)).peers(self.stage(), LIMIT_S)
+            await peers.list(2)
+            return peers
+
+        one, three = self.open(self.nodes[0]), self.open(self.nodes[2])
+        thread = threading.Thread(target=three.drain)
+        thread.start()
+        thread.join()
+        two = asyncio.run(open_in_task())
+        self.addCleanup(two.close)
+        for node in 2, 3:
+            one.send_to(node, "unread")
+        one.flush()
+        self.assertEqual(records(three, 1), [b"unread"])
+
+
+class DeadNode(ClusterTest, Handles):
+    is_quick_on_both_engines = True
+
+    def test_each_call_raises_its_usual_error(self):
+        node = self.start_node(1, **FAST)
+        peers, idle = self.open(node), self.open_in("other", node)
+        node.kill()
+        self.assertRaises(weft.NoNodeError, peers.send_to, 1, "first")
+        for call in peers.recv, peers.drain, peers.list, lambda: peers.send_to(1, "second"):
+            self.assertRaisesRegex(weft.StreamError, "local node has stopped", call)
+        peers.leave()
+        self.assertRaises(weft.StreamError, idle.recv)
+        idle.flush()
+
+    def open_in(self, stage, node):
+        peers = weft.connect(node.socket).peers(stage, LIMIT_S)
+        self.addCleanup(peers.close)
+        return peers
+
+
+class Stress(ClusterTest):
+    slots = 3
+    counts = {"interrupts": 3000, "closes": 20, "exits": 3, "leaks": 100_000}
+
+    def environment(self):
+        return {"PYWEFT_ENGINE": "extension"}
+
+    def test_interrupts_threads_forks_and_exits_break_nothing(self):
+        env = {**self.environment(), "WEFT_NODE_SOCKET": self.start_node(1, **FAST).socket}
+        for name, count in self.counts.items():
+            with self.subTest(name):
+                program = self.start_process([sys.executable, STRESS, name, str(count)], env,
+                                             stderr=subprocess.PIPE)
+                errors = program.communicate(timeout=4 * LIMIT_S)[1].decode()
+                self.assertEqual((program.returncode, errors), (0, ""), errors)
+
+
+class LongStress(Stress):
+    is_release_check = True
+    counts = {"leaks": 1_000_000}
+
+
+class PureStress(Stress):
+    is_release_check = True
+    counts = {"interrupts": 3000, "closes": 20, "exits": 3}
+
+    def environment(self):
+        return {"PYWEFT_ENGINE": "pure"}
+
+
+class AddressSanitizer(Stress):
+    is_release_check = True
+    counts = {"interrupts": 3000, "closes": 20, "exits": 3}
+    sanitizers, runtime = "address,undefined", "libasan.so"
+
+    def environment(self):
+        package = pathlib.Path(self.path("weft"))
+        package.mkdir()
+        for module in pathlib.Path(BUILD, "python/weft").iterdir():
+            if module.is_symlink():
+                (package / module.name).symlink_to(module)
+        root = pathlib.Path(ROOT)
+        patterns = (root / "clients/python/native/sources.txt").read_text(encoding="utf-8").split()
+        subprocess.run(
+            ["cc", "-shared", "-fPIC", "-g", "-O1", f"-fsanitize={self.sanitizers}", "-I", ROOT,
+             "-I", sysconfig.get_path("include"), "-o", package / "_native.abi3.so",
+             *(path for pattern in patterns for path in root.glob(pattern))], check=True)
+        runtime = subprocess.check_output(["cc", f"-print-file-name={self.runtime}"], text=True)
+        return {"PYWEFT_ENGINE": "extension", "PYTHONPATH": str(package.parent),
+                "LD_PRELOAD": runtime.strip(), "PYTHONMALLOC": "malloc",
+                "ASAN_OPTIONS": "detect_leaks=0", "TSAN_OPTIONS": "report_signal_unsafe=0"}
+
+
+class ThreadSanitizer(AddressSanitizer):
+    sanitizers, runtime = "thread", "libtsan.so"
