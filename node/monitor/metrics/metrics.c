@@ -16,7 +16,7 @@
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/metrics/counters.h"
-#include "node/monitor/programs/incidents.h"
+#include "node/monitor/programs/crash_rules.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/sampling/sample_json.h"

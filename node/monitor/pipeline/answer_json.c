@@ -12,7 +12,7 @@
 #include "node/monitor/pipeline/faults_json.h"
 #include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/pipeline/peers_json.h"
-#include "node/monitor/programs/incidents.h"
+#include "node/monitor/programs/crash_rules.h"
 #include "shuffle/data_path/placements.h"
 #include "shuffle/sources_sinks/open_send.h"
 

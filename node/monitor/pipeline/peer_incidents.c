@@ -3,7 +3,7 @@
 #include "base/macros.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/pipeline/groups_json.h"
-#include "node/monitor/programs/incidents.h"
+#include "node/monitor/programs/crash_rules.h"
 
 enum {
     SAME_EVENT_MS = 1500, /* A node records its losses up to a second late. */

@@ -14,7 +14,7 @@
  * 4. A wait for more peers, or for any other `resume`, stalls the stage if none of its peers has
  *    made progress for five seconds.
  * 5. A program that makes progress is at worst slow.
- * 6. An open crash or a crash loop (incidents.h) makes the stage fail.
+ * 6. An open crash or a crash loop (crash_rules.h) makes the stage fail.
  *
  * A sender receives credit in large steps, so it cannot tell a slow receiver from a stuck one. The
  * receiver's progress reports therefore take precedence over the wait that the sender reports. A

@@ -11,6 +11,7 @@
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
+#include "node/monitor/programs/crash_rules.h"
 #include "node/monitor/programs/incidents_json.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/peers/progress.h"

@@ -7,17 +7,14 @@
  * its oldest row. Times are Unix times, so clocks that differ show an incident for longer or
  * shorter. crash_detector_json.h decides what is a crash.
  *
- * A crash is *open* until another peer joins its stage, or the surviving peers prove that they can
- * do without the crashed one. Three crashes in succession are a *loop*, whatever their nodes are
- * called, until a later run succeeds. The failed runs of a group count as crashes in a single row,
- * whose `origin`, `run` and `node` are 0. */
+ * The failed runs of a group count as crashes in a single row, whose `origin`, `run` and `node`
+ * are 0. crash_rules.h decides which crashes are a fault. */
 #pragma once
 
 #include "api/request.h"
 #include "node/core/state/state.h"
 
 enum {
-    NODE_GOOD_RUN_MS = 60000, /* A run of this length ends a crash loop. */
     NODE_INCIDENTS_MAX = 128,
     NODE_INCIDENT_MS = 15 * 60 * 1000,
     NODE_INCIDENT_NAME_BYTES = 65, /* A longer name is left out. */
@@ -67,47 +64,27 @@ void node_add_group_failure(struct node *n, struct bytes name, uint64_t began_ms
 /* Adds the death of another node, unless a different witness has already reported it. */
 void node_add_remote_crash(struct node *n, const struct node_incident *crash);
 
-/* These close the crashes that precede a local run. A good run can also repair them. */
-void node_note_later_run(struct node *n, const char *stage, uint64_t began_ms, bool is_good);
-void node_note_group_run(struct node *n, struct bytes name, uint64_t began_ms, bool is_good);
-
-/* Closes the crashes that the local peer had survived when it ended well. */
-void node_note_good_end(struct node *n, const char *stage, uint64_t ended_ms);
-
-/* Closes the latest crash of the local peer, and marks it as planned. */
-void node_note_planned_end(struct node *n, const char *stage);
-
-/* Closes the crashes of the stage's peers that are at least `age_ms` old. */
-void node_close_crashes(struct node *n, const char *stage, uint64_t age_ms);
-
 /* Fills in the names of a new row. Returns false if the stage is invalid. */
 bool node_incident_set_names(struct node_incident *row, struct bytes stage, struct bytes name);
 
-/* Returns the present Unix time. */
+/* These return the Unix time of a time of the node, and the present Unix time. */
+uint64_t node_to_unix_ms(const struct node *n, uint64_t node_ms);
 uint64_t node_incidents_now_ms(const struct node *n);
 
 uint64_t node_incident_age_ms(const struct node *n, const struct node_incident *incident);
+
+/* True if the row counts crashes of a peer of the stage, and has not been withdrawn. */
+bool node_is_peer_crash(const struct node_incident *row, const char *stage);
+
+/* True if both rows count crashes in the same stage, under the same node name or id. */
+bool node_are_repeated_crashes(const struct node_incident *a, const struct node_incident *b);
+
+/* Returns the row of the group, or NULL. */
+struct node_incident *node_find_group_incident(struct node *n, struct bytes name);
 
 /* Returns the newest crash in the same stage under the same node name or id, which may be the row
  * itself. A container can return with a new id, but keeps its name. */
 const struct node_incident *node_latest_crash(
         const struct node *n, const struct node_incident *crash);
-
-/* True if this row of the table ends a series of at least three crashes, and is not repaired. */
-bool node_is_crash_loop(const struct node *n, const struct node_incident *crash);
-
-/* True if the crash has stayed open for ten seconds. */
-bool node_is_open_crash(const struct node *n, const struct node_incident *crash);
-
-/* True if the row belongs to a group whose latest failure is open, or ends a loop. */
-bool node_is_failing_group(const struct node *n, const struct node_incident *row);
-
-struct node_crash_total {
-    uint64_t crashes;
-    bool is_loop;
-};
-
-/* Adds up the rows whose node_latest_crash is `latest`. For any other row, the total is 0. */
-struct node_crash_total node_sum_crashes(const struct node *n, const struct node_incident *latest);
 
 void node_incidents_close(struct node *n);

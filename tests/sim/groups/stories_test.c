@@ -2,7 +2,7 @@
 #include "base/macros.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/node_internal.h"
-#include "node/monitor/programs/incidents.h"
+#include "node/monitor/programs/crash_rules.h"
 #include "shuffle/data_path/send.h"
 #include "tests/sim/expect.h"
 #include "tests/sim/groups/members.h"

@@ -1,0 +1,244 @@
+#include "node/monitor/programs/crash_rules.h"
+
+#include <string.h>
+
+#include "base/macros.h"
+#include "node/core/cluster/member_view.h"
+
+enum {
+    LOOP_CRASHES = 3,
+    OPEN_CRASH_MS = 10000, /* A supervisor needs about this long to restart a program. */
+};
+
+/* --- loops and open crashes --- */
+
+/* If a row does not say when its peer joined, the start of its node is the best estimate. */
+static uint64_t joined_ms(const struct node_incident *crash)
+{
+    return MAX(crash->joined_ms, crash->run);
+}
+
+/* Peers that ran at the same time are copies of a job, and not its restarts. Planned ends under
+ * different names are the work of an autoscaler or a rollout. */
+static bool follows(const struct node_incident *later, const struct node_incident *earlier)
+{
+    if ((later->is_planned || earlier->is_planned) && !node_are_repeated_crashes(later, earlier)) {
+        return false;
+    }
+    return (later->node == earlier->node || joined_ms(later) >= earlier->unix_ms) &&
+           node_is_peer_crash(later, earlier->stage) && node_is_peer_crash(earlier, later->stage);
+}
+
+/* True if `last` is at least the third of successive crashes. As the second crash, the search keeps
+ * the one whose peer joined last, because the first crash must have happened before that join. */
+static bool ends_series(const struct node *n, const struct node_incident *last)
+{
+    const struct node_incident *end = n->incidents.items + n->incidents.count;
+    const struct node_incident *second = NULL;
+
+    for (const struct node_incident *row = last + 1; row < end; row++) {
+        if (!follows(last, row)) {
+            continue;
+        }
+        if (last->count + row->count >= LOOP_CRASHES || (second != NULL && follows(second, row))) {
+            return true;
+        }
+        if (second == NULL || joined_ms(row) > joined_ms(second)) {
+            second = row;
+        }
+    }
+    return last->count >= LOOP_CRASHES;
+}
+
+static bool is_below_level(const struct gossip_member *m, uint64_t level)
+{
+    uint64_t own;
+
+    return bytes_to_u64(node_member_value(m, NODE_LEVEL_KEY), &own) && own < level;
+}
+
+/* Nodes before release 0.12 do not report repairs. If such a node may be running the program, for
+ * example after a rollback, a minute without another crash counts as a repair. */
+static bool seems_repaired_on_older_node(const struct node *n, const struct node_incident *crash)
+{
+    bool is_gone = crash->is_group || !node_is_running(n, crash->node);
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+        uint64_t good_ms = MAX(m->id.generation, crash->unix_ms) + NODE_GOOD_RUN_MS;
+        uint64_t id;
+
+        if (!m->is_live || !gossip_member_node_id(m, &id) || node_incidents_now_ms(n) < good_ms ||
+                !is_below_level(m, SHUFFLE_LEVEL_0_12)) {
+            continue;
+        }
+        if (id == crash->node || (is_gone && m->id.generation >= crash->unix_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool node_is_crash_loop(const struct node *n, const struct node_incident *crash)
+{
+    for (const struct node_incident *row = n->incidents.items; row < crash; row++) {
+        if (node_are_repeated_crashes(row, crash) && follows(row, crash)) {
+            return false;
+        }
+    }
+    return !crash->is_repaired && ends_series(n, crash) && !seems_repaired_on_older_node(n, crash);
+}
+
+/* Nodes before release 0.13 close no crashes, so the job may have recovered on such a node if it
+ * has been running since the crash. */
+bool node_is_open_crash(const struct node *n, const struct node_incident *crash)
+{
+    uint64_t age_ms = node_incident_age_ms(n, crash);
+
+    if (crash->is_closed || age_ms < OPEN_CRASH_MS) {
+        return false;
+    }
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+        uint64_t silence_ms;
+
+        if (gossip_member_silence_ms(m, n->now_ms, &silence_ms) && silence_ms <= age_ms &&
+                is_below_level(m, SHUFFLE_LEVEL_0_13)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool node_is_failing_group(const struct node *n, const struct node_incident *row)
+{
+    return row->is_group && (node_is_open_crash(n, row) || node_is_crash_loop(n, row));
+}
+
+struct node_crash_total node_sum_crashes(const struct node *n, const struct node_incident *latest)
+{
+    struct node_crash_total total = {.crashes = 0};
+
+    if (!latest->is_crash || node_latest_crash(n, latest) != latest) {
+        return total;
+    }
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        const struct node_incident *row = &n->incidents.items[i];
+
+        if (node_are_repeated_crashes(latest, row)) {
+            total.crashes += row->count;
+            total.is_loop |= node_is_crash_loop(n, row);
+        }
+    }
+    return total;
+}
+
+/* --- closing and repairing crashes --- */
+
+static bool has_own_name(const struct node *n, const struct node_incident *row)
+{
+    return row->node == n->options.id || strcmp(row->name, n->options.name) == 0;
+}
+
+/* Another node replaces a node that is gone if it has started since the crash. If its own name has
+ * crashed too, it is a restarted copy of the job, which replaces only its namesakes. */
+static bool replaces(const struct node *n, const struct node_incident *crash)
+{
+    if (crash->node == n->options.id) {
+        return true;
+    }
+    if (n->incidents.run < crash->unix_ms || node_is_running(n, crash->node)) {
+        return false;
+    }
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        if (n->incidents.items[i].is_crash && has_own_name(n, &n->incidents.items[i])) {
+            return has_own_name(n, crash);
+        }
+    }
+    return true;
+}
+
+/* A loop under one name needs a replacement to repair it. Any good run repairs a loop that moves
+ * from node to node. */
+void node_note_later_run(struct node *n, const char *stage, uint64_t began_ms, bool is_good)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        struct node_incident *row = &n->incidents.items[i];
+
+        if (!node_is_peer_crash(row, stage) || row->unix_ms > node_to_unix_ms(n, began_ms)) {
+            continue;
+        }
+        row->is_closed = true;
+        if (row->successor == 0 && has_own_name(n, row) && replaces(n, row)) {
+            row->successor = n->options.id;
+        }
+        if (is_good && !row->is_repaired) {
+            row->is_repaired = replaces(n, row) || node_sum_crashes(n, row).crashes < LOOP_CRASHES;
+        }
+    }
+}
+
+void node_note_group_run(struct node *n, struct bytes name, uint64_t began_ms, bool is_good)
+{
+    struct node_incident *row = node_find_group_incident(n, name);
+
+    if (row != NULL && row->unix_ms <= node_to_unix_ms(n, began_ms)) {
+        row->is_closed = true;
+        row->is_repaired |= is_good;
+    }
+}
+
+/* A peer that stops just after several crashes has probably given up a job that was falling
+ * apart. */
+static bool has_given_up(const struct node *n, const char *stage, uint64_t ended_unix_ms)
+{
+    size_t crashes = 0;
+
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        const struct node_incident *row = &n->incidents.items[i];
+
+        if (row->unix_ms <= ended_unix_ms && ended_unix_ms < row->unix_ms + OPEN_CRASH_MS &&
+                node_is_peer_crash(row, stage)) {
+            crashes++;
+        }
+    }
+    return crashes > 1;
+}
+
+void node_note_good_end(struct node *n, const char *stage, uint64_t ended_ms)
+{
+    uint64_t ended_unix_ms = node_to_unix_ms(n, ended_ms);
+
+    if (has_given_up(n, stage, ended_unix_ms)) {
+        return;
+    }
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        struct node_incident *row = &n->incidents.items[i];
+        /* The death of a node is dated at its return, and may have happened much earlier. */
+        uint64_t earliest_ms = row->origin == 0 ? row->run : row->unix_ms;
+
+        row->is_closed |= earliest_ms <= ended_unix_ms && node_is_peer_crash(row, stage);
+    }
+}
+
+void node_note_planned_end(struct node *n, const char *stage)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        struct node_incident *row = &n->incidents.items[i];
+
+        if (row->origin == n->options.id && row->run == n->incidents.run &&
+                node_is_peer_crash(row, stage)) {
+            row->is_closed = true;
+            row->is_planned = true;
+        }
+    }
+}
+
+void node_close_crashes(struct node *n, const char *stage, uint64_t age_ms)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        struct node_incident *row = &n->incidents.items[i];
+
+        row->is_closed |= node_incident_age_ms(n, row) >= age_ms && node_is_peer_crash(row, stage);
+    }
+}
