@@ -36,9 +36,9 @@ static void add_loss(
         if (strcmp(other->stage, loss->stage) != 0) {
             continue;
         }
-        if (!other->is_crash && other->node == loss->node) {
+        if (other->kind == NODE_INCIDENT_LOSS && other->node == loss->node) {
             total += other->count;
-        } else if (other->is_crash && has_caused(other, loss)) {
+        } else if (other->kind == NODE_INCIDENT_CRASH && has_caused(other, loss)) {
             peer->crashed_sender = other->origin;
         }
     }
@@ -55,7 +55,7 @@ static void add_incident(
     uint64_t node = incident->node;
     struct pipeline_peer *peer;
 
-    if (incident->is_crash && !node_is_running(n, node)) {
+    if (incident->kind == NODE_INCIDENT_CRASH && !node_is_running(n, node)) {
         const struct node_incident *latest = node_latest_crash(n, incident);
 
         node = latest->successor != 0 ? latest->successor : latest->node;
@@ -63,7 +63,7 @@ static void add_incident(
     if (stage == NULL || (peer = pipeline_peer_of(view, stage, node)) == NULL) {
         return;
     }
-    if (!incident->is_crash) {
+    if (incident->kind == NODE_INCIDENT_LOSS) {
         add_loss(peer, n, incident);
         return;
     }
@@ -100,7 +100,7 @@ void pipeline_add_incidents(struct pipeline_view *view, const struct node *n)
     for (size_t i = 0; i < n->incidents.count; i++) {
         const struct node_incident *incident = &n->incidents.items[i];
 
-        if (incident->is_group) {
+        if (incident->kind == NODE_INCIDENT_GROUP) {
             add_failed_runs(view, n, incident);
         } else if (incident->count > 0 && incident->stage[0] != '\0') {
             add_incident(view, n, incident);

@@ -272,7 +272,8 @@ static struct bytes name_of(const struct node *n, uint64_t node)
 static bool is_superseded(const struct node *n, const struct pipeline_peer *peer)
 {
     for (size_t i = 0; i < n->incidents.count; i++) {
-        if (n->incidents.items[i].is_crash && n->incidents.items[i].node == peer->node) {
+        if (n->incidents.items[i].kind == NODE_INCIDENT_CRASH &&
+                n->incidents.items[i].node == peer->node) {
             return peer->state == PEER_GONE && peer->crashes == 0 && peer->late_ms == 0;
         }
     }

@@ -240,7 +240,7 @@ static void read_runs(struct node *n, const struct gossip_member *m, uint64_t id
     }
     for (size_t i = 0; i < MIN(json_count(names), LISTED_STAGES_MAX); i++) {
         struct node_remote_run run = {
-                .crash = {.run = process, .node = id, .is_crash = true, .count = 1},
+                .crash = {.run = process, .node = id, .kind = NODE_INCIDENT_CRASH, .count = 1},
                 .generation = m->id.generation,
                 .expiry_ms = n->now_ms + NEW_PROCESS_MS};
 

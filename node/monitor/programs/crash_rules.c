@@ -61,7 +61,7 @@ static bool is_below_level(const struct gossip_member *m, uint64_t level)
  * example after a rollback, a minute without another crash counts as a repair. */
 static bool seems_repaired_on_older_node(const struct node *n, const struct node_incident *crash)
 {
-    bool is_gone = crash->is_group || !node_is_running(n, crash->node);
+    bool is_gone = crash->kind == NODE_INCIDENT_GROUP || !node_is_running(n, crash->node);
 
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
@@ -86,7 +86,8 @@ bool node_is_crash_loop(const struct node *n, const struct node_incident *crash)
             return false;
         }
     }
-    return !crash->is_repaired && ends_series(n, crash) && !seems_repaired_on_older_node(n, crash);
+    return crash->state != NODE_CRASH_REPAIRED && ends_series(n, crash) &&
+           !seems_repaired_on_older_node(n, crash);
 }
 
 /* Nodes before release 0.13 close no crashes, so the job may have recovered on such a node if it
@@ -95,7 +96,7 @@ bool node_is_open_crash(const struct node *n, const struct node_incident *crash)
 {
     uint64_t age_ms = node_incident_age_ms(n, crash);
 
-    if (crash->is_closed || age_ms < OPEN_CRASH_MS) {
+    if (crash->state != NODE_CRASH_OPEN || age_ms < OPEN_CRASH_MS) {
         return false;
     }
     for (size_t i = 0; i < n->gossip.members.count; i++) {
@@ -112,14 +113,15 @@ bool node_is_open_crash(const struct node *n, const struct node_incident *crash)
 
 bool node_is_failing_group(const struct node *n, const struct node_incident *row)
 {
-    return row->is_group && (node_is_open_crash(n, row) || node_is_crash_loop(n, row));
+    return row->kind == NODE_INCIDENT_GROUP &&
+           (node_is_open_crash(n, row) || node_is_crash_loop(n, row));
 }
 
 struct node_crash_total node_sum_crashes(const struct node *n, const struct node_incident *latest)
 {
     struct node_crash_total total = {.crashes = 0};
 
-    if (!latest->is_crash || node_latest_crash(n, latest) != latest) {
+    if (latest->kind == NODE_INCIDENT_LOSS || node_latest_crash(n, latest) != latest) {
         return total;
     }
     for (size_t i = 0; i < n->incidents.count; i++) {
@@ -134,6 +136,11 @@ struct node_crash_total node_sum_crashes(const struct node *n, const struct node
 }
 
 /* --- closing and repairing crashes --- */
+
+static void close_crash(struct node_incident *row)
+{
+    row->state = MAX(row->state, NODE_CRASH_CLOSED);
+}
 
 static bool has_own_name(const struct node *n, const struct node_incident *row)
 {
@@ -151,7 +158,9 @@ static bool replaces(const struct node *n, const struct node_incident *crash)
         return false;
     }
     for (size_t i = 0; i < n->incidents.count; i++) {
-        if (n->incidents.items[i].is_crash && has_own_name(n, &n->incidents.items[i])) {
+        const struct node_incident *row = &n->incidents.items[i];
+
+        if (row->kind != NODE_INCIDENT_LOSS && has_own_name(n, row)) {
             return has_own_name(n, crash);
         }
     }
@@ -168,12 +177,13 @@ void node_note_later_run(struct node *n, const char *stage, uint64_t began_ms, b
         if (!node_is_peer_crash(row, stage) || row->unix_ms > node_to_unix_ms(n, began_ms)) {
             continue;
         }
-        row->is_closed = true;
+        close_crash(row);
         if (row->successor == 0 && has_own_name(n, row) && replaces(n, row)) {
             row->successor = n->options.id;
         }
-        if (is_good && !row->is_repaired) {
-            row->is_repaired = replaces(n, row) || node_sum_crashes(n, row).crashes < LOOP_CRASHES;
+        if (is_good && row->state != NODE_CRASH_REPAIRED &&
+                (replaces(n, row) || node_sum_crashes(n, row).crashes < LOOP_CRASHES)) {
+            row->state = NODE_CRASH_REPAIRED;
         }
     }
 }
@@ -183,8 +193,7 @@ void node_note_group_run(struct node *n, struct bytes name, uint64_t began_ms, b
     struct node_incident *row = node_find_group_incident(n, name);
 
     if (row != NULL && row->unix_ms <= node_to_unix_ms(n, began_ms)) {
-        row->is_closed = true;
-        row->is_repaired |= is_good;
+        row->state = MAX(row->state, is_good ? NODE_CRASH_REPAIRED : NODE_CRASH_CLOSED);
     }
 }
 
@@ -217,7 +226,9 @@ void node_note_good_end(struct node *n, const char *stage, uint64_t ended_ms)
         /* The death of a node is dated at its return, and may have happened much earlier. */
         uint64_t earliest_ms = row->origin == 0 ? row->run : row->unix_ms;
 
-        row->is_closed |= earliest_ms <= ended_unix_ms && node_is_peer_crash(row, stage);
+        if (earliest_ms <= ended_unix_ms && node_is_peer_crash(row, stage)) {
+            close_crash(row);
+        }
     }
 }
 
@@ -228,7 +239,7 @@ void node_note_planned_end(struct node *n, const char *stage)
 
         if (row->origin == n->options.id && row->run == n->incidents.run &&
                 node_is_peer_crash(row, stage)) {
-            row->is_closed = true;
+            close_crash(row);
             row->is_planned = true;
         }
     }
@@ -239,6 +250,8 @@ void node_close_crashes(struct node *n, const char *stage, uint64_t age_ms)
     for (size_t i = 0; i < n->incidents.count; i++) {
         struct node_incident *row = &n->incidents.items[i];
 
-        row->is_closed |= node_incident_age_ms(n, row) >= age_ms && node_is_peer_crash(row, stage);
+        if (node_incident_age_ms(n, row) >= age_ms && node_is_peer_crash(row, stage)) {
+            close_crash(row);
+        }
     }
 }

@@ -27,14 +27,14 @@ uint64_t node_incident_age_ms(const struct node *n, const struct node_incident *
 
 bool node_is_peer_crash(const struct node_incident *row, const char *stage)
 {
-    return row->is_crash && !row->is_group && row->count > 0 && strcmp(row->stage, stage) == 0;
+    return row->kind == NODE_INCIDENT_CRASH && row->count > 0 && strcmp(row->stage, stage) == 0;
 }
 
 bool node_are_repeated_crashes(const struct node_incident *a, const struct node_incident *b)
 {
     bool has_same_name = a->name[0] != '\0' && strcmp(a->name, b->name) == 0;
 
-    if (a->is_group) {
+    if (a->kind == NODE_INCIDENT_GROUP) {
         return a == b;
     }
     return (has_same_name || a->node == b->node) && node_is_peer_crash(a, b->stage) &&
@@ -46,7 +46,7 @@ const struct node_incident *node_latest_crash(
 {
     const struct node_incident *latest = n->incidents.items;
 
-    assert(crash->is_crash);
+    assert(crash->kind != NODE_INCIDENT_LOSS);
     while (latest != crash && !node_are_repeated_crashes(latest, crash)) {
         latest++;
     }
@@ -76,8 +76,7 @@ static size_t find(const struct node_incidents *table, const struct node_inciden
         const struct node_incident *known = &table->items[i];
 
         if (known->origin == row->origin && known->run == row->run && known->node == row->node &&
-                known->is_crash == row->is_crash && known->is_group == row->is_group &&
-                strcmp(known->stage, row->stage) == 0) {
+                known->kind == row->kind && strcmp(known->stage, row->stage) == 0) {
             return i;
         }
     }
@@ -101,9 +100,8 @@ static void merge_details(
     known->count = MAX(known->count, row->count);
     known->successor = MAX(known->successor, row->successor);
     known->joined_ms = MAX(known->joined_ms, row->joined_ms);
-    known->is_closed |= row->is_closed;
+    known->state = MAX(known->state, row->state);
     known->is_planned |= row->is_planned;
-    known->is_repaired |= row->is_repaired;
     if (row->exit_code > known->exit_code || row->signal > known->signal) {
         known->exit_code = MAX(known->exit_code, row->exit_code);
         known->signal = MAX(known->signal, row->signal);
@@ -137,7 +135,7 @@ bool node_incident_set_names(struct node_incident *row, struct bytes stage, stru
 {
     if (shuffle_wire_is_stage(stage)) {
         memcpy(row->stage, stage.data, stage.size);
-    } else if (stage.size > 0 || !row->is_crash || row->is_group) {
+    } else if (stage.size > 0 || row->kind != NODE_INCIDENT_CRASH) {
         return false;
     }
     if (name.size > 0 && name.size < sizeof(row->name) && bytes_is_utf8(name)) {
@@ -171,7 +169,7 @@ void node_add_crashes(struct node *n, const char *stage, uint64_t began_ms, uint
 {
     add_own(n, stage,
             (struct node_incident){.node = n->options.id,
-                    .is_crash = true,
+                    .kind = NODE_INCIDENT_CRASH,
                     .count = count,
                     .joined_ms = node_to_unix_ms(n, began_ms),
                     .exit_code = end->exit_code,
@@ -183,7 +181,7 @@ struct node_incident *node_find_group_incident(struct node *n, struct bytes name
     for (size_t i = 0; i < n->incidents.count; i++) {
         struct node_incident *row = &n->incidents.items[i];
 
-        if (row->is_group && bytes_equal_text(name, row->stage)) {
+        if (row->kind == NODE_INCIDENT_GROUP && bytes_equal_text(name, row->stage)) {
             return row;
         }
     }
@@ -196,7 +194,7 @@ void node_add_group_failure(struct node *n, struct bytes name, uint64_t began_ms
 {
     const struct node_incident *known = node_find_group_incident(n, name);
     struct node_incident row = {
-            .is_crash = true, .is_group = true, .count = 1, .unix_ms = node_incidents_now_ms(n)};
+            .kind = NODE_INCIDENT_GROUP, .count = 1, .unix_ms = node_incidents_now_ms(n)};
 
     if (known != NULL) {
         if (known->unix_ms > node_to_unix_ms(n, began_ms)) {
@@ -228,6 +226,7 @@ void node_collect_losses(struct node *n, struct shuffle_stage *stage)
         }
         add_own(n, stage->name,
                 (struct node_incident){.node = pair->node,
+                        .kind = NODE_INCIDENT_LOSS,
                         .count = pair->lost_messages - pair->published_messages});
         pair->published_messages = pair->lost_messages;
     }
@@ -237,7 +236,8 @@ void node_collect_losses(struct node *n, struct shuffle_stage *stage)
  * that is restarted every five minutes would alternate between two and three. */
 static bool has_expired(const struct node *n, const struct node_incident *row)
 {
-    const struct node_incident *latest = row->is_crash ? node_latest_crash(n, row) : row;
+    const struct node_incident *latest =
+            row->kind == NODE_INCIDENT_LOSS ? row : node_latest_crash(n, row);
 
     return node_incident_age_ms(n, latest) >= NODE_INCIDENT_MS ||
            latest->unix_ms - row->unix_ms >= NODE_INCIDENT_MS;

@@ -20,14 +20,26 @@ enum {
     NODE_INCIDENT_NAME_BYTES = 65, /* A longer name is left out. */
 };
 
+enum node_incident_kind {
+    NODE_INCIDENT_LOSS,
+    NODE_INCIDENT_CRASH,
+    NODE_INCIDENT_GROUP, /* The failed runs of the group whose name is in `stage`. */
+};
+
+/* The state of a row's latest crash, which only rises. */
+enum node_crash_state {
+    NODE_CRASH_OPEN,
+    NODE_CRASH_CLOSED,
+    NODE_CRASH_REPAIRED, /* A later run has lasted for a minute, or has ended well. */
+};
+
 struct node_incident {
-    /* The first six fields identify the row. */
+    /* The first five fields identify the row. */
     uint64_t origin; /* The reporting node, or 0 if other nodes have seen `node` die. */
     uint64_t run; /* The first generation of the node's process, which is the time of its start. */
     char stage[SHUFFLE_STAGE_MAX + 1]; /* Empty for a program that has opened no stage. */
     uint64_t node; /* The receiver of the lost messages, or the node of a crash. */
-    bool is_crash;
-    bool is_group; /* `stage` is the name of a group, and `is_crash` is set. */
+    enum node_incident_kind kind;
     char name[NODE_INCIDENT_NAME_BYTES]; /* The name of `node`, which may be empty. */
     uint64_t count; /* The number of crashes or lost messages. It is 0 in a withdrawn row. */
     uint64_t unix_ms;
@@ -37,9 +49,8 @@ struct node_incident {
     uint64_t exit_code;
     uint64_t signal;
     uint64_t successor; /* The node with the same id or name on which the program ran again. */
-    bool is_closed;
+    enum node_crash_state state;
     bool is_planned; /* A launcher has stopped the program, or has seen it exit with 0. */
-    bool is_repaired; /* A later run has lasted for a minute, or has ended well. */
 };
 
 /* `on_crash` is called for each new crash, and again when its code or signal becomes known. */

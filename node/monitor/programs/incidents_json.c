@@ -19,16 +19,16 @@ static struct json_object *write_row(const struct node_incident *row)
     struct json_object *object = json_object_new_object();
 
     json_add_number(object, "unix_ms", row->unix_ms);
-    if (row->is_closed) {
+    if (row->state >= NODE_CRASH_CLOSED) {
         json_add_flag(object, "is_closed", true);
     }
     if (row->is_planned) {
         json_add_flag(object, "is_planned", true);
     }
-    if (row->is_repaired) {
+    if (row->state == NODE_CRASH_REPAIRED) {
         json_add_flag(object, "is_repaired", true);
     }
-    if (row->is_group) {
+    if (row->kind == NODE_INCIDENT_GROUP) {
         json_add_text(object, "group", row->stage);
         json_add_number(object, "failures", row->count);
         return object;
@@ -38,7 +38,7 @@ static struct json_object *write_row(const struct node_incident *row)
     json_add_text(object, "stage", row->stage);
     json_add_digits(object, "node", row->node);
     json_add_text(object, "name", row->name);
-    json_add_number(object, row->is_crash ? "crashes" : "lost", row->count);
+    json_add_number(object, row->kind == NODE_INCIDENT_CRASH ? "crashes" : "lost", row->count);
     if (row->joined_ms != 0) {
         json_add_number(object, "joined_ms", row->joined_ms);
     }
@@ -55,17 +55,25 @@ static struct json_object *write_row(const struct node_incident *row)
 /* Reads the fields that identify a row, and its count. Returns false if they are invalid. */
 static bool read_subject(struct node_incident *row, struct json_object *object)
 {
-    row->is_group = json_field(object, "group") != NULL;
-    row->is_crash = row->is_group || json_field(object, "crashes") != NULL;
-    if (row->is_group) {
+    if (json_field(object, "group") != NULL) {
+        row->kind = NODE_INCIDENT_GROUP;
         row->count = json_number(object, "failures");
         return node_incident_set_names(row, json_text(object, "group"), bytes_text(""));
     }
-    row->count = json_number(object, row->is_crash ? "crashes" : "lost");
+    row->kind = json_field(object, "crashes") != NULL ? NODE_INCIDENT_CRASH : NODE_INCIDENT_LOSS;
+    row->count = json_number(object, row->kind == NODE_INCIDENT_CRASH ? "crashes" : "lost");
     return bytes_to_u64(json_text(object, "origin"), &row->origin) &&
            bytes_to_u64(json_text(object, "run"), &row->run) &&
            bytes_to_u64(json_text(object, "node"), &row->node) && row->node != 0 &&
            node_incident_set_names(row, json_text(object, "stage"), json_text(object, "name"));
+}
+
+static enum node_crash_state read_state(struct json_object *object)
+{
+    if (json_flag(object, "is_repaired")) {
+        return NODE_CRASH_REPAIRED;
+    }
+    return json_flag(object, "is_closed") ? NODE_CRASH_CLOSED : NODE_CRASH_OPEN;
 }
 
 static void merge_row(struct node *n, struct json_object *object)
@@ -74,9 +82,8 @@ static void merge_row(struct node *n, struct json_object *object)
             .joined_ms = json_number(object, "joined_ms"),
             .exit_code = MIN(json_number(object, "exit_code"), UINT8_MAX),
             .signal = MIN(json_number(object, "signal"), UINT8_MAX),
-            .is_closed = json_flag(object, "is_closed"),
-            .is_planned = json_flag(object, "is_planned"),
-            .is_repaired = json_flag(object, "is_repaired")};
+            .state = read_state(object),
+            .is_planned = json_flag(object, "is_planned")};
 
     if (!read_subject(&row, object) || row.unix_ms >= node_incidents_now_ms(n) + NODE_INCIDENT_MS) {
         return;
@@ -124,7 +131,8 @@ void node_publish_incidents(struct node *n)
         const struct node_incident *row = &n->incidents.items[i];
         struct bytes stage = bytes_text(row->stage);
 
-        if (row->is_group || stage.size == 0 || shuffle_stage_find(&n->streams, stage) != NULL) {
+        if (row->kind == NODE_INCIDENT_GROUP || stage.size == 0 ||
+                shuffle_stage_find(&n->streams, stage) != NULL) {
             (void)rows_append(rows, write_row(row), &room);
         }
     }
