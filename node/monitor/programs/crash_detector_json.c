@@ -58,6 +58,11 @@ static bool is_running(const struct shuffle_peer_run *run)
     return run->state == SHUFFLE_RUN_OPEN || run->state == SHUFFLE_RUN_CLOSED;
 }
 
+static enum node_run_outcome outcome_so_far(const struct node *n, uint64_t began_ms)
+{
+    return n->now_ms >= began_ms + NODE_GOOD_RUN_MS ? NODE_RUN_LONG : NODE_RUN_UNPROVEN;
+}
+
 static void update_peer_run(struct node *n, struct shuffle_stage *stage)
 {
     struct shuffle_peer_run *run = &stage->peer_run;
@@ -72,11 +77,10 @@ static void update_peer_run(struct node *n, struct shuffle_stage *stage)
         }
     }
     if (run->state == SHUFFLE_RUN_CLOSED && !n->runs.is_launched) {
-        node_note_later_run(n, stage->name, run->opened_ms, true);
+        node_note_later_run(n, stage->name, run->opened_ms, NODE_RUN_ENDED_WELL);
         run->state = SHUFFLE_RUN_NONE;
     } else if (is_running(run)) {
-        node_note_later_run(
-                n, stage->name, run->opened_ms, n->now_ms >= run->opened_ms + NODE_GOOD_RUN_MS);
+        node_note_later_run(n, stage->name, run->opened_ms, outcome_so_far(n, run->opened_ms));
     }
     if (run->state == SHUFFLE_RUN_NONE && run->closed_ms != 0) {
         /* This is repeated, because the news of a crash can arrive after the survivor's end. */
@@ -122,13 +126,12 @@ void node_update_runs(struct node *n)
     }
     for (const struct shuffle_group *g = n->groups.first; g != NULL; g = g->next) {
         if (g->state == SHUFFLE_GROUP_RUNNING) {
-            node_note_group_run(n, bytes_text(g->name), g->started_ms,
-                    n->now_ms >= g->started_ms + NODE_GOOD_RUN_MS);
+            node_note_group_run(
+                    n, bytes_text(g->name), g->started_ms, outcome_so_far(n, g->started_ms));
         }
     }
     if (n->runs.is_launched) {
-        node_note_later_run(
-                n, "", n->runs.launched_ms, n->now_ms >= n->runs.launched_ms + NODE_GOOD_RUN_MS);
+        node_note_later_run(n, "", n->runs.launched_ms, outcome_so_far(n, n->runs.launched_ms));
     }
     if (n->runs.launched_ms != 0 || n->runs.has_opened_stage) {
         publish_runs(n);
@@ -178,7 +181,7 @@ static void note_requested_stop(struct node *n)
  * The disconnect of that handle may come before or after the launcher's report. */
 static void note_success(struct node *n)
 {
-    node_note_later_run(n, "", n->runs.launched_ms, true);
+    node_note_later_run(n, "", n->runs.launched_ms, NODE_RUN_ENDED_WELL);
     for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
         stage->peer_run.has_succeeded = true;
         if (stage->peer_run.state == SHUFFLE_RUN_CRASHED) {
@@ -207,7 +210,7 @@ void node_note_group_end(struct node *n, struct bytes name, uint64_t duration_ms
 {
     uint64_t began_ms = n->now_ms - MIN(duration_ms, n->now_ms);
 
-    node_note_group_run(n, name, began_ms, !has_failed);
+    node_note_group_run(n, name, began_ms, has_failed ? NODE_RUN_UNPROVEN : NODE_RUN_ENDED_WELL);
     if (has_failed && n->state < NODE_DRAINING) {
         node_add_group_failure(n, name, began_ms);
     }

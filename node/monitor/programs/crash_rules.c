@@ -29,6 +29,11 @@ static bool follows(const struct node_incident *later, const struct node_inciden
            node_is_peer_crash(later, earlier->stage) && node_is_peer_crash(earlier, later->stage);
 }
 
+static uint64_t unsettled(const struct node_incident *row)
+{
+    return row->count - row->settled;
+}
+
 /* True if `last` is at least the third of successive crashes. As the second crash, the search keeps
  * the one whose peer joined last, because the first crash must have happened before that join. */
 static bool ends_series(const struct node *n, const struct node_incident *last)
@@ -37,17 +42,18 @@ static bool ends_series(const struct node *n, const struct node_incident *last)
     const struct node_incident *second = NULL;
 
     for (const struct node_incident *row = last + 1; row < end; row++) {
-        if (!follows(last, row)) {
+        if (unsettled(row) == 0 || !follows(last, row)) {
             continue;
         }
-        if (last->count + row->count >= LOOP_CRASHES || (second != NULL && follows(second, row))) {
+        if (unsettled(last) + unsettled(row) >= LOOP_CRASHES ||
+                (second != NULL && follows(second, row))) {
             return true;
         }
         if (second == NULL || joined_ms(row) > joined_ms(second)) {
             second = row;
         }
     }
-    return last->count >= LOOP_CRASHES;
+    return unsettled(last) >= LOOP_CRASHES;
 }
 
 static bool is_below_level(const struct gossip_member *m, uint64_t level)
@@ -142,6 +148,13 @@ static void close_crash(struct node_incident *row)
     row->state = MAX(row->state, NODE_CRASH_CLOSED);
 }
 
+/* Repairs the crash, and lets the next one begin a new series. */
+static void settle(struct node_incident *row)
+{
+    row->state = NODE_CRASH_REPAIRED;
+    row->settled = row->count;
+}
+
 static bool has_own_name(const struct node *n, const struct node_incident *row)
 {
     return row->node == n->options.id || strcmp(row->name, n->options.name) == 0;
@@ -168,8 +181,10 @@ static bool replaces(const struct node *n, const struct node_incident *crash)
 }
 
 /* A loop under one name needs a replacement to repair it. Any good run repairs a loop that moves
- * from node to node. */
-void node_note_later_run(struct node *n, const char *stage, uint64_t began_ms, bool is_good)
+ * from node to node. Only a replacement ends the series, because the other copies of a job may well
+ * exit normally after each crash. */
+void node_note_later_run(
+        struct node *n, const char *stage, uint64_t began_ms, enum node_run_outcome outcome)
 {
     for (size_t i = 0; i < n->incidents.count; i++) {
         struct node_incident *row = &n->incidents.items[i];
@@ -181,19 +196,29 @@ void node_note_later_run(struct node *n, const char *stage, uint64_t began_ms, b
         if (row->successor == 0 && has_own_name(n, row) && replaces(n, row)) {
             row->successor = n->options.id;
         }
-        if (is_good && row->state != NODE_CRASH_REPAIRED &&
-                (replaces(n, row) || node_sum_crashes(n, row).crashes < LOOP_CRASHES)) {
+        if (outcome == NODE_RUN_ENDED_WELL && replaces(n, row)) {
+            settle(row);
+        } else if (outcome != NODE_RUN_UNPROVEN && row->state != NODE_CRASH_REPAIRED &&
+                   (replaces(n, row) || node_sum_crashes(n, row).crashes < LOOP_CRASHES)) {
             row->state = NODE_CRASH_REPAIRED;
         }
     }
 }
 
-void node_note_group_run(struct node *n, struct bytes name, uint64_t began_ms, bool is_good)
+void node_note_group_run(
+        struct node *n, struct bytes name, uint64_t began_ms, enum node_run_outcome outcome)
 {
     struct node_incident *row = node_find_group_incident(n, name);
 
-    if (row != NULL && row->unix_ms <= node_to_unix_ms(n, began_ms)) {
-        row->state = MAX(row->state, is_good ? NODE_CRASH_REPAIRED : NODE_CRASH_CLOSED);
+    if (row == NULL || row->unix_ms > node_to_unix_ms(n, began_ms)) {
+        return;
+    }
+    if (outcome == NODE_RUN_ENDED_WELL) {
+        settle(row);
+    } else if (outcome == NODE_RUN_LONG) {
+        row->state = NODE_CRASH_REPAIRED;
+    } else {
+        close_crash(row);
     }
 }
 

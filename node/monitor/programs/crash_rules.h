@@ -2,13 +2,21 @@
  *
  * A crash is *open* until another peer joins its stage, or the surviving peers prove that they can
  * do without the crashed one. Three crashes in succession are a *loop*, whatever their nodes are
- * called, until a later run succeeds. */
+ * called, until a later run succeeds. A run that ends well also lets the next crash begin a new
+ * series. A run that has merely lasted does not, so a program that crashes every few minutes is a
+ * loop too. */
 #pragma once
 
 #include "node/monitor/programs/incidents.h"
 
 enum {
     NODE_GOOD_RUN_MS = 60000, /* A run of this length ends a crash loop. */
+};
+
+enum node_run_outcome {
+    NODE_RUN_UNPROVEN,
+    NODE_RUN_LONG, /* It has lasted for NODE_GOOD_RUN_MS. */
+    NODE_RUN_ENDED_WELL,
 };
 
 /* True if this row of the table ends a series of at least three crashes, and is not repaired. */
@@ -29,8 +37,10 @@ struct node_crash_total {
 struct node_crash_total node_sum_crashes(const struct node *n, const struct node_incident *latest);
 
 /* These close the crashes that precede a local run. A good run can also repair them. */
-void node_note_later_run(struct node *n, const char *stage, uint64_t began_ms, bool is_good);
-void node_note_group_run(struct node *n, struct bytes name, uint64_t began_ms, bool is_good);
+void node_note_later_run(
+        struct node *n, const char *stage, uint64_t began_ms, enum node_run_outcome outcome);
+void node_note_group_run(
+        struct node *n, struct bytes name, uint64_t began_ms, enum node_run_outcome outcome);
 
 /* Closes the crashes that the local peer had survived when it ended well. */
 void node_note_good_end(struct node *n, const char *stage, uint64_t ended_ms);

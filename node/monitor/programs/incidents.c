@@ -98,6 +98,7 @@ static void merge_details(
         struct node *n, struct node_incident *known, const struct node_incident *row)
 {
     known->count = MAX(known->count, row->count);
+    known->settled = MAX(known->settled, row->settled);
     known->successor = MAX(known->successor, row->successor);
     known->joined_ms = MAX(known->joined_ms, row->joined_ms);
     known->state = MAX(known->state, row->state);
@@ -159,6 +160,7 @@ static void add_own(struct node *n, const char *stage, struct node_incident row)
             row.unix_ms = n->incidents.items[at].unix_ms;
         }
         row.count += n->incidents.items[at].count;
+        row.settled = n->incidents.items[at].settled;
         row.joined_ms = n->incidents.items[at].joined_ms;
     }
     node_store_incident(n, &row);
@@ -201,6 +203,7 @@ void node_add_group_failure(struct node *n, struct bytes name, uint64_t began_ms
             return;
         }
         row.count += known->count;
+        row.settled = known->settled;
     }
     if (node_incident_set_names(&row, name, bytes_text(""))) {
         node_store_incident(n, &row);

@@ -42,6 +42,7 @@ struct node_incident {
     enum node_incident_kind kind;
     char name[NODE_INCIDENT_NAME_BYTES]; /* The name of `node`, which may be empty. */
     uint64_t count; /* The number of crashes or lost messages. It is 0 in a withdrawn row. */
+    uint64_t settled; /* So many of the crashes belong to a series that is over. */
     uint64_t unix_ms;
     uint64_t joined_ms; /* When the first of the crashed peers joined, or 0 if that is unknown. */
 

@@ -28,6 +28,9 @@ static struct json_object *write_row(const struct node_incident *row)
     if (row->state == NODE_CRASH_REPAIRED) {
         json_add_flag(object, "is_repaired", true);
     }
+    if (row->settled != 0) {
+        json_add_number(object, "settled", row->settled);
+    }
     if (row->kind == NODE_INCIDENT_GROUP) {
         json_add_text(object, "group", row->stage);
         json_add_number(object, "failures", row->count);
@@ -89,11 +92,13 @@ static void merge_row(struct node *n, struct json_object *object)
         return;
     }
     row.count = MIN(row.count, UINT32_MAX);
+    row.settled = MIN(json_number(object, "settled"), row.count);
     (void)bytes_to_u64(json_text(object, "successor"), &row.successor);
     if (row.origin == 0 && row.node == n->options.id && row.run == n->incidents.run &&
             row.count > 0) {
         /* The row reports the death of this very process, so it is withdrawn. */
         row.count = 0;
+        row.settled = 0;
         row.unix_ms++;
     }
     node_store_incident(n, &row);

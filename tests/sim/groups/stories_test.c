@@ -777,5 +777,8 @@ TEST(three_failed_runs_are_a_loop_until_a_run_finishes)
     expect_failed_runs(&s, 15000, 3, true);
     finish(&s, SOON_MS);
     expect_failed_runs(&s, 2000, 3, false);
+    fail_run(&s);
+    form(&s);
+    expect_failed_runs(&s, 15000, 4, false);
     close_story(&s);
 }

@@ -110,6 +110,21 @@ TEST(crash_fails_its_stage_after_ten_seconds_until_a_peer_joins)
     story_end(w);
 }
 
+TEST(run_that_ends_well_begins_a_new_series)
+{
+    struct world *w = begin_cluster(2);
+
+    for (int run = 0; run < 5; run++) {
+        run_peer(w, 2, run % 2 == 0);
+        world_run(w, 1000);
+    }
+    expect_crashes(w, 3, false);
+    run_peer(w, 2, true);
+    run_peer(w, 2, true);
+    expect_crashes(w, 5, true);
+    story_end(w);
+}
+
 TEST(survivor_closes_a_crash_after_a_minute)
 {
     struct world *w = begin_cluster(3);
