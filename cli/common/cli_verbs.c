@@ -285,7 +285,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .missing_event = "the cluster has not committed the change (see weft info)",
         .request = {REQUEST_FORGET_STAGE, "stage", NULL, CLI_NAMES_NEVER},
         .section = CLI_SECTION_RECORDS,
-        .summary = "make the cluster forget a stage's partitions",
+        .summary = "forget a stage's crashes and partitions",
         .example = "weft forget stage orders",
     },
     [CLI_BARRIER] = {

@@ -10,6 +10,7 @@
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/dead_members.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "node/monitor/programs/crash_rules.h"
 #include "shuffle/sources_sinks/named_source.h"
 
 enum {
@@ -138,12 +139,15 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
     struct bytes stage = bytes_text(forget->stage);
     const struct node_destination *destination = node_find_destination(n, stage);
     bool has_workers = destination != NULL && destination->has_workers;
+    bool has_crashes = node_latest_unsettled_ms(n, stage) != 0;
     bool is_done = false;
     struct error err;
     int code = commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err);
 
-    if (code == ERR_NOT_FOUND && forget->is_whole_stage) {
-        /* The stage has no partitions, so only its reports and its destination are forgotten. */
+    /* A node without a data directory knows no partitions, but peers and groups have none. */
+    if (forget->is_whole_stage &&
+            (code == ERR_NOT_FOUND || (has_crashes && !n->options.checkpoint.has_disk))) {
+        /* Only the stage's crashes, reports and destination are forgotten. */
         if (has_workers && n->now_ms < forget->refuse_ms) {
             return true; /* The workers may have exited just now. */
         }
@@ -151,7 +155,8 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
             (void)error_set(&err, code,
                     "PostgreSQL workers of stage %s are running; stop them first", forget->stage);
         }
-        is_done = node_knows_stale_report(n, stage) || (destination != NULL && !has_workers);
+        is_done = node_knows_stale_report(n, stage) ||
+                  ((destination != NULL || has_crashes) && !has_workers);
     }
     if (code != 0 && !is_done) {
         node_end_waiting(n, client, 1, report_error(err.text));

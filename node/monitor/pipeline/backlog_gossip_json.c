@@ -16,6 +16,7 @@
 #include "node/admission/destinations.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
+#include "node/monitor/programs/crash_rules.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/data_path/stage.h"
@@ -354,7 +355,8 @@ bool node_knows_stale_report(const struct node *n, struct bytes stage)
     return false;
 }
 
-static void forget_locally(struct node *n, struct bytes stage, uint64_t partition)
+/* An order can be read long after it was given, so it states the time of the crashes it covers. */
+static void forget_locally(struct node *n, struct bytes stage, uint64_t partition, uint64_t unix_ms)
 {
     struct node_forgotten *order =
             &n->backlog.forgotten[n->backlog.forgotten_count++ % NODE_FORGOTTEN_MAX];
@@ -363,6 +365,7 @@ static void forget_locally(struct node *n, struct bytes stage, uint64_t partitio
     *order = (struct node_forgotten){.partition = partition, .at_ms = n->now_ms};
     memcpy(order->stage, stage.data, stage.size);
     if (partition == ROW_UNKNOWN) {
+        node_forget_crashes(n, stage, unix_ms);
         shuffle_stage_forget(&n->streams, stage);
         node_log(n, NODE_NOTICE, "stage %s was forgotten on request", order->stage);
     } else {
@@ -376,16 +379,22 @@ void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition)
 {
     char key[sizeof(NODE_FORGET_REPORTS_PREFIX) + SHUFFLE_STAGE_MAX + FORMAT_TEXT_BYTES];
     char number[FORMAT_TEXT_BYTES] = "";
+    /* The node of a crash may have a clock that is ahead. */
+    uint64_t unix_ms = MAX(node_incidents_now_ms(n), node_latest_unsettled_ms(n, stage));
+    uint64_t earlier_ms;
     struct error err;
 
-    forget_locally(n, stage, partition);
+    forget_locally(n, stage, partition, unix_ms);
     if (partition != ROW_UNKNOWN) {
         (void)snprintf(number, sizeof(number), "/%" PRIu64, partition);
     }
     (void)snprintf(key, sizeof(key), NODE_FORGET_REPORTS_PREFIX "%.*s%s", (int)stage.size,
             (const char *)stage.data, number);
     /* The value differs each time, so that a repeated order is gossiped again. */
-    (void)snprintf(number, sizeof(number), "%zu", n->backlog.forgotten_count);
+    if (bytes_to_u64(node_member_value(n->gossip.self, key), &earlier_ms)) {
+        unix_ms = MAX(unix_ms, earlier_ms + 1);
+    }
+    (void)snprintf(number, sizeof(number), "%" PRIu64, unix_ms);
     if (gossip_kv_set_with_ttl(&n->gossip, n->now_ms, bytes_text(key), bytes_text(number), &err) !=
             0) {
         node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
@@ -396,6 +405,7 @@ void node_backlog_read_entry(
         struct node *n, const struct gossip_member *m, const struct kv_entry *entry)
 {
     uint64_t partition = ROW_UNKNOWN;
+    uint64_t unix_ms = 0;
     struct bytes rest;
     struct bytes stage;
 
@@ -411,7 +421,8 @@ void node_backlog_read_entry(
         return;
     }
     if (shuffle_wire_is_stage(stage)) {
-        forget_locally(n, stage, partition);
+        (void)bytes_to_u64(entry->value, &unix_ms);
+        forget_locally(n, stage, partition, unix_ms);
     }
     /* A node of release 0.6 cannot raise the generation itself. The entries of a member that is not
      * live yet may be old. */

@@ -142,7 +142,7 @@ static void add_peer(struct findings *f, bool has_crashed)
     pipeline_peer_note(f->n, peer, &note);
     finding_say(f, "%s", note.text);
     if (has_crashed) {
-        finding_advise(f, PIPELINE_CRASH_REMEDY);
+        finding_advise(f, PIPELINE_CRASH_REMEDY, f->stage->name);
     }
     finding_end_plain(f, peer->node);
 }

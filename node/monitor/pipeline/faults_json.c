@@ -151,6 +151,9 @@ void pipeline_faults_add(struct json_object *faults, const struct node *n,
 
 void pipeline_faults_add_group(struct json_object *faults, const char *name, const char *cause)
 {
+    struct error remedy;
+
+    (void)error_set(&remedy, 0, PIPELINE_CRASH_REMEDY, name);
     add(&(struct listing){.faults = faults, .stage = name, .is_about_peer = true}, 0, cause,
-            PIPELINE_CRASH_REMEDY);
+            remedy.text);
 }

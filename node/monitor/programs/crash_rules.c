@@ -280,3 +280,32 @@ void node_close_crashes(struct node *n, const char *stage, uint64_t age_ms)
         }
     }
 }
+
+/* --- weft forget stage --- */
+
+static bool is_unsettled_in(const struct node_incident *row, struct bytes stage)
+{
+    return row->kind != NODE_INCIDENT_LOSS && unsettled(row) > 0 &&
+           bytes_equal_text(stage, row->stage);
+}
+
+uint64_t node_latest_unsettled_ms(const struct node *n, struct bytes stage)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        if (is_unsettled_in(&n->incidents.items[i], stage)) {
+            return n->incidents.items[i].unix_ms;
+        }
+    }
+    return 0;
+}
+
+void node_forget_crashes(struct node *n, struct bytes stage, uint64_t until_unix_ms)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        struct node_incident *row = &n->incidents.items[i];
+
+        if (is_unsettled_in(row, stage) && row->unix_ms <= until_unix_ms) {
+            settle(row);
+        }
+    }
+}

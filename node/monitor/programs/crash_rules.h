@@ -50,3 +50,10 @@ void node_note_planned_end(struct node *n, const char *stage);
 
 /* Closes the crashes of the stage's peers that are at least `age_ms` old. */
 void node_close_crashes(struct node *n, const char *stage, uint64_t age_ms);
+
+/* Returns the Unix time of the latest crash of the stage or group that is not settled, or 0. */
+uint64_t node_latest_unsettled_ms(const struct node *n, struct bytes stage);
+
+/* Closes and repairs the crashes of the stage or group up to that Unix time, and ends their
+ * series. */
+void node_forget_crashes(struct node *n, struct bytes stage, uint64_t until_unix_ms);

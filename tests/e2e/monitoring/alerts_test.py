@@ -489,6 +489,24 @@ class AlertsOfJobs(Alerts):
         self.assertEqual(codes, 3 * [1])
 
 
+class AlertsOfCrashes(Alerts):
+    usual_seconds = 30
+
+    def test_crashed_stage_is_reported_until_it_is_forgotten(self):
+        nodes = self.start(2)
+        code = "import os, weft; peers = weft.connect().peers('job'); os._exit(1)"
+        self.start_process([sys.executable, "-c", code], {"WEFT_NODE_SOCKET": nodes[0].socket})
+        wait_until("the stage is failing", lambda: all(
+            'state="failing"} 1' in ask(node, "GET", "/metrics").text for node in nodes))
+        recording = self.record(nodes, minute=0.5)
+        recording.expect(6, "WeftStageFailing")
+        nodes[1].json("forget", "stage", "job")
+        wait_until("the stage is not failing", lambda: not any(
+            'state="failing"} 1' in ask(node, "GET", "/metrics").text for node in nodes))
+        recording.expect(3)
+        recording.check()
+
+
 class AlertsOfLoops(Alerts):
     needs_idle_machine = True  # A node has to use a whole core.
 

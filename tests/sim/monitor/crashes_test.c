@@ -125,6 +125,29 @@ TEST(run_that_ends_well_begins_a_new_series)
     story_end(w);
 }
 
+TEST(forgetting_a_stage_on_any_node_closes_its_crashes_but_no_later_ones)
+{
+    static const char forget[] = "{\"cmd\":\"forget_stage\",\"stage\":\"mesh\"}";
+    struct world *w = begin_cluster(3);
+    size_t program;
+
+    for (int run = 0; run < 3; run++) {
+        run_peer(w, 2, true);
+    }
+    expect_failing(w, 10000, true);
+    program = call(w, 3, forget);
+    world_run(w, 5000);
+    (void)expect_reply(w, program, 0, "mesh");
+    expect_crashes(w, 3, false);
+    expect_failing(w, 0, false);
+    run_peer(w, 2, true);
+    end_node(w, 1, WORLD_KILL);
+    start_node(w, 1, 1);
+    expect_crashes(w, 4, false);
+    expect_failing(w, 5000, true);
+    story_end(w);
+}
+
 TEST(survivor_closes_a_crash_after_a_minute)
 {
     struct world *w = begin_cluster(3);
