@@ -340,6 +340,11 @@ void node_clock(struct node *n, uint64_t now_us)
     }
 }
 
+void node_wall_clock(struct node *n, uint64_t unix_ms)
+{
+    node_incidents_set_clock(n, unix_ms);
+}
+
 void node_suspended(struct node *n, uint64_t away_ms)
 {
     node_end_quiet(n);

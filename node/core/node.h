@@ -125,6 +125,9 @@ uint64_t node_deadline_ms(const struct node *n);
 /* Produces the next action for the process to perform. Returns false if there is none. */
 bool node_next(struct node *n, struct node_action *action);
 
+/* Reports the wall clock, which dates incidents. Call this after node_clock, and before a tick. */
+void node_wall_clock(struct node *n, uint64_t unix_ms);
+
 /* Asserts that the cores which node_next has skipped had no action and no earlier deadline. The
  * simulator calls this whenever node_next has returned false. */
 void node_check_quiet(struct node *n);

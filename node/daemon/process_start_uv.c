@@ -44,7 +44,7 @@ static void choose_name(struct process *p)
     }
 }
 
-static uint64_t wall_clock_ms(void)
+uint64_t process_wall_clock_ms(void)
 {
     uv_timeval64_t now;
 
@@ -71,7 +71,7 @@ static int choose_identity(struct process *p, struct error *err)
     id = identity_id(&facts);
     p->previous_generation = id == p->store.id && p->store.is_original ? p->store.generation : 0;
     return store_write_identity(
-            &p->store, id, identity_generation(wall_clock_ms(), p->store.generation), err);
+            &p->store, id, identity_generation(process_wall_clock_ms(), p->store.generation), err);
 }
 
 /* --- cluster keys --- */

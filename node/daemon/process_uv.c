@@ -271,6 +271,7 @@ static void on_deadline(uv_timer_t *timer)
     trim_caches(p);
     local_uv_read_before_timeout(&p->local_uv);
     if (p->phase == RUNNING) {
+        node_wall_clock(&p->node, process_wall_clock_ms());
         node_tick(&p->node, uv_now(&p->loop));
     }
     process_drain(p);

@@ -15,7 +15,7 @@ enum {
 /* If a row does not say when its peer joined, the start of its node is the best estimate. */
 static uint64_t joined_ms(const struct node_incident *crash)
 {
-    return MAX(crash->joined_ms, crash->run);
+    return crash->joined_ms != 0 ? crash->joined_ms : crash->run;
 }
 
 /* Peers that ran at the same time are copies of a job, and not its restarts. Planned ends under
@@ -167,7 +167,8 @@ static bool replaces(const struct node *n, const struct node_incident *crash)
     if (crash->node == n->options.id) {
         return true;
     }
-    if (n->incidents.run < crash->unix_ms || node_is_running(n, crash->node)) {
+    if (node_to_unix_ms(n, n->incidents.started_ms) < crash->unix_ms ||
+            node_is_running(n, crash->node)) {
         return false;
     }
     for (size_t i = 0; i < n->incidents.count; i++) {

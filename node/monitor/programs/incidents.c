@@ -8,6 +8,10 @@
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
 
+enum {
+    CLOCK_STEP_MS = 2000, /* A smaller difference from the wall clock is ignored. */
+};
+
 uint64_t node_to_unix_ms(const struct node *n, uint64_t node_ms)
 {
     return node_ms + n->incidents.clock_offset_ms;
@@ -60,6 +64,7 @@ void node_incidents_init(struct node *n, node_crash_listener *on_crash)
 {
     n->incidents.on_crash = on_crash;
     n->incidents.run = n->options.generation;
+    n->incidents.started_ms = n->now_ms;
     n->incidents.clock_offset_ms = n->options.generation - n->now_ms;
 }
 
@@ -132,6 +137,26 @@ void node_store_incident(struct node *n, const struct node_incident *row)
     notify_listener(n, row);
 }
 
+void node_incidents_set_clock(struct node *n, uint64_t unix_ms)
+{
+    uint64_t before_ms = node_incidents_now_ms(n);
+
+    if (MAX(unix_ms, before_ms) - MIN(unix_ms, before_ms) < CLOCK_STEP_MS) {
+        return;
+    }
+    n->incidents.clock_offset_ms = unix_ms - n->now_ms;
+    /* Storing a later version moves a row towards the front, so the loop sees each row once. */
+    for (size_t i = 0; i < n->incidents.count && unix_ms > before_ms; i++) {
+        struct node_incident row = n->incidents.items[i];
+
+        if (row.origin == n->options.id && row.run == n->incidents.run) {
+            row.unix_ms += unix_ms - before_ms;
+            row.joined_ms += row.joined_ms == 0 ? 0 : unix_ms - before_ms;
+            node_store_incident(n, &row);
+        }
+    }
+}
+
 bool node_incident_set_names(struct node_incident *row, struct bytes stage, struct bytes name)
 {
     if (shuffle_wire_is_stage(stage)) {
@@ -156,9 +181,8 @@ static void add_own(struct node *n, const char *stage, struct node_incident row)
             &row, bytes_text(stage), node_value_of(n, row.node, NODE_NAME_KEY));
     at = find(&n->incidents, &row);
     if (at < n->incidents.count) {
-        if (row.count == 0) {
-            row.unix_ms = n->incidents.items[at].unix_ms;
-        }
+        /* The clock may have been set back since the previous version. */
+        row.unix_ms = MAX(row.count == 0 ? 0 : row.unix_ms, n->incidents.items[at].unix_ms);
         row.count += n->incidents.items[at].count;
         row.settled = n->incidents.items[at].settled;
         row.joined_ms = n->incidents.items[at].joined_ms;

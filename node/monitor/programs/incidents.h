@@ -57,6 +57,9 @@ struct node_incident {
 /* `on_crash` is called for each new crash, and again when its code or signal becomes known. */
 void node_incidents_init(struct node *n, node_crash_listener *on_crash);
 
+/* Follows a step of the wall clock, and dates this node's own rows again after a step forward. */
+void node_incidents_set_clock(struct node *n, uint64_t unix_ms);
+
 /* Adds the row, or merges it with the version that the table already contains. */
 void node_store_incident(struct node *n, const struct node_incident *row);
 
