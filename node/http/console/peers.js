@@ -77,12 +77,11 @@ const crashesCell = (peer) => make("span", "", count(peer.crashes),
   peer.crashes > 0 && make("span", "label",
     ` (${[exitText(peer), `${age(peer.crashed_ms)} ago`].filter(Boolean).join(", ")})`));
 
-/* Both rates cover the same period, so that they add up. But the node's counter includes unread
- * messages, so a peer that does not keep up is shown with the rate at which it reads. */
+/* The node's counter includes unread messages, so it serves only if the peer reports no rate. */
 function rateCells(stage, peer) {
   if (hasExited(peer)) return ["", ""];
   const measured = (field) => rateOf(nodeCounter(stage, peer, field));
-  const read = peer.state === "running" ? null : fromMinutes(peer.taken_per_minute);
+  const read = fromMinutes(peer.taken_per_minute);
   return [measured("records_in"), read ?? measured("records_out")].map(perSecond);
 }
 

@@ -36,6 +36,9 @@ bool pipeline_state_is_fault(enum pipeline_state state)
 
 /* --- waits --- */
 
+static const char stuck_peer_remedy[] =
+        "Check whether that program is computing, blocked or frozen, and restart it if necessary.";
+
 /* If the node lacks processor time, adds that finding and returns true. */
 static bool add_starved(struct findings *f, uint64_t node)
 {
@@ -86,6 +89,13 @@ static const char *remedy_for_wait(const struct findings *f, uint64_t node)
     }
     if (stage->wait.reason.code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
         return "The job ends only after that source has finished.";
+    }
+    if (stage->wait.reason.code == SHUFFLE_WAIT_MORE_SINKS && stage->peers_count > 0) {
+        return "Start the missing peers. If they are running, check with weft members that their "
+               "nodes have joined.";
+    }
+    if (stage->verdict.stuck != NULL) {
+        return stuck_peer_remedy;
     }
     if (stage->total.sinks == 0 && stage->kept_out_node == 0 && stage->peers_count == 0) {
         return "Check that a worker or another sink of the stage is running.";
@@ -143,6 +153,8 @@ static void add_peer(struct findings *f, bool has_crashed)
     finding_say(f, "%s", note.text);
     if (has_crashed) {
         finding_advise(f, PIPELINE_CRASH_REMEDY, f->stage->name);
+    } else if (peer == f->stage->verdict.stuck) {
+        finding_advise(f, stuck_peer_remedy);
     }
     finding_end_plain(f, peer->node);
 }

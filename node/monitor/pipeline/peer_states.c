@@ -280,6 +280,7 @@ static void find_standstill(struct pipeline_stage *stage)
         if (duration_ms < PIPELINE_LONG_WAIT_MS) {
             continue;
         }
+        peer->is_wait_a_stall = peer->wait == SHUFFLE_PEER_WAIT_PEERS;
         if (peer->wait == SHUFFLE_PEER_WAIT_ALIGNED) {
             peer->late_ms = MAX(peer->late_ms, duration_ms);
             if (is_longest) {
@@ -342,7 +343,11 @@ static enum pipeline_peer_state state_of(
     if (!peer->is_attached) {
         return PEER_UNKNOWN;
     }
-    return peer->is_leaving ? PEER_LEAVING : PEER_RUNNING;
+    if (peer->is_leaving) {
+        return PEER_LEAVING;
+    }
+    /* The program may keep sending although its receiving thread has died. */
+    return peer->silent_ms >= PIPELINE_LONG_WAIT_MS ? PEER_SLOW : PEER_RUNNING;
 }
 
 /* Sets the states, and removes the peers that have gone and left nothing to report. */

@@ -313,7 +313,8 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     }
     if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
         (void)error_set(note, 0, SHUFFLE_OTHER_HANDLE_TEXT);
-    } else if (peer->state == PEER_UNRESPONSIVE) {
+    } else if (peer->state == PEER_UNRESPONSIVE ||
+               (peer->state == PEER_SLOW && peer->silent_ms >= PIPELINE_LONG_WAIT_MS)) {
         (void)error_set(
                 note, 0, "has not read its messages for %s", format_ms(peer->silent_ms, time));
     } else if (peer->state == PEER_BLOCKING && shuffle_peer_owes_resume(peer->wait)) {
@@ -322,7 +323,8 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     } else if (peer->late_ms > 0) {
         (void)error_set(note, 0, "has kept an alignment waiting for its barrier for %s",
                 format_ms(peer->late_ms, time));
-    } else if (peer->state == PEER_WAITING && peer->wait == SHUFFLE_PEER_WAIT_PEERS) {
+    } else if (peer->state == PEER_WAITING && peer->wait == SHUFFLE_PEER_WAIT_PEERS &&
+               !peer->is_wait_a_stall) {
         (void)error_set(note, 0, "has been waiting for %s until the stage has %s peers",
                 format_ms(peer->progress.wait_ms, time),
                 format_count(peer->progress.awaited, count));

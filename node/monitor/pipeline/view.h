@@ -99,6 +99,7 @@ struct pipeline_peer {
     uint64_t generation;
     uint64_t sent;
     uint64_t received;
+    bool is_wait_a_stall; /* The stage's fault already says that it waits for more peers. */
     uint64_t silent_ms; /* How long the peer has left its delivered messages unread. */
     uint64_t read_ms; /* How long ago it last read a message of this stage. */
     uint64_t quiet_ms; /* How long ago it last made progress, as peer_states.h defines that. */
