@@ -222,6 +222,17 @@ static void count_processor_time(struct node_loop_stats *loop)
     }
 }
 
+/* A turn that was preempted includes a wait for a processor, which is not work. Subtracting too
+ * much is harmless, because the busy time is never less than the processor time. */
+static void add_pressure(struct process *p, uint64_t total_us)
+{
+    uint64_t added_us = total_us - MIN(p->node.loop.pressure_us, total_us);
+
+    p->turns_us -= MIN(added_us, p->turns_us - p->corrected_turns_us);
+    p->corrected_turns_us = p->turns_us;
+    p->node.loop.pressure_us = total_us;
+}
+
 /* The second field of this file is the time that the thread has waited for a processor, which
  * includes the time for which a quota has throttled it. Some sandboxes lack the file. */
 static void count_processor_pressure(struct process *p)
@@ -238,7 +249,7 @@ static void count_processor_pressure(struct process *p)
         return;
     }
     if (fgets(line, sizeof(line), file) != NULL && strchr(line, ' ') != NULL) {
-        p->node.loop.pressure_us = strtoull(strchr(line, ' '), NULL, 10) / 1000;
+        add_pressure(p, strtoull(strchr(line, ' '), NULL, 10) / 1000);
     }
     (void)fclose(file);
 }

@@ -77,7 +77,8 @@ struct process {
     uint64_t pressure_ms; /* When the wait for a processor is next read. */
     uint64_t trim_ms; /* When the caches of blocks are next checked. */
     uint64_t clock_ms; /* The millisecond in which all clocks were last read. */
-    uint64_t turns_us; /* The total time of all turns. */
+    uint64_t turns_us; /* The total time of all turns, without their waits for a processor. */
+    uint64_t corrected_turns_us; /* Its value when those waits were last subtracted. */
     uint64_t suspended_us; /* The total time for which the machine has been suspended. */
 
     struct seeds_uv seeds;

@@ -394,6 +394,23 @@ static void log_excess(struct node *n)
 
 /* --- slow disks --- */
 
+static bool has_slow_disk(const struct shuffle_member_entry *entry)
+{
+    return entry->is_member && entry->facts.live && control_epochs_of(&entry->facts)->has_slow_disk;
+}
+
+uint64_t node_find_starved_writer(const struct node *n)
+{
+    for (size_t i = 0; i <= n->commit.members->count; i++) {
+        const struct shuffle_member_entry *entry = commit_participants_node_at(&n->commit, i);
+
+        if (has_slow_disk(entry) && node_is_starved(n, entry->facts.id)) {
+            return entry->facts.id;
+        }
+    }
+    return 0;
+}
+
 uint64_t node_describe_slow_disks(const struct node *n, char text[static NODE_SLOW_DISKS_BYTES])
 {
     char ids[IDS_BYTES] = "";
@@ -404,8 +421,7 @@ uint64_t node_describe_slow_disks(const struct node *n, char text[static NODE_SL
     for (size_t i = 0; i <= n->commit.members->count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(&n->commit, i);
 
-        if (entry->is_member && entry->facts.live &&
-                control_epochs_of(&entry->facts)->has_slow_disk && ++count <= NAMED_MAX) {
+        if (has_slow_disk(entry) && !node_is_starved(n, entry->facts.id) && ++count <= NAMED_MAX) {
             first = first == 0 ? entry->facts.id : first;
             size += (size_t)snprintf(ids + size, sizeof(ids) - size, "%s%" PRIu64,
                     size == 0 ? "" : ", ", entry->facts.id);
@@ -433,6 +449,7 @@ static void mention_slow_disks(const struct node *n, struct error *reason)
 {
     struct shuffle_stage_info stage = {.stage = NULL};
     char disks[NODE_SLOW_DISKS_BYTES];
+    uint64_t starved = node_find_starved_writer(n);
     size_t size;
 
     if (reason == NULL) {
@@ -443,6 +460,11 @@ static void mention_slow_disks(const struct node *n, struct error *reason)
         (void)snprintf(
                 reason->text + size, sizeof(reason->text) - size, "; this node " NODE_STARVED_TEXT);
         return;
+    }
+    if (starved != 0) {
+        size = strlen(reason->text);
+        (void)snprintf(reason->text + size, sizeof(reason->text) - size,
+                "; node %" PRIu64 " " NODE_STARVED_TEXT, starved);
     }
     if (node_describe_slow_disks(n, disks) != 0) {
         size = strlen(reason->text);

@@ -54,3 +54,7 @@ void node_check_health(struct node *n);
  * these nodes, or 0 if there is none. A slow disk delays commits but does not stop them, so it does
  * not make a node unhealthy. */
 uint64_t node_describe_slow_disks(const struct node *n, char text[static NODE_SLOW_DISKS_BYTES]);
+
+/* Returns a node whose disk only seems slow because the node lacks processor time, or 0. The clause
+ * above leaves such nodes out. */
+uint64_t node_find_starved_writer(const struct node *n);

@@ -253,7 +253,8 @@ static void add_slow_disks(struct findings *f)
         finding_advise(f, remedy);
         finding_end(f, sink_node);
     }
-    if (node != 0 && !add_starved(f, node)) {
+    (void)add_starved(f, node_find_starved_writer(f->n));
+    if (node != 0) {
         finding_say(f, "%s", disks);
         finding_advise(f, remedy);
         finding_end_plain(f, node);
