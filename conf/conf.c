@@ -394,8 +394,8 @@ static void advise_settings(
     }
 }
 
-bool conf_memory_warning(
-        const struct conf *conf, uint64_t limit_bytes, char text[static CONF_WARNING_BYTES])
+bool conf_memory_warning(const struct conf *conf, uint64_t limit_bytes, uint64_t hard_limit_bytes,
+        char text[static CONF_WARNING_BYTES])
 {
     uint64_t budget = conf->shuffle.memory_budget_bytes;
     uint64_t keys = conf->kv.max_remote_bytes;
@@ -405,8 +405,9 @@ bool conf_memory_warning(
     }
     (void)snprintf(text, CONF_WARNING_BYTES,
             "the system limits this node to %" PRIu64 " MiB of memory, which is less than its "
-            "settings allow, so it may be killed under load; raise that limit to %" PRIu64 " MiB",
-            limit_bytes >> 20, MAX((2 * budget) >> 20, (budget + keys) >> 20) + OVERHEAD_MIB);
+            "settings allow, so it may be %s under load; raise that limit to %" PRIu64 " MiB",
+            limit_bytes >> 20, hard_limit_bytes < budget + keys ? "killed" : "throttled",
+            MAX((2 * budget) >> 20, (budget + keys) >> 20) + OVERHEAD_MIB);
     advise_settings(conf, limit_bytes >> 20, text);
     return true;
 }

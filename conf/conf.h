@@ -246,9 +246,10 @@ void conf_set(struct conf *conf, const char *assignment, struct conf_report *rep
 void conf_check(struct conf *conf, struct conf_report *report);
 
 /* Returns true and writes a warning if the settings let the node use more than `limit_bytes` of
- * memory. The warning recommends values that fit, and that conf_check accepts together. */
-bool conf_memory_warning(
-        const struct conf *conf, uint64_t limit_bytes, char text[static CONF_WARNING_BYTES]);
+ * memory. The warning recommends values that fit, and that conf_check accepts together. Below
+ * `hard_limit_bytes`, the system only throttles the node. */
+bool conf_memory_warning(const struct conf *conf, uint64_t limit_bytes, uint64_t hard_limit_bytes,
+        char text[static CONF_WARNING_BYTES]);
 
 /* Prints the settings in force as a valid INI file, with the origin of each in a
  * comment above it. */

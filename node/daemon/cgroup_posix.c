@@ -13,11 +13,13 @@
 static const struct limit_file {
     const char *name;
     const char *label;
+    bool is_hard; /* The kernel kills a process at this limit, instead of throttling it. */
 } limit_files[] = {
-        {"memory.max", ""},
-        {"memory.high", ""}, /* Above this limit, the kernel all but stops the process. */
-        {"memory.limit_in_bytes", ""},
-        {"memory.stat", "hierarchical_memory_limit "}, /* This covers groups outside a container. */
+        {"memory.max", "", true},
+        {"memory.high", "", false},
+        {"memory.limit_in_bytes", "", true},
+        /* This covers groups outside a container. */
+        {"memory.stat", "hierarchical_memory_limit ", true},
 };
 
 /* Returns NULL if the file cannot be opened. */
@@ -68,7 +70,8 @@ static void find_group(const char *mount, const char *group, char directory[stat
 }
 
 /* Returns the smallest limit of the group and its ancestors. */
-static uint64_t smallest_limit(const char *root, const char *hierarchy, const char *group)
+static uint64_t smallest_limit(
+        const char *root, const char *hierarchy, const char *group, bool only_hard)
 {
     uint64_t smallest = UINT64_MAX;
     char directory[PATH_MAX];
@@ -78,7 +81,8 @@ static uint64_t smallest_limit(const char *root, const char *hierarchy, const ch
     find_group(mount, group, directory);
     while (strlen(directory) >= strlen(mount)) {
         for (size_t i = 0; i < COUNT_OF(limit_files); i++) {
-            uint64_t limit = read_limit(directory, &limit_files[i]);
+            bool counts = limit_files[i].is_hard || !only_hard;
+            uint64_t limit = counts ? read_limit(directory, &limit_files[i]) : UINT64_MAX;
 
             smallest = MIN(smallest, limit);
         }
@@ -89,7 +93,7 @@ static uint64_t smallest_limit(const char *root, const char *hierarchy, const ch
 
 /* Handles a line of /proc/self/cgroup, which has the form ID:CONTROLLERS:GROUP. Version 1 lists its
  * controllers with commas, and version 2 lists none. */
-static uint64_t limit_of_line(const char *root, const char *line)
+static uint64_t limit_of_line(const char *root, const char *line, bool only_hard)
 {
     struct bytes rest = bytes_text(line);
     struct bytes id = bytes_cut(&rest, ':');
@@ -101,17 +105,17 @@ static uint64_t limit_of_line(const char *root, const char *line)
         return UINT64_MAX;
     }
     if (bytes_equal_text(id, "0")) {
-        return smallest_limit(root, "/sys/fs/cgroup", group);
+        return smallest_limit(root, "/sys/fs/cgroup", group, only_hard);
     }
     while (conf_text_item(&controllers, &name)) {
         if (bytes_equal_text(name, "memory")) {
-            return smallest_limit(root, "/sys/fs/cgroup/memory", group);
+            return smallest_limit(root, "/sys/fs/cgroup/memory", group, only_hard);
         }
     }
     return UINT64_MAX;
 }
 
-uint64_t cgroup_memory_limit(const char *root)
+static uint64_t limit_of_process(const char *root, bool only_hard)
 {
     FILE *file = open_in(root, "proc/self/cgroup");
     uint64_t smallest = UINT64_MAX;
@@ -124,9 +128,19 @@ uint64_t cgroup_memory_limit(const char *root)
         uint64_t limit;
 
         line[strcspn(line, "\n")] = '\0';
-        limit = limit_of_line(root, line);
+        limit = limit_of_line(root, line, only_hard);
         smallest = MIN(smallest, limit);
     }
     (void)fclose(file);
     return smallest;
+}
+
+uint64_t cgroup_memory_limit(const char *root)
+{
+    return limit_of_process(root, false);
+}
+
+uint64_t cgroup_hard_memory_limit(const char *root)
+{
+    return limit_of_process(root, true);
 }

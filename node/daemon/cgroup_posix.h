@@ -10,3 +10,6 @@
 /* Returns the limit in bytes. The result is larger than any machine's memory if there is no limit
  * or it cannot be read. `root` is prepended to every path, and is empty except in tests. */
 uint64_t cgroup_memory_limit(const char *root);
+
+/* The same without memory.high, above which the kernel only throttles a process. */
+uint64_t cgroup_hard_memory_limit(const char *root);

@@ -300,7 +300,8 @@ static void log_memory(struct process *p)
     log_line(&p->log, LOG_INFO,
             "memory limits: %s for records in transit, %s for the KV entries of other nodes",
             conf_text_size(records, text[0]), conf_text_size(keys, text[1]));
-    if (conf_memory_warning(p->conf, cgroup_memory_limit(""), warning)) {
+    if (conf_memory_warning(
+                p->conf, cgroup_memory_limit(""), cgroup_hard_memory_limit(""), warning)) {
         log_line(&p->log, LOG_WARN, "%s", warning);
     }
 }

@@ -229,15 +229,17 @@ FIXTURE_TEST(memory_limit_below_the_settings_gets_a_warning)
     struct fixture *f = *state;
     char text[CONF_WARNING_BYTES];
 
-    assert_false(conf_memory_warning(&f->conf, UINT64_MAX, text));
-    assert_false(conf_memory_warning(&f->conf, 192 << 20, text));
-    assert_true(conf_memory_warning(&f->conf, 64 << 20, text));
+    assert_false(conf_memory_warning(&f->conf, UINT64_MAX, 0, text));
+    assert_false(conf_memory_warning(&f->conf, 192 << 20, 0, text));
+    assert_true(conf_memory_warning(&f->conf, 64 << 20, 0, text));
     assert_string_equal(text,
             "the system limits this node to 64 MiB of memory, which is less than its settings "
             "allow, so it may be killed under load; raise that limit to 512 MiB, or set "
             "shuffle.memory_budget=21MiB and shuffle.max_frame=5MiB and kv.max_remote=8MiB");
-    assert_true(conf_memory_warning(&f->conf, 50 << 20, text));
+    assert_true(conf_memory_warning(&f->conf, 50 << 20, 0, text));
     assert_null(strstr(text, "or set"));
+    assert_true(conf_memory_warning(&f->conf, 50 << 20, UINT64_MAX, text));
+    assert_non_null(strstr(text, "may be throttled"));
 }
 
 /* Follows each of the warning's two remedies, and checks that it is the only step needed. */
@@ -248,18 +250,18 @@ static void follow_memory_advice(struct fixture *f, uint64_t limit_bytes)
     uint64_t raised_mib;
 
     expect_report(f, "");
-    if (!conf_memory_warning(&f->conf, limit_bytes, text)) {
+    if (!conf_memory_warning(&f->conf, limit_bytes, 0, text)) {
         return;
     }
     raised_mib = strtoull(strstr(text, "limit to ") + strlen("limit to "), NULL, 10);
-    assert_false(conf_memory_warning(&f->conf, raised_mib << 20, next));
+    assert_false(conf_memory_warning(&f->conf, raised_mib << 20, 0, next));
     for (char *word = strtok(text, " "); word != NULL; word = strtok(NULL, " ")) {
         if (strchr(word, '=') != NULL) {
             flag(f, word);
         }
     }
     expect_report(f, "");
-    assert_false(conf_memory_warning(&f->conf, limit_bytes, next));
+    assert_false(conf_memory_warning(&f->conf, limit_bytes, 0, next));
 }
 
 TEST(advice_about_memory_works_in_one_step)

@@ -71,6 +71,7 @@ TREE_TEST(version_2_has_the_smallest_limit_of_all_ancestors)
     assert_int_equal(cgroup_memory_limit(*state), 3000);
     put(*state, V2 "/a.slice/b:c.slice/memory.high", "2000\n");
     assert_int_equal(cgroup_memory_limit(*state), 2000);
+    assert_int_equal(cgroup_hard_memory_limit(*state), 3000);
 }
 
 TREE_TEST(version_1_follows_only_the_memory_controller)
