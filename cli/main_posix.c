@@ -65,6 +65,20 @@ static int run_command(struct cli *cli)
     return cli->flag[CLI_LISTEN].given ? cmd_listen(cli) : commands[cli->verb](cli);
 }
 
+/* This is no error, because scripts rely on the last value winning. */
+static void warn_of_replaced_values(const struct cli *cli)
+{
+    for (const struct cli_replaced *r = cli->replaced; r < cli->replaced + cli->replaced_count;
+            r++) {
+        const char *last = cli->flag[r->flag].text;
+
+        if (strcmp(r->text, last) != 0) {
+            cmd_notice("warning: --%s takes one value, so \"%s\" applies and \"%s\" is ignored",
+                    cli_flags[r->flag].name, last, r->text);
+        }
+    }
+}
+
 int main(int argc, char **argv)
 {
     struct error err;
@@ -92,6 +106,7 @@ int main(int argc, char **argv)
     if (cli.flag[CLI_PROGRAM_VERSION].given) {
         return cmd_version(&cli);
     }
+    warn_of_replaced_values(&cli);
     cmd_exit_on_signals();
     if (cli_verb_is_launcher(cli.verb)) {
         /* A code above 128 comes from a program, and is no signal for this process to raise. */

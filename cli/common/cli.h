@@ -130,6 +130,7 @@ enum cli_flag_id {
 
 enum {
     CLI_SETS_MAX = 64, /* how often --set may be given */
+    CLI_REPLACED_MAX = 8, /* Further replaced values get no warning of their own. */
     CLI_DEV_NODES_MAX = 16,
     CLI_NO_TIMEOUT = 0, /* no timeout */
 };
@@ -169,6 +170,12 @@ struct cli {
     struct cli_value flag[CLI_FLAGS];
     const char *sets[CLI_SETS_MAX];
     size_t sets_count;
+    /* The values that a repetition of their flag has replaced with another. */
+    struct cli_replaced {
+        enum cli_flag_id flag;
+        const char *text;
+    } replaced[CLI_REPLACED_MAX];
+    size_t replaced_count;
     char **arguments;
     size_t arguments_count;
     /* Parsing has failed because the first argument of a launcher does not follow `--`. */

@@ -166,6 +166,7 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
 {
     const struct cli_flag *flag = &cli_flags[id];
     struct cli *cli = p->cli;
+    const char *earlier = cli->flag[id].text;
 
     if (id == CLI_TO && cli->flag[id].given) {
         return error_set(p->err, ERR_INVALID,
@@ -192,6 +193,9 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     }
     if (id == CLI_SET) {
         cli->sets[cli->sets_count++] = cli->flag[id].text;
+    } else if (earlier != NULL && strcmp(earlier, cli->flag[id].text) != 0 &&
+               cli->replaced_count < CLI_REPLACED_MAX) {
+        cli->replaced[cli->replaced_count++] = (struct cli_replaced){id, earlier};
     }
     return read_value(flag, &cli->flag[id], p->err);
 }

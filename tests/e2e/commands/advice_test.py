@@ -338,6 +338,12 @@ class Commands(Advice):
         self.refused(node, "own KV entries; choose another name", "kv", "set", "weft:x", "y")
         self.works(node, "kv", "set", "x", "y")
 
+    def test_repeated_flag_warns_of_the_value_that_is_ignored(self):
+        first, last = self.path("first.ini", "[node]\n"), self.path("last.ini", "[node]\n")
+        code, said = weft("check-config", "-c", first, "-c", last, "-o", "text", "-o", "text")
+        self.assertEqual((code, said.count("takes one value")), (DONE, 1))
+        self.assertIn(f'"{last}" applies and "{first}" is ignored', said)
+
     def test_no_node(self):
         path = self.path("s")
         configuration = self.path("w.ini", f"[node]\nsocket = {path}\n[gossip]\n"
