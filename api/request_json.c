@@ -41,15 +41,29 @@ static int read_digits(
     return 0;
 }
 
-/* Rejects a KV value that is not a string, because it would be stored as an empty text. */
+static bool is_flag_or_absent(struct json_object *object, const char *name)
+{
+    struct json_object *flag = json_field(object, name);
+
+    return flag == NULL || json_object_is_type(flag, json_type_boolean);
+}
+
+/* Rejects the fields of a new KV entry that would otherwise count as an empty text, or as false. */
 static int check_value(const struct request *r, struct json_object *object, struct error *err)
 {
     struct json_object *value;
 
-    return r->command != REQUEST_KV_SET || !json_object_object_get_ex(object, "value", &value) ||
-                           json_object_is_type(value, json_type_string)
-                   ? 0
-                   : error_set(err, ERR_INVALID, "the value of a KV entry must be a JSON string");
+    if (r->command != REQUEST_KV_SET) {
+        return 0;
+    }
+    if (json_object_object_get_ex(object, "value", &value) &&
+            !json_object_is_type(value, json_type_string)) {
+        return error_set(err, ERR_INVALID, "the value of a KV entry must be a JSON string");
+    }
+    if (!is_flag_or_absent(object, "ttl") || !is_flag_or_absent(object, "keep")) {
+        return error_set(err, ERR_INVALID, "\"ttl\" and \"keep\" must be true or false");
+    }
+    return 0;
 }
 
 static int read_nodes(struct request *r, struct json_object *object, struct error *err)

@@ -284,10 +284,45 @@ static unsigned read_node(const struct admin_call *call, uint64_t *id, struct er
     return 0;
 }
 
+/* A query parameter that must be true or false. */
+struct flag {
+    const char *name;
+    bool is_given;
+    bool value;
+    bool is_invalid;
+};
+
+/* Unlike a lookup, this sees a parameter without a value, and one that contradicts itself. */
+static enum MHD_Result note_flag(
+        void *context, enum MHD_ValueKind kind, const char *name, const char *value)
+{
+    struct flag *flag = context;
+    bool is_true = value != NULL && strcasecmp(value, "true") == 0;
+    bool is_false = value != NULL && strcasecmp(value, "false") == 0;
+
+    (void)kind;
+    if (strcasecmp(name, flag->name) == 0) {
+        flag->is_invalid |= is_true == is_false || (flag->is_given && flag->value != is_true);
+        flag->is_given = true;
+        flag->value = is_true;
+    }
+    return MHD_YES;
+}
+
+static struct flag read_flag(const struct admin_call *call, const char *name)
+{
+    struct flag flag = {.name = name};
+
+    (void)call->self->mhd.get_connection_values(
+            call->connection, MHD_GET_ARGUMENT_KIND, note_flag, &flag);
+    return flag;
+}
+
 static enum MHD_Result submit(struct admin_call *call, const char *path)
 {
     const char *prefix = argument(call, "prefix");
-    const char *keep = argument(call, "keep");
+    const struct flag keep = read_flag(call, "keep");
+    const struct flag ttl = read_flag(call, "ttl");
     const char *stage =
             call->resource->command == REQUEST_PIPELINE ? argument(call, "stage") : NULL;
     struct request request = {.command = call->resource->command,
@@ -295,7 +330,8 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
             .value = bytes_of(call->body, call->body_bytes),
             .prefix = bytes_text(prefix == NULL ? "" : prefix),
             .stage = bytes_text(stage == NULL ? "" : stage),
-            .keep = keep != NULL && strcasecmp(keep, "true") == 0};
+            .keep = keep.value,
+            .ttl = ttl.value};
     struct error err;
     unsigned status;
 
@@ -307,8 +343,12 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
         return respond_error(call, MHD_HTTP_BAD_REQUEST,
                 "the names and values of KV entries must be valid UTF-8");
     }
-    if (keep != NULL && !request.keep && strcasecmp(keep, "false") != 0) {
+    if (keep.is_invalid) {
         return respond_error(call, MHD_HTTP_BAD_REQUEST, "keep must be true or false");
+    }
+    if (ttl.is_invalid && request.command == REQUEST_KV_SET) {
+        return respond_error(call, MHD_HTTP_BAD_REQUEST,
+                "ttl must be true or false; the lifetime is the setting gossip.tombstone_grace");
     }
     if (stage != NULL && !shuffle_wire_is_stage(request.stage)) {
         return respond_error(call, MHD_HTTP_BAD_REQUEST,

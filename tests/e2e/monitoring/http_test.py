@@ -121,6 +121,10 @@ class HttpAnswers(SharedClusterTest):
                 (400, "PUT", "/v1/kv/node:state", b"x"),
                 (400, "PUT", "/v1/kv/x", b"\xff"),
                 (400, "PUT", "/v1/kv/x?keep=1", b"x"),
+                (400, "PUT", "/v1/kv/x?keep", b"x"),
+                (400, "PUT", "/v1/kv/x?ttl=60", b"x"),
+                (400, "PUT", "/v1/kv/x?ttl=true&ttl=false", b"x"),
+                (400, "PUT", "/v1/kv/x?ttl=true&keep=true", b"x"),
                 (400, "PUT", "/v1/kv/x?keep=True", b"x"),  # this node has no data_dir
                 (400, "PUT", "/v1/kv/%ff", b"x"),
                 (400, "PUT", "/v1/kv/x", b"x" * 40000),
