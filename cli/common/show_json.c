@@ -383,14 +383,40 @@ bool show_missing_voters(struct bytes json, uint64_t wanted, FILE *out)
     return present < wanted;
 }
 
+static bool lists_id(struct json_object *ids, struct json_object *id)
+{
+    for (size_t i = 0; i < json_count(ids); i++) {
+        if (bytes_equal(json_string(json_item(ids, i)), json_string(id))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The field `not_voters` includes the nodes that are unknown. */
+static void put_forgotten(FILE *out, struct json_object *ids, struct json_object *unknown)
+{
+    struct json_object *known = json_object_new_array();
+
+    for (size_t i = 0; i < json_count(ids); i++) {
+        if (!lists_id(unknown, json_item(ids, i))) {
+            (void)json_object_array_add(known, json_object_get(json_item(ids, i)));
+        }
+    }
+    put_nodes(out, "forgot ", known, "\n");
+    json_close(known);
+}
+
 void show_forgotten(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     struct json_object *not_voters = json_field(answer, "not_voters");
+    struct json_object *unknown = json_field(answer, "unknown");
     struct json_object *voters = json_field(answer, "voters");
 
     (void)style;
+    put_nodes(out, "this node does not know ", unknown, "; weft members lists the known nodes\n");
     if (json_flag(answer, "is_diskless")) {
-        put_nodes(out, "forgot ", not_voters, "\n");
+        put_forgotten(out, not_voters, unknown);
         return;
     }
     put_nodes(out, "removed ", json_field(answer, "removed"), " from the voters\n");

@@ -135,6 +135,7 @@ struct local_forget {
     struct commit_forget command;
     /* Whether each node of the command was a voter when the request arrived. */
     bool was_voter[CONTROL_VOTERS_MAX];
+    bool was_known[CONTROL_VOTERS_MAX]; /* It was a voter or a member, dead or alive. */
 };
 
 /* What a source or sink has stated in its ATTACH frame. Written by node/admission. */

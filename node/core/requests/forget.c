@@ -266,6 +266,7 @@ void node_forget_voters(struct node *n, uint32_t client, uint32_t call, const st
         forget.command.ids[i] = r->nodes[i];
         forget.was_voter[i] =
                 commit_roster_find_voter(&n->commit.decided.roster, r->nodes[i]) != NULL;
+        forget.was_known[i] = forget.was_voter[i] || node_remembers_member(n, r->nodes[i]);
     }
     needs_leader = n->options.checkpoint.has_disk && (r->force || may_list_voter(n, &forget));
     code = needs_leader ? commit_forget_begin(&n->commit, &forget.command, &err)

@@ -265,9 +265,13 @@ char *report_forgotten_nodes(const struct node *n, const struct local_forget *fo
     struct json_object *object = json_object_new_object();
     struct json_object *removed = json_add_array(object, "removed");
     struct json_object *not_voters = json_add_array(object, "not_voters");
+    struct json_object *unknown = json_add_array(object, "unknown");
 
     for (size_t i = 0; i < forget->command.count; i++) {
         json_append_id(forget->was_voter[i] ? removed : not_voters, forget->command.ids[i]);
+        if (!forget->was_known[i]) {
+            json_append_id(unknown, forget->command.ids[i]);
+        }
     }
     json_add_flag(object, "recovered", has_recovered(&n->commit.decided.roster, &forget->command));
     json_add_digits(object, "epoch", commit_head(&n->commit));

@@ -276,6 +276,16 @@ const struct node_gone *node_next_gone(const struct node *n, size_t *next)
     return NULL;
 }
 
+bool node_remembers_member(const struct node *n, uint64_t id)
+{
+    for (size_t i = 0; i < n->gone.count; i++) {
+        if (n->gone.members[i].id == id) {
+            return true;
+        }
+    }
+    return node_member(n, id) != NULL;
+}
+
 bool node_is_known_diskless(const struct node *n, uint64_t id)
 {
     const struct gossip_member *m = node_member(n, id);

@@ -39,3 +39,6 @@ const struct node_gone *node_next_gone(const struct node *n, size_t *next);
 
 /* Returns true if this node knows or remembers the member, and the member had no data directory. */
 bool node_is_known_diskless(const struct node *n, uint64_t id);
+
+/* Returns true if gossip lists the member, or this node remembers its removal. */
+bool node_remembers_member(const struct node *n, uint64_t id);
