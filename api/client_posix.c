@@ -76,6 +76,19 @@ static int fail_to_connect(const char *path, int reason, struct error *err)
     return error_set(err, ERR_NOT_FOUND, "no node answers at %s: %s", path, strerror(reason));
 }
 
+int client_connect_or_advise(struct client *c, const char *path, struct error *err)
+{
+    int rc = client_connect(c, path, err);
+
+    if (rc == ERR_NOT_FOUND && err != NULL) {
+        size_t size = strlen(err->text);
+
+        (void)snprintf(err->text + size, sizeof(err->text) - size,
+                "; start a local cluster with `weft dev`, or a single node with `weft run`");
+    }
+    return rc;
+}
+
 int client_connect(struct client *c, const char *path, struct error *err)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};

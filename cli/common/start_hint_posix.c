@@ -60,7 +60,8 @@ static void add_run(const struct cli *cli, char hint[static START_HINT_BYTES])
         add_flag(hint, "-S", cli->flag[CLI_SOCKET].text);
     }
     size = strlen(hint);
-    (void)snprintf(hint + size, START_HINT_BYTES - size, "`%s",
+    (void)snprintf(hint + size, START_HINT_BYTES - size, "`%s%s",
+            is_usual ? "" : " or a local cluster with `weft dev`",
             config->given
                     ? ""
                     : ", or select a running node's configuration file with -c or $WEFT_CONFIG");

@@ -30,7 +30,7 @@ int stream_connect(struct client *c, const char *path, struct error *err)
             return rc;
         }
     }
-    rc = client_connect(c, path, err);
+    rc = client_connect_or_advise(c, path, err);
     return rc == CLIENT_BUSY ? error_set(err, ERR_FULL,
                                        "the node at %s is not accepting more connections at the "
                                        "moment; try again",

@@ -233,6 +233,13 @@ void process_check_seeds(struct process *p)
     }
 }
 
+/* Nodes usually have the same ports, so such a seed probably names another node's shuffle port. */
+static bool has_shuffle_port(struct process *p, const struct seeds_uv_name *name)
+{
+    return name->addr_count > 0 && name->addrs[0].port == p->node.shuffle_addr.port &&
+           name->addrs[0].port != p->node.options.gossip_addr.port;
+}
+
 void process_log_silent_seeds(struct process *p)
 {
     for (size_t i = 0; node_seeds_never_answered(&p->node) && i < p->seeds.name_count; i++) {
@@ -243,9 +250,13 @@ void process_log_silent_seeds(struct process *p)
         if (advertise_has_other_seeds(gossip_udp_uv_bound(&p->gossip_udp_uv), &p->advertised.host,
                     name->addrs, name->addr_count)) {
             (void)conf_value_format(p->conf, conf_find("cluster", "seed"), i, seed);
-            log_line(&p->log, LOG_WARN, "seed \"%s\" has not answered; %s %s", seed,
+            log_line(&p->log, LOG_WARN, "seed \"%s\" has not answered; %s %s%s", seed,
                     name->addr_count == 0 ? "its name" : "tried UDP to",
-                    name->addr_count == 0 ? "does not resolve" : addr_format(name->addrs, addr));
+                    name->addr_count == 0 ? "does not resolve" : addr_format(name->addrs, addr),
+                    has_shuffle_port(p, name)
+                            ? "; that is the number of this node's shuffle port, but a seed needs "
+                              "the gossip port"
+                            : "");
         }
     }
 }

@@ -25,7 +25,7 @@ static int connect_socket(void *owner, struct peer_connection *c, struct error *
     const struct peer_epoll *set = owner;
     struct epoll_event event = {.events = EPOLLIN, .data.u64 = c->key};
     struct client client;
-    int rc = client_connect(&client, set->path, err);
+    int rc = client_connect_or_advise(&client, set->path, err);
 
     if (rc == CLIENT_BUSY) {
         return error_set(

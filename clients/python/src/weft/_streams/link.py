@@ -330,5 +330,6 @@ def connect(path: str, output: bytearray) -> Optional[Link]:
         raise WeftError(f"permission denied for the node at {path}; run this as the node's user, "
                          "as a member of its node.socket_group, or as root") from error
     except OSError as error:
-        raise NoNodeError(f"no node answers at {path}: {error.strerror or error}") from error
+        raise NoNodeError(f"no node answers at {path}: {error.strerror or error}; start a local "
+                          "cluster with `weft dev`, or a single node with `weft run`") from error
     return Link(connected, output)
