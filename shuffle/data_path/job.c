@@ -9,6 +9,7 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
+#include "shuffle/data_path/job_internal.h"
 #include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/tables/unfinished.h"
@@ -60,8 +61,7 @@ static bool is_incomplete(const struct shuffle_name *name)
 
 /* ---- listed sources ---- */
 
-/* Returns the listed source that has the same stage and name as `entry`, or NULL. */
-static struct shuffle_job_name *find_listed(
+struct shuffle_job_name *shuffle_job_find_listed(
         const struct shuffle_stage *stage, const struct shuffle_name *entry)
 {
     struct shuffle_job_names *listed = stage->job.listed;
@@ -78,7 +78,7 @@ static struct shuffle_job_name *find_listed(
  * ending, because they determine the result of the job. */
 static void update_listed(struct shuffle_stage *stage, const struct shuffle_name *entry)
 {
-    struct shuffle_job_name *item = find_listed(stage, entry);
+    struct shuffle_job_name *item = shuffle_job_find_listed(stage, entry);
     uint8_t state = SHUFFLE_NAME_MISSING;
 
     if (item == NULL || (stage->sink != NULL && shuffle_sink_is_ending(stage->sink))) {
@@ -140,7 +140,8 @@ uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names)
     return sum;
 }
 
-static bool is_held_by(const struct shuffle_name *entry, const struct shuffle_source_id *source)
+bool shuffle_job_is_held_by(
+        const struct shuffle_name *entry, const struct shuffle_source_id *source)
 {
     return entry->node == source->node && entry->generation == source->generation &&
            entry->number == source->number;
@@ -156,10 +157,11 @@ enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
     for (size_t i = 0; i < st->options.names->count; i++) {
         const struct shuffle_name *entry = &st->options.names->items[i];
 
-        if (!is_held_by(entry, source)) {
+        if (!shuffle_job_is_held_by(entry, source)) {
             continue;
         }
-        if (shuffle_name_is_generated(entry) || find_listed(sink->stage, entry) != NULL) {
+        if (shuffle_name_is_generated(entry) ||
+                shuffle_job_find_listed(sink->stage, entry) != NULL) {
             return SHUFFLE_OPENED_OK;
         }
         return SHUFFLE_OPENED_OTHER_PLACEMENT;
@@ -625,17 +627,8 @@ uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_
 
 /* ---- the decision ---- */
 
-/* A summary of a job's unfinished sources. Each pointer is one example of that kind of source, or
- * NULL. An `awaited` source has a name and may still finish. */
-struct survey {
-    const struct shuffle_name *awaited;
-    const struct shuffle_name *forgotten;
-    const struct shuffle_name *unnamed;
-    uint64_t recent_count; /* How many unnamed sources began since the sink was first placed. */
-};
-
 static void add_to_survey(const struct shuffle_streams *st, const struct shuffle_job *job,
-        const struct shuffle_name *entry, struct survey *survey)
+        const struct shuffle_name *entry, struct shuffle_job_survey *survey)
 {
     const struct shuffle_name *name = find(st->options.names, entry);
 
@@ -656,15 +649,14 @@ static bool is_in_job_of(const struct shuffle_sink *sink, const struct shuffle_n
     return entry != NULL && is_in_job(sink, entry->stage, entry->began);
 }
 
-/* Summarizes the job's unfinished sources. The result is empty if the sink has an open stream, or
- * is shutting down without finishing the job. */
-static struct survey survey_of(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+struct shuffle_job_survey shuffle_job_survey(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     const struct shuffle_job *job = &sink->stage->job;
     const struct shuffle_names *tables[] = {
             st->options.unfinished, &job->lost_sources, &job->watch.interrupted};
     size_t tables_count = COUNT_OF(tables);
-    struct survey survey = {.awaited = NULL};
+    struct shuffle_job_survey survey = {.awaited = NULL};
 
     if (!tracks_sources(st, sink) || job->is_left_unfinished ||
             shuffle_sink_has_open_stream(sink)) {
@@ -692,7 +684,7 @@ static struct survey survey_of(const struct shuffle_streams *st, const struct sh
 
 void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    const struct survey survey = survey_of(st, sink);
+    const struct shuffle_job_survey survey = shuffle_job_survey(st, sink);
     struct shuffle_job *job = &sink->stage->job;
 
     if (job->listed != NULL && !job->is_list_reported && !job->may_lack_sources) {
@@ -782,120 +774,6 @@ bool shuffle_job_awaits_commit(const struct shuffle_sink *sink)
            (job->may_lack_sources && (has_enough_sources(job) || job->has_recent_loss));
 }
 
-/* ---- explanations ---- */
-
-enum {
-    NAMES_TEXT_BYTES = 400,
-};
-
-bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why)
-{
-    const struct shuffle_job *job = &sink->stage->job;
-    uint64_t ended = job->ended_count + job->named_count;
-    char names[NAMES_TEXT_BYTES];
-
-    if (!shuffle_sink_has_job(sink) || shuffle_sink_is_ending(sink)) {
-        return false;
-    }
-    if (job->listed != NULL) {
-        return job->missing_count > 0 &&
-               shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SOURCES, 0,
-                       "waiting for %zu of the %" PRIu32 " listed sources: %s", job->missing_count,
-                       job->want,
-                       shuffle_job_names_describe(
-                               job->listed, SHUFFLE_NAME_MISSING, names, sizeof(names)));
-    }
-    return ended > 0 && ended < job->want &&
-           shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SOURCES, 0,
-                   "waiting for another source: %" PRIu64 " of %" PRIu32 " sources %s ended", ended,
-                   job->want, ended == 1 ? "has" : "have");
-}
-
-/* True if the source that holds the name has an open stream to the sink. */
-static bool is_sending(const struct shuffle_sink *sink, const struct shuffle_name *entry)
-{
-    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->state == SHUFFLE_IN_OPEN && is_held_by(entry, &in->source)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Explains which listed sources the job is waiting for. Sources that have not started are not
- * reported while another listed source is sending. */
-static bool explain_missing_names(const struct shuffle_streams *st, const struct shuffle_sink *sink,
-        struct shuffle_reason *why)
-{
-    bool has_running_source = false;
-
-    for (size_t i = 0; i < st->options.names->count; i++) {
-        const struct shuffle_name *entry = &st->options.names->items[i];
-        const struct shuffle_job_name *item = find_listed(sink->stage, entry);
-
-        if (item == NULL || entry->ended != 0) {
-            continue;
-        }
-        if (!is_sending(sink, entry)) {
-            return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
-                    "waiting for the source \"%s\", which has begun but is not sending; if it has "
-                    "exited, run it again",
-                    item->text);
-        }
-        has_running_source = true;
-    }
-    return !has_running_source && shuffle_job_describe_progress(sink, why);
-}
-
-static bool explain_unfinished_name(const struct shuffle_name *entry, struct shuffle_reason *why)
-{
-    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
-            "waiting for the source \"%.*s\"%s, which began in this job and has not finished; run "
-            "it again, or give it up with: weft forget source %.*s %.*s",
-            (int)entry->name.size, (const char *)entry->name.data,
-            shuffle_name_is_generated(entry) ? " (a pipe or weft send --from)" : "",
-            (int)entry->stage.size, (const char *)entry->stage.data, (int)entry->name.size,
-            (const char *)entry->name.data);
-}
-
-static bool explain_forgotten_name(const struct shuffle_name *entry, struct shuffle_reason *why)
-{
-    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
-            "waiting for a source in place of \"%.*s\", which was forgotten; send its input under "
-            "that name, or let the job fail with: weft send %.*s /dev/null",
-            (int)entry->name.size, (const char *)entry->name.data, (int)entry->stage.size,
-            (const char *)entry->stage.data);
-}
-
-bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
-        struct shuffle_reason *why)
-{
-    const struct survey survey = survey_of(st, sink);
-
-    if (shuffle_sink_is_ending(sink)) {
-        return false;
-    }
-    switch (shuffle_job_find_obstacle(sink)) {
-    case SHUFFLE_JOB_MISSING_NAMES:
-        return explain_missing_names(st, sink, why);
-    case SHUFFLE_JOB_UNFINISHED_NAME:
-        return survey.awaited != NULL && explain_unfinished_name(survey.awaited, why);
-    case SHUFFLE_JOB_TOO_FEW_SOURCES:
-        if (survey.forgotten != NULL) {
-            return explain_forgotten_name(survey.forgotten, why);
-        }
-        return shuffle_job_describe_progress(sink, why);
-    case SHUFFLE_JOB_NO_OBSTACLE:
-    case SHUFFLE_JOB_LEFT_UNFINISHED:
-    case SHUFFLE_JOB_OTHER_SOURCES:
-    case SHUFFLE_JOB_OPEN_STREAM:
-    case SHUFFLE_JOB_ENDLESS:
-    case SHUFFLE_JOB_UNCONFIRMED:
-        break;
-    }
-    return false;
-}
-
 static bool has_incomplete_source(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     for (size_t i = 0; tracks_sources(st, sink) && i < st->options.names->count; i++) {
@@ -913,8 +791,8 @@ static int find_failure(
         const struct shuffle_streams *st, const struct shuffle_sink *sink, struct error *why)
 {
     const struct shuffle_job *job = &sink->stage->job;
-    const struct survey survey = survey_of(st, sink);
-    char names[NAMES_TEXT_BYTES / 2];
+    const struct shuffle_job_survey survey = shuffle_job_survey(st, sink);
+    char names[SHUFFLE_JOB_NAMES_TEXT_BYTES / 2];
 
     if (job->listed != NULL && shuffle_job_names_count(job->listed, SHUFFLE_NAME_INCOMPLETE) > 0) {
         return error_set(why, ERR_INVALID,

@@ -1,0 +1,115 @@
+/* The sentences that say what a job is waiting for (job.h). They decide nothing. */
+#include "shuffle/data_path/job_internal.h"
+
+#include <inttypes.h>
+
+#include "shuffle/data_path/context.h"
+#include "shuffle/tables/unfinished.h"
+
+bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+    uint64_t ended = job->ended_count + job->named_count;
+    char names[SHUFFLE_JOB_NAMES_TEXT_BYTES];
+
+    if (!shuffle_sink_has_job(sink) || shuffle_sink_is_ending(sink)) {
+        return false;
+    }
+    if (job->listed != NULL) {
+        return job->missing_count > 0 &&
+               shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SOURCES, 0,
+                       "waiting for %zu of the %" PRIu32 " listed sources: %s", job->missing_count,
+                       job->want,
+                       shuffle_job_names_describe(
+                               job->listed, SHUFFLE_NAME_MISSING, names, sizeof(names)));
+    }
+    return ended > 0 && ended < job->want &&
+           shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SOURCES, 0,
+                   "waiting for another source: %" PRIu64 " of %" PRIu32 " sources %s ended", ended,
+                   job->want, ended == 1 ? "has" : "have");
+}
+
+/* True if the source that holds the name has an open stream to the sink. */
+static bool is_sending(const struct shuffle_sink *sink, const struct shuffle_name *entry)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN && shuffle_job_is_held_by(entry, &in->source)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Explains which listed sources the job is waiting for. Sources that have not started are not
+ * reported while another listed source is sending. */
+static bool explain_missing_names(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_reason *why)
+{
+    bool has_running_source = false;
+
+    for (size_t i = 0; i < st->options.names->count; i++) {
+        const struct shuffle_name *entry = &st->options.names->items[i];
+        const struct shuffle_job_name *item = shuffle_job_find_listed(sink->stage, entry);
+
+        if (item == NULL || entry->ended != 0) {
+            continue;
+        }
+        if (!is_sending(sink, entry)) {
+            return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+                    "waiting for the source \"%s\", which has begun but is not sending; if it has "
+                    "exited, run it again",
+                    item->text);
+        }
+        has_running_source = true;
+    }
+    return !has_running_source && shuffle_job_describe_progress(sink, why);
+}
+
+static bool explain_unfinished_name(const struct shuffle_name *entry, struct shuffle_reason *why)
+{
+    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+            "waiting for the source \"%.*s\"%s, which began in this job and has not finished; run "
+            "it again, or give it up with: weft forget source %.*s %.*s",
+            (int)entry->name.size, (const char *)entry->name.data,
+            shuffle_name_is_generated(entry) ? " (a pipe or weft send --from)" : "",
+            (int)entry->stage.size, (const char *)entry->stage.data, (int)entry->name.size,
+            (const char *)entry->name.data);
+}
+
+static bool explain_forgotten_name(const struct shuffle_name *entry, struct shuffle_reason *why)
+{
+    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+            "waiting for a source in place of \"%.*s\", which was forgotten; send its input under "
+            "that name, or let the job fail with: weft send %.*s /dev/null",
+            (int)entry->name.size, (const char *)entry->name.data, (int)entry->stage.size,
+            (const char *)entry->stage.data);
+}
+
+bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_reason *why)
+{
+    const struct shuffle_job_survey survey = shuffle_job_survey(st, sink);
+
+    if (shuffle_sink_is_ending(sink)) {
+        return false;
+    }
+    switch (shuffle_job_find_obstacle(sink)) {
+    case SHUFFLE_JOB_MISSING_NAMES:
+        return explain_missing_names(st, sink, why);
+    case SHUFFLE_JOB_UNFINISHED_NAME:
+        return survey.awaited != NULL && explain_unfinished_name(survey.awaited, why);
+    case SHUFFLE_JOB_TOO_FEW_SOURCES:
+        if (survey.forgotten != NULL) {
+            return explain_forgotten_name(survey.forgotten, why);
+        }
+        return shuffle_job_describe_progress(sink, why);
+    case SHUFFLE_JOB_NO_OBSTACLE:
+    case SHUFFLE_JOB_LEFT_UNFINISHED:
+    case SHUFFLE_JOB_OTHER_SOURCES:
+    case SHUFFLE_JOB_OPEN_STREAM:
+    case SHUFFLE_JOB_ENDLESS:
+    case SHUFFLE_JOB_UNCONFIRMED:
+        break;
+    }
+    return false;
+}
