@@ -50,8 +50,3 @@ TEST(every_counter_is_in_the_manual)
         expect(&counters, "\n- `", shuffle_drop_name((enum shuffle_drop)why), "`: ");
     }
 }
-
-int main(void)
-{
-    return tests_run(NULL, NULL);
-}
