@@ -54,27 +54,37 @@ void cli_print_flags(const struct cli *cli, FILE *out)
 
 /* --- help --- */
 
-/* Prints text that begins at column `indent`, and breaks its lines between words. */
-static void print_wrapped(FILE *out, const char *text, int indent)
+/* Prints one line of text from column `indent`, and breaks it between words. Leading spaces are
+ * kept, and a list item gets a hanging indent. Returns the end of the line. */
+static const char *print_line(FILE *out, const char *text, int indent)
 {
+    int margin = strncmp(text, "- ", 2) == 0 ? indent + 2 : indent;
+    int size = (int)strspn(text, " ");
     int column = indent;
 
-    while (*text != '\0') {
-        int size = (int)strcspn(text, " \n");
-
-        if (column > indent && column + 1 + size > LINE_COLUMNS) {
-            (void)fprintf(out, "\n%*s", indent, "");
-            column = indent;
+    size += (int)strcspn(text + size, " \n");
+    while (size > 0) {
+        if (column > margin && column + size > LINE_COLUMNS) {
+            (void)fprintf(out, "\n%*s", margin, "");
+            column = margin;
+            text++;
+            size--;
         }
-        column += fprintf(out, "%s%.*s", column > indent ? " " : "", size, text);
+        column += fprintf(out, "%.*s", size, text);
         text += size;
-        if (*text == '\n') {
-            (void)fprintf(out, "\n%*s", indent, "");
-            column = indent;
-        }
-        text += *text != '\0';
+        size = *text == ' ' ? 1 + (int)strcspn(text + 1, " \n") : 0;
     }
     (void)fputc('\n', out);
+    return text;
+}
+
+/* Prints text that begins at column `indent`. */
+static void print_wrapped(FILE *out, const char *text, int indent)
+{
+    while (*(text = print_line(out, text, indent)) != '\0') {
+        text++;
+        (void)fprintf(out, "%*s", indent, "");
+    }
 }
 
 static void print_summary(FILE *out, const struct cli_verb *verb)

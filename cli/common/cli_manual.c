@@ -10,6 +10,8 @@ static const char page[] = {
 #include "commands.mdoc.inc"
         0};
 
+static const char end_of_help[] = ".\\\" The help ends here.\n";
+
 static bool begins(const char *text, const char *prefix)
 {
     return strncmp(text, prefix, strlen(prefix)) == 0;
@@ -104,6 +106,16 @@ static void append_line(struct cli_manual_text *text, const char *line)
     text->separator = begins(line, ".It Ic ") ? ": " : " ";
 }
 
+/* Appends a line of an example as it is, but indented. */
+static void append_example(struct cli_manual_text *text, const char *line)
+{
+    append(text, "    ");
+    for (; *line != '\n'; line += begins(line, "\\e") ? 2 : 1) {
+        append(text, (char[]){*line, '\0'});
+    }
+    text->separator = "\n";
+}
+
 /* Appends the lines before `end` as a new paragraph, except for lists of flags. */
 static void append_lines(struct cli_manual_text *text, const char *line, const char *end)
 {
@@ -113,14 +125,21 @@ static void append_lines(struct cli_manual_text *text, const char *line, const c
     while (line < end) {
         const char *next = next_line(line);
 
+        if (begins(line, end_of_help)) {
+            text->separator = "\n\n";
+            append(text, "For the details, see man weft.");
+            return;
+        }
         if (begins(line, ".Bl ") && begins(next, ".It Fl ")) {
             next = skip_list(line);
         } else if (*line == '.' && is_macro(line + 1, "Pp Bl El Bd Ed")) {
             is_example = begins(line, ".Bd ");
             text->separator = "\n\n";
+        } else if (is_example) {
+            append_example(text, line);
         } else if (!begins(line, ".It ")) {
             append_line(text, line);
-            text->separator = is_example ? "\n" : " ";
+            text->separator = " ";
         } else if (!begins(line, ".It Sy ")) {
             /* The rows of a table become a list too, which needs no heading. */
             text->separator = *text->separator == '\n' ? "\n\n" : "\n";

@@ -2,7 +2,8 @@
  *
  * The program embeds cli/commands.mdoc, which the man page includes. There, a command is an item
  * `.It Cm NAME`, and a flag is an item `.It Fl -NAME`. Only the macros that these descriptions use
- * are converted. Every command and flag must have an item. */
+ * are converted. Every command and flag must have an item. A comment line "The help ends here."
+ * leaves the rest of a command's description to the man page. */
 #pragma once
 
 #include <stddef.h>

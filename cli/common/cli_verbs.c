@@ -61,7 +61,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         /* This command writes its own settings. */
         .flags = {
             FLAGS("Flags", CLI_NODES, CLI_DIR, CLI_DIRECT_OUTPUT),
-            FLAGS("Common flags", CLI_SOCKET, CLI_HELP),
+            FLAGS("Common flags", CLI_SOCKET, CLI_QUIET, CLI_HELP),
         },
         .is_standalone = true,
         .section = CLI_SECTION_NODES,
@@ -224,9 +224,12 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments_min = 3, .arguments_max = MANY,
         .argument_kinds = {CLI_ARG_STAGE, CLI_ARG_STAGE, CLI_ARG_PROGRAM},
         .flags = {
-            FLAGS("Flags", CLI_SINKS, CLI_KEY_FIELD, CLI_DELIMITER, CLI_CSV, CLI_ESCAPE, CLI_HEADER,
-                CLI_JSON, CLI_SOURCES, CLI_FOLLOW, CLI_NULL, CLI_SKIP_LONG, CLI_COMMIT_INTERVAL,
-                CLI_PARTITION, CLI_DIR, CLI_MAX_BYTES, CLI_OK_EXIT, CLI_MAX_FAILURES),
+            FLAGS("Flags", CLI_DIR, CLI_MAX_BYTES, CLI_OK_EXIT, CLI_MAX_FAILURES, CLI_NULL),
+            FLAGS("Receiving the input", CLI_SOURCES, CLI_FOLLOW, CLI_COMMIT_INTERVAL,
+                CLI_PARTITION),
+            FLAGS("Sending the output", CLI_SINKS, CLI_SKIP_LONG),
+            FLAGS("Selecting the key", CLI_KEY_FIELD, CLI_DELIMITER, CLI_CSV, CLI_ESCAPE,
+                CLI_HEADER, CLI_JSON),
             COMMON_FLAGS,
         },
         .missing_event = "the source was not attached",

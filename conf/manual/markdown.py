@@ -93,6 +93,8 @@ def section(title: str, heading: str = "##") -> str:
     indents = [""]  # The indentation of the section, and of the current item of each open list.
     text = ""
     for line in lines:
+        if line.startswith('.\\"'):
+            continue
         if not line.startswith("."):
             text += re.sub(r"([*<_])", r"\\\1", line) + " "
             continue
@@ -121,7 +123,8 @@ def section(title: str, heading: str = "##") -> str:
             text += f"\n{indents[-1]}".join(["", "", "```", *code, "```", "", ""])
         else:
             text += inline([macro, *words]) + " "
-    return text.replace("\\&", "").replace("@DOCDIR@", "PREFIX/share/doc/weft") + "\n\n"
+    text = text.replace("\\&", "").replace("\\e\n", "\\\n")
+    return text.replace("@DOCDIR@", "PREFIX/share/doc/weft") + "\n\n"
 
 
 def commands() -> str:

@@ -3,6 +3,7 @@
 import contextlib
 import fcntl
 import os
+import pathlib
 import re
 import resource
 import signal
@@ -10,7 +11,7 @@ import socket
 import subprocess
 import time
 
-from support import ROOT
+from support import BUILD
 from support.cluster import LIMIT_S, WEFT, ClusterTest, wait_until, with_growing_timeout
 
 OK, NO, USAGE, NO_NODE, TIMED_OUT, CONFIG = 0, 1, 2, 3, 5, 78
@@ -34,11 +35,6 @@ def cpu_seconds(pid):
     with open(f"/proc/{pid}/stat", encoding="utf-8") as f:
         fields = f.read().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
-def without_markup(text):
-    text = re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", text)
-    return " ".join(re.sub(r'[`"\\]|\*\*', "", text).split())
 
 
 class MixedUpOperator(ClusterTest):
@@ -99,18 +95,17 @@ class MixedUpOperator(ClusterTest):
         self.assertEqual(alone.stdout, weft("--help").stdout)
         self.assertEqual(alone.stderr, b"")
 
-    def test_the_help_of_each_command_has_the_words_of_the_man_page(self):
-        # Another program converts the man page to commands.md, and the lint keeps it current.
-        with open(os.path.join(ROOT, "docs/reference/commands.md"), encoding="utf-8") as f:
-            entries = dict(re.findall(r"### weft (.*)\n\n.*\n((?:(?!#).*\n)*)", f.read()))
-        commands = re.findall(r"^  ([a-z-]+(?: [a-z]+)?) +[a-z]", weft().stdout.decode(), re.M)
-        self.assertEqual(len(entries), len(commands))
-        for command, entry in entries.items():
-            text = without_markup(weft(*command.split(), "--help").stdout.decode())
-            # The help has its own layout for flags and tables.
-            entry = re.sub(r"^- `-.*?`: |^\| Event .*\n.*", "", entry, flags=re.M)
-            for part in re.split(r"[\n|]", entry):
-                self.assertIn(without_markup(part), text, command)
+    def test_the_help_of_all_commands_is_as_reviewed(self):
+        """A flag can borrow its description, so an edit of the man page can change other help."""
+        texts = [weft("--help").stdout.decode()]
+        for command in re.findall(r"^  ([a-z-]+(?: [a-z]+)?) +[a-z]", texts[0], re.M):
+            text = weft(*command.split(), "--help").stdout.decode()
+            texts.append(re.sub(r"\nCommon flags:\n(  .*\n)+", "", text))
+        reviewed = pathlib.Path(__file__).with_name("help.txt")
+        printed = pathlib.Path(BUILD, reviewed.name)
+        printed.write_text("\n----\n\n".join(texts), encoding="utf-8")
+        self.assertTrue(printed.read_bytes() == reviewed.read_bytes(),
+                        f"the help has changed; review {printed}, and copy it to {reviewed}")
 
     def test_v_is_version(self):
         self.assertEqual(weft("-v").returncode, 0)
