@@ -92,7 +92,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"shuffle", "shared_memory", CONF_YESNO, AT(shuffle.shared_memory), 0, 0, "yes", "",
      "Whether busy peers talk to this node through shared memory, which needs less processor time than the socket. Shared memory uses up to three eighths of memory_budget."},
     {"shuffle", "connect_timeout", CONF_DURATION, AT(shuffle.connect_timeout_ms), 100, 5 * MINUTE, "3s", "",
-     "The time limit for each step of reaching another node: finding its address, connecting, and the handshake."},
+     "The time limit for each step of reaching another node: finding its address, connecting, and the handshake. On a link that is known to be slow, the last two steps get up to 8 seconds more."},
     {"shuffle", "peer_timeout", CONF_DURATION, AT(shuffle.peer_timeout_ms), 3 * SECOND, HOUR, "30s", "",
      "A connection to another node is considered lost if it makes no progress for this long."},
     {"shuffle", "reconnect_min", CONF_DURATION, AT(shuffle.reconnect_min_ms), 10, HOUR, "100ms", "",
