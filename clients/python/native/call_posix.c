@@ -10,6 +10,16 @@ enum {
     CONDITION_SLICE_MS = 50, /* No signal ends the wait for a condition variable. */
 };
 
+static const int64_t NS_PER_MS = 1000000;
+
+static int64_t now_ns(void)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * 1000 * NS_PER_MS + now.tv_nsec;
+}
+
 bool native_parse_timeout(PyObject *seconds, int *timeout_ms)
 {
     double ms = seconds == Py_None ? INT_MAX : 1000 * PyFloat_AsDouble(seconds);
@@ -17,8 +27,7 @@ bool native_parse_timeout(PyObject *seconds, int *timeout_ms)
     if (ms >= INT_MAX - 2) {
         *timeout_ms = -1;
     } else if (ms > 0) {
-        /* The handle's clock is rounded down, and a call must not time out early. */
-        *timeout_ms = (int)ms + 2;
+        *timeout_ms = (int)ms + (ms > (int)ms);
     } else {
         *timeout_ms = 0;
     }
@@ -35,6 +44,7 @@ struct native_call *native_call_new(enum peer_call_kind kind, size_t sends, int 
         return NULL;
     }
     c->visit_ms = 0;
+    c->deadline_ns = timeout_ms > 0 ? now_ns() + timeout_ms * NS_PER_MS : 0;
     c->core = (struct peer_call){.kind = kind,
             .thread = native_thread(),
             .timeout_ms = timeout_ms,
@@ -142,11 +152,27 @@ int native_call_run(struct native_handle *h, struct native_call *c)
     return rc;
 }
 
+/* The handle's clock is rounded down, so a call can end up to a millisecond early. Even without a
+ * remainder, the GIL is released, or a thread that polls would starve the others. */
+static void finish_timeout(const struct native_call *c)
+{
+    PyThreadState *thread = PyEval_SaveThread();
+    int64_t rest_ns = c->deadline_ns - now_ns();
+
+    if (rest_ns > 0 && rest_ns <= NS_PER_MS) {
+        (void)nanosleep(&(struct timespec){.tv_nsec = rest_ns}, NULL);
+    }
+    PyEval_RestoreThread(thread);
+}
+
 PyObject *native_call_finish(
         struct native_handle *h, struct native_call *c, int rc, PyObject *value)
 {
     if (native_has_lock(rc)) {
         native_unlock(h);
+    }
+    if (rc == WEFT_AGAIN) {
+        finish_timeout(c);
     }
     if (rc != WEFT_OK) {
         (void)native_raise(h, rc, c->core.outcome.reason.text, value);

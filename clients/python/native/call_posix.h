@@ -10,6 +10,7 @@ struct native_call {
     struct peer_call core;
     struct sleeper sleeper;
     uint64_t visit_ms; /* When the other handles should next be served. */
+    int64_t deadline_ns; /* The exact end of the timeout, or 0. */
     struct weft_message message;
     uint8_t barrier[SHUFFLE_BARRIER_BYTES];
     struct peer_send sends[]; /* Their reasons follow them. */

@@ -5,7 +5,7 @@
 
 PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
 {
-    PyObject *objects[6];
+    PyObject *objects[7];
     const char *path;
     const char *stage;
     unsigned options;
@@ -13,9 +13,9 @@ PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keyword
     struct native_handle *h;
 
     (void)keywords;
-    if (!PyArg_ParseTuple(arguments, "ysIKO!O!O!OOO", &path, &stage, &options, &process,
+    if (!PyArg_ParseTuple(arguments, "ysIKO!O!O!OOOO", &path, &stage, &options, &process,
                 &PyType_Type, &objects[0], &PyType_Type, &objects[1], &PyTuple_Type, &objects[2],
-                &objects[3], &objects[4], &objects[5])) {
+                &objects[3], &objects[4], &objects[5], &objects[6])) {
         return NULL;
     }
     h = (struct native_handle *)PyType_GenericAlloc(type, 0);
@@ -28,6 +28,7 @@ PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keyword
     h->explain = Py_NewRef(objects[3]);
     h->note_reader = Py_NewRef(objects[4]);
     h->visit_during = Py_NewRef(objects[5]);
+    h->note_sender = Py_NewRef(objects[6]);
     h->peers = weft_peers_open_with(path, stage, options);
     if (native_lock(h) != WEFT_OK) {
         Py_DECREF((PyObject *)h);
@@ -52,6 +53,7 @@ void native_free(PyObject *self)
     Py_DECREF(h->explain);
     Py_DECREF(h->note_reader);
     Py_DECREF(h->visit_during);
+    Py_DECREF(h->note_sender);
     PyObject_Free(self);
     Py_DECREF(type);
 }

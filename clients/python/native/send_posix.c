@@ -2,6 +2,7 @@
 #include "clients/python/native/methods_posix.h"
 
 #include "api/client_posix.h"
+#include "base/macros.h"
 #include "clients/python/native/call_posix.h"
 
 /* Returns the contents of an exact bytes or bytearray. For any other object, `data` is NULL. */
@@ -14,6 +15,28 @@ static struct bytes plain_bytes(PyObject *record)
         return (struct bytes){(uint8_t *)PyByteArray_AsString(record), (size_t)Py_SIZE(record)};
     }
     return (struct bytes){NULL, 0};
+}
+
+/* The C library remembers a limited number of threads, so Python keeps the count of losses that
+ * each thread's next flush starts from. Returns false if an exception is set. */
+static bool note_sender(struct native_handle *h)
+{
+    uintptr_t thread = native_thread();
+    unsigned long long reported;
+    PyObject *nothing;
+
+    if (thread == h->sender || native_lock(h) != WEFT_OK) {
+        return true;
+    }
+    reported = h->peers->core.reported_losses;
+    native_unlock(h);
+    nothing = PyObject_CallFunction(h->note_sender, "K", reported);
+    if (nothing == NULL) {
+        return false;
+    }
+    Py_DECREF(nothing);
+    h->sender = thread;
+    return true;
 }
 
 static bool append(struct native_handle *h, uint64_t node, struct bytes record)
@@ -36,6 +59,9 @@ PyObject *native_try_append(PyObject *self, PyObject *const *arguments, Py_ssize
 
     if (count != 2) {
         return PyErr_Format(PyExc_TypeError, "append() takes a node and a record");
+    }
+    if (!note_sender(h)) {
+        return NULL;
     }
     if (!PyUnicode_CheckExact(arguments[1]) ||
             PyUnicode_GetLength(arguments[1]) >= PACKER_ROOM_BYTES) {
@@ -99,7 +125,8 @@ PyObject *native_send(PyObject *self, PyObject *arguments)
     PyObject *seconds;
     PyObject *result;
 
-    if (!PyArg_ParseTuple(arguments, "Ky*O", &node, &view, &seconds)) {
+    if (!note_sender((struct native_handle *)self) ||
+            !PyArg_ParseTuple(arguments, "Ky*O", &node, &view, &seconds)) {
         return NULL;
     }
     result = send_record((struct native_handle *)self, node,
@@ -117,8 +144,8 @@ PyObject *native_fan_out(PyObject *self, PyObject *arguments)
     struct native_call *c;
     struct writer w;
 
-    if (!PyArg_ParseTuple(arguments, "O!(KKK)O", &PyTuple_Type, &nodes, &numbers[0], &numbers[1],
-                &numbers[2], &seconds)) {
+    if (!note_sender(h) || !PyArg_ParseTuple(arguments, "O!(KKK)O", &PyTuple_Type, &nodes,
+                                   &numbers[0], &numbers[1], &numbers[2], &seconds)) {
         return NULL;
     }
     c = native_call_lock(h, PEER_CALL_SEND, (size_t)PyTuple_Size(nodes), seconds);
@@ -188,12 +215,11 @@ PyObject *native_flush(PyObject *self, PyObject *arguments)
     struct native_handle *h = (struct native_handle *)self;
     struct peer_thread *thread;
     PyObject *seconds;
-    int is_final;
+    unsigned long long known;
     struct native_call *c;
-    uint64_t known;
     int rc;
 
-    if (!PyArg_ParseTuple(arguments, "Op", &seconds, &is_final)) {
+    if (!PyArg_ParseTuple(arguments, "OK", &seconds, &known)) {
         return NULL;
     }
     c = native_call_lock(h, PEER_CALL_FLUSH, 0, seconds);
@@ -201,14 +227,13 @@ PyObject *native_flush(PyObject *self, PyObject *arguments)
         return NULL;
     }
     thread = peer_handle_note_sender(&h->peers->core, c->core.thread);
-    if (is_final) {
-        thread->known_losses = h->peers->core.reported_losses;
-    }
-    known = thread->known_losses;
+    known = MIN(known, h->peers->core.reported_losses);
+    thread->known_losses = known;
     rc = await_blocked_sends(h, &c->core);
     if (rc == WEFT_OK) {
         rc = native_call_run(h, c);
     }
+    h->sender = 0;
     if (rc == PEER_LOSS) {
         return native_call_finish(h, c, rc, list_losses(&h->peers->core.sources, known));
     }

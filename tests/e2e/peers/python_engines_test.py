@@ -75,6 +75,19 @@ class Alike(Shared, Handles):
             sending.result(LIMIT_S)
             self.assertEqual(len(received.result(LIMIT_S)), count + 1)
 
+    def test_flush_reports_a_loss_although_many_other_threads_have_sent_since(self):
+        one, two = self.open_all(self.nodes[:2])
+        one.send_to(2, "unread")
+        for _ in range(1100):
+            thread = threading.Thread(target=one.send_to, args=(2, "unread"))
+            thread.start()
+            thread.join()
+        two.close()
+        with ThreadPoolExecutor(1) as pool:
+            self.assertRaises(weft.LostMessagesError, pool.submit(one.flush).result)
+        self.assertRaises(weft.LostMessagesError, one.flush)
+        one.flush()
+
     def test_blocked_call_serves_the_handles_of_ended_threads_and_tasks(self):
         async def open_in_task():
             peers = (await weft.aio.connect(self.nodes[1].socket)).peers(self.stage(), LIMIT_S)

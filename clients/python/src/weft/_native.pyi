@@ -20,10 +20,10 @@ class Handle:
                 barrier: type[Barrier], kinds: tuple[Optional[str], ...],
                 explain: Callable[[Handle, int, bytes, Optional[_Results]], Exception],
                 note_reader: Callable[[], None], visit_during: Callable[[int, float], float],
-                /) -> Handle:
+                note_sender: Callable[[int], None], /) -> Handle:
         """`kinds` has the names of enum weft_message_kind. A call that fails raises the exception
         that `explain` returns for its result, its reason and the results of its peers. The last
-        two arguments are the methods of extension.py's `_ThreadSibling`."""
+        three arguments are methods of extension.py's `_ThreadSibling` and `_Losses`."""
 
     def list(self, wait: int, timeout: Optional[float], /) -> tuple[int, builtins.list[int]]:
         """Returns the id of the local node, and the ids of the peers."""
@@ -37,7 +37,9 @@ class Handle:
     def send(self, node: int, record: Buffer, timeout: Optional[float], /) -> None: ...
     def fan_out(self, nodes: tuple[int, ...], barrier: Barrier, timeout: Optional[float],
                 /) -> None: ...
-    def flush(self, timeout: Optional[float], is_final: bool, /) -> None: ...
+    def flush(self, timeout: Optional[float], known_losses: int, /) -> None:
+        """Ignores the first `known_losses` losses, as far as any flush has reported them."""
+
     def unflushed(self) -> _Results:
         """Returns the unreported losses, and then the streams that a flush would wait for."""
 

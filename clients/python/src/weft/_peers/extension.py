@@ -7,6 +7,7 @@ import atexit
 import builtins
 import functools
 import os
+import threading
 import time
 import weakref
 from typing import NamedTuple, Optional
@@ -18,6 +19,7 @@ from .._peer_messages import (
     AbsentPeerError,
     Barrier,
     EndOfMessagesError,
+    LostMessagesError,
     Message,
     NodeStoppingError,
     PausedSendersError,
@@ -41,6 +43,7 @@ _UNUSABLE = {-10: CLOSED, -11: INHERITED}
 _MESSAGE_KINDS = None, "record", "barrier", "lost", "reset", "joined", "left"
 _CALL_KINDS = "list", "send", "flush", "receive"
 
+_ALL = (1 << 64) - 1
 _REFUSALS = {_ABSENT: AbsentPeerError, _NODE_DOWN: NodeStoppingError}
 _Results = list[tuple[int, int, bytes]]
 
@@ -114,6 +117,15 @@ class _ThreadSibling(Sibling):
         return self.visit_others(owner, _CALL_KINDS[kind], now + halfway_s, now) - now
 
 
+class _Losses(threading.local):
+    """The number of losses that had been reported when this thread began to send."""
+
+    known = _ALL
+
+    def note_sender(self, reported: int) -> None:
+        self.known = min(self.known, reported)
+
+
 class ExtensionEngine:
     def __init__(self, peers: object, path: str, core: PeerCore, open_timeout: float) -> None:
         """`peers` is the object that the program holds. `core` supplies the stage and options."""
@@ -124,14 +136,14 @@ class ExtensionEngine:
                 raise TimeoutError(f"timed out: {BUSY}")
             time.sleep(PAUSE_S)
         self.is_closed, self._stage = False, core.stage
-        self._sibling = _ThreadSibling(core.stage, self._visit)
+        self._sibling, self._losses = _ThreadSibling(core.stage, self._visit), _Losses()
         try:
             self.messages = self._handle = _native.Handle(
                 os.fsencode(path), core.stage,
                 bool(inbox.aligns) | bool(inbox.watches) << 1 | bool(inbox.paces) << 2,
                 process_number(), Message, Barrier, _MESSAGE_KINDS,
                 functools.partial(_explain, path), self._sibling.note_reader,
-                self._sibling.visit_during)
+                self._sibling.visit_during, self._losses.note_sender)
             self.append = self._handle.append
             left_to_parent.add(self)
             weakref.finalize(peers, self._drop).atexit = False
@@ -170,7 +182,12 @@ class ExtensionEngine:
 
     def flush(self, timeout: Optional[float]) -> None:
         self._note_call()
-        self._handle.flush(timeout, False)
+        try:
+            self._handle.flush(timeout, self._losses.known)
+        except LostMessagesError:
+            self._losses.known = _ALL
+            raise
+        self._losses.known = _ALL
 
     def resume(self, node: int) -> None:
         self._handle.resume(node)
@@ -183,7 +200,7 @@ class ExtensionEngine:
     def finish(self, timeout: Optional[float]) -> None:
         if _Status(*self._handle.status()).is_usable:
             self._note_call()
-            self._handle.flush(timeout, True)
+            self._handle.flush(timeout, _ALL)
 
     def abort(self, error: BaseException) -> None:
         if isinstance(error, SystemExit) and not error.code:
