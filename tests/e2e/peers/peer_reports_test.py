@@ -165,6 +165,7 @@ class Chains(ClusterTest):
 
 class MixedReleases(ClusterTest, Handles):
     release = V0_13
+    missing_resume = "blocking"  # How the older node shows such a peer.
     usual_seconds = 10
     BLOCKER = """
 import sys, weft
@@ -194,10 +195,9 @@ peers.recv()
 
         expected = {"old-blocks": ["waiting", "blocking"], "new-blocks": ["blocking", "waiting"],
                     self.stage(): ["crashed", "crashed"]}
-        # The older node does not know the code with which this library reports a missing resume.
         wait_until("both nodes show all faults", lambda: all(
             shown(node, "state") == {**expected, "snapshot": [state]}
-            for node, state in zip(nodes, ("blocking", "waiting"))))
+            for node, state in zip(nodes, ("blocking", self.missing_resume))))
         sleeper.resume()
         sleeper.send_to(2, b"x")
         self.assertEqual(sleeper.recv().record, b"x")
@@ -207,7 +207,8 @@ peers.recv()
 
 class MixedWithV0_12(MixedReleases):
     release = V0_12
+    missing_resume = "waiting"  # It does not know the code with which this library reports that.
 
 
-class MixedWithV0_11(MixedReleases):
+class MixedWithV0_11(MixedWithV0_12):
     release = V0_11

@@ -65,7 +65,7 @@ class SilentSenders(Shared, Handles):
                     peers.send_to(1, "x")
                 locked.write(1, b"!", 1)
                 locked.{call}
-                input()""")
+                input()""", PYWEFT_ENGINE="pure")  # The extension answers without that lock.
             self.assertEqual(sender.stdout.read(1), b"!")
         receiver.leave()
         seen = [message[:2] for message in receiver]

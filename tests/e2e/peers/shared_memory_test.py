@@ -246,8 +246,9 @@ class WithoutAreas(Busy):
         one, two = map(self.relay, nodes)
         peers = self.open(one)
         self.start_echo(two)
-        wait_until("the offers of four areas and of one page of acknowledgements have failed",
-                   lambda: self.exchange(peers) or len(one.dropped + two.dropped) == 5)
+        pages = 1 + (weft.Peers.engine == "extension")  # The pure engine asks for none.
+        wait_until("the offers of four areas and of the pages of acknowledgements have failed",
+                   lambda: self.exchange(peers) or len(one.dropped + two.dropped) == 4 + pages)
         self.exchange(peers)
         self.assertEqual([areas(node.process.pid) for node in nodes], [0, 0])
 
