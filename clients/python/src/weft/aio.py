@@ -682,6 +682,8 @@ class _RecordLists(AsyncIterator[list[bytes]]):
 class Peers:
     """The asyncio version of [`weft.Peers`](#weftpeers). The tasks of one loop may share it."""
 
+    engine = "pure"
+
     def __init__(self, path: str, core: PeerCore, timeout: Optional[float],
                  open_timeout: float) -> None:
         self.timeout = timeout
