@@ -8,7 +8,6 @@
 #include "node/monitor/pipeline/peer_incidents.h"
 
 enum {
-    SLOW_PERCENT = 50,
     REPORT_DELAY_MS = 1000, /* A wait is about this old when it is first reported. */
     CHAIN_MAX = 16, /* A longer chain of waits counts as a cycle. */
 };
@@ -95,7 +94,7 @@ static void share_real_work(const struct pipeline_view *view, const struct pipel
     for (size_t i = 0; i < stage->peers_count; i++) {
         const struct pipeline_peer *peer = &stage->peers[i];
 
-        if (MAX(peer->awaited_percent, peer->waiting_percent) >= SLOW_PERCENT ||
+        if (MAX(peer->awaited_percent, peer->waiting_percent) >= PIPELINE_SLOW_PERCENT ||
                 peer->held_ms >= PIPELINE_LONG_WAIT_MS) {
             share_progress(view, peer);
         }
@@ -304,7 +303,7 @@ static bool is_waiting(const struct pipeline_peer *peer)
             peer->wait == SHUFFLE_PEER_WAIT_ALIGNED ||
             (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->progress.awaited == peer->node);
 
-    if (peer->waiting_percent >= SLOW_PERCENT) {
+    if (peer->waiting_percent >= PIPELINE_SLOW_PERCENT) {
         return true;
     }
     if (peer->waits_in != NULL && peer->quiet_ms >= PIPELINE_LONG_WAIT_MS) {
@@ -337,7 +336,7 @@ static enum pipeline_peer_state state_of(
     if (is_waiting(peer)) {
         return PEER_WAITING;
     }
-    if (peer->awaited_percent >= SLOW_PERCENT) {
+    if (peer->awaited_percent >= PIPELINE_SLOW_PERCENT) {
         return PEER_SLOW;
     }
     if (!peer->is_attached) {
@@ -385,7 +384,7 @@ static const struct pipeline_peer *find_failure(const struct pipeline_stage *sta
     return looping != NULL ? looping : open;
 }
 
-/* Names the peer that has been unresponsive for longest, or else a slow one. */
+/* Names the peer that has been unresponsive for longest, or else a slow one that is awaited. */
 static struct pipeline_verdict judge_readers(const struct pipeline_stage *stage)
 {
     struct pipeline_verdict verdict = {.named = NULL};
@@ -396,8 +395,8 @@ static struct pipeline_verdict judge_readers(const struct pipeline_stage *stage)
 
         if (peer->state == PEER_UNRESPONSIVE && stuck_ms >= verdict.stuck_ms) {
             verdict = (struct pipeline_verdict){.named = peer, .stuck = peer, .stuck_ms = stuck_ms};
-        } else if (peer->state == PEER_SLOW && verdict.named == NULL &&
-                   stage->congestion[0] == '\0') {
+        } else if (peer->state == PEER_SLOW && peer->awaited_percent >= PIPELINE_SLOW_PERCENT &&
+                   verdict.named == NULL && stage->congestion[0] == '\0') {
             verdict.named = peer;
         }
     }

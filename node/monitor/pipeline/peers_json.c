@@ -314,7 +314,7 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
         (void)error_set(note, 0, SHUFFLE_OTHER_HANDLE_TEXT);
     } else if (peer->state == PEER_UNRESPONSIVE ||
-               (peer->state == PEER_SLOW && peer->silent_ms >= PIPELINE_LONG_WAIT_MS)) {
+               (peer->state == PEER_SLOW && peer->awaited_percent < PIPELINE_SLOW_PERCENT)) {
         (void)error_set(
                 note, 0, "has not read its messages for %s", format_ms(peer->silent_ms, time));
     } else if (peer->state == PEER_BLOCKING && shuffle_peer_owes_resume(peer->wait)) {

@@ -31,6 +31,7 @@ enum {
     PIPELINE_CAUSE_BYTES = 2048,
     PIPELINE_COMMIT_WAIT_MS = 2000, /* Such a wait is a fault for a commit or a job. */
     PIPELINE_LONG_WAIT_MS = 5000, /* A wait of this length is a fault, whatever its reason. */
+    PIPELINE_SLOW_PERCENT = 50, /* A peer that is awaited for this share of the time is slow. */
 };
 
 /* How much is known about the node of a sink. */
