@@ -498,7 +498,7 @@ class AlertsOfCrashes(Alerts):
         self.start_process([sys.executable, "-c", code], {"WEFT_NODE_SOCKET": nodes[0].socket})
         wait_until("the stage is failing", lambda: all(
             'state="failing"} 1' in ask(node, "GET", "/metrics").text for node in nodes))
-        recording = self.record(nodes, minute=0.5)
+        recording = self.record(nodes, minute=0.5, ignored=())
         recording.expect(6, "WeftStageFailing")
         nodes[1].json("forget", "stage", "job")
         wait_until("the stage is not failing", lambda: not any(
