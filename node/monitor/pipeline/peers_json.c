@@ -313,8 +313,7 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     }
     if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
         (void)error_set(note, 0, SHUFFLE_OTHER_HANDLE_TEXT);
-    } else if (peer->state == PEER_UNRESPONSIVE ||
-               (peer->state == PEER_SLOW && peer->awaited_percent < PIPELINE_SLOW_PERCENT)) {
+    } else if (peer->state == PEER_UNRESPONSIVE) {
         (void)error_set(
                 note, 0, "has not read its messages for %s", format_ms(peer->silent_ms, time));
     } else if (peer->state == PEER_BLOCKING && shuffle_peer_owes_resume(peer->wait)) {
@@ -328,7 +327,7 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
         (void)error_set(note, 0, "has been waiting for %s until the stage has %s peers",
                 format_ms(peer->progress.wait_ms, time),
                 format_count(peer->progress.awaited, count));
-    } else if (peer->state == PEER_SLOW) {
+    } else if (peer->state == PEER_SLOW && peer->awaited_percent >= PIPELINE_SLOW_PERCENT) {
         (void)error_set(note, 0, "is slow, and a peer waits for it %" PRIu64 "%% of the time",
                 peer->awaited_percent);
     } else if (peer->crashes > 0) {
