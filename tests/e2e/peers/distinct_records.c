@@ -17,7 +17,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <weft.h>
+
+#include "clients/c/weft.h"
 
 enum {
     PEERS_MAX = 8,

@@ -23,7 +23,7 @@ class Peers(ClusterTest):
         super().setUp()
         # The linker's flag lets LD_LIBRARY_PATH override the path of the new library.
         self.program = compile_sources(
-            self.path("peer"), SOURCE, "-O2", "-pthread", "-Wl,--enable-new-dtags")
+            self.path("peer"), SOURCE, "-I", ROOT, "-O2", "-pthread", "-Wl,--enable-new-dtags")
 
     def start(self, node, *arguments, **env):
         return self.start_process(

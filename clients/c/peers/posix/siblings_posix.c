@@ -7,6 +7,10 @@
 #include "api/client_posix.h"
 #include "base/list.h"
 
+enum {
+    SHORT_FLUSH_MS = 1000,
+};
+
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): handles share no owner. */
 static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct sibling *list;
@@ -81,15 +85,17 @@ void siblings_remove(struct sibling *s)
 }
 
 /* True if the thread of `call` should serve `other` while it is blocked on `s`. A handle of the
- * same stage is a separate peer, whose back-pressure on `s` must remain. Only a flush serves it,
- * because a flush waits until that very peer has received the messages. */
+ * same stage is a separate peer, whose back-pressure on `s` must remain. Only a flush by that
+ * handle's own thread serves it, because that would otherwise wait for ever. A flush with a short
+ * timeout is a way to ask whether the peer has read, and serves nothing. */
 static bool must_visit(
         const struct sibling *s, const struct sibling *other, const struct peer_call *call)
 {
-    bool is_own = other->owner == call->thread || (!other->is_read && other->owner == s->opener);
-
-    return other != s && is_own &&
-           (call->kind == PEER_CALL_FLUSH || strcmp(s->stage, other->stage) != 0);
+    if (strcmp(s->stage, other->stage) != 0) {
+        return other->owner == call->thread || (!other->is_read && other->owner == s->opener);
+    }
+    return other != s && other->owner == call->thread && call->kind == PEER_CALL_FLUSH &&
+           (call->timeout_ms < 0 || call->timeout_ms > SHORT_FLUSH_MS);
 }
 
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,

@@ -9,6 +9,7 @@ import weakref
 from typing import Any, Callable, NamedTuple
 
 VISIT_S = 0.1
+SHORT_FLUSH_S = 1.0  # A flush with such a timeout serves no handle of its own stage.
 
 
 class Owner:
@@ -77,10 +78,12 @@ class Sibling:
         if now < owner.visit_at:
             return owner.visit_at
         owner.visit_at, next_at = now + VISIT_S, math.inf
+        is_long_flush = kind == "flush" and halfway_at - now > SHORT_FLUSH_S / 2
         for other, visit in _visits.copy().items():
-            is_own = other.owner is owner or (not other.is_read and other.owner is self.opener)
             is_other_stage = other.stage != self.stage
-            if other is self or not (is_other_stage or kind == "flush"):
+            is_own = other.owner is owner or (
+                is_other_stage and not other.is_read and other.owner is self.opener)
+            if other is self or not (is_other_stage or is_long_flush):
                 continue
             # Also serve handles whose owner has ended. That is common, because asyncio.wait_for()
             # and gather() run each call in a short-lived task.
