@@ -63,7 +63,9 @@ class Forget(VotersTest):
         for args in (("1",), ("2",), ("2", "--force")):
             self.assert_refused(node, args, NO, f"node {args[0]} is running")
         self.assertEqual(self.forget(node, "7", str(2**64 - 1), "--force"), (
-            DONE, f"nodes 7, {2**64 - 1} were not voters\nvoters: 1, 2, 3\n", ""))
+            DONE, f"this node does not know nodes 7, {2**64 - 1}; weft members lists the known "
+            "nodes\n"
+            f"nodes 7, {2**64 - 1} were not voters\nvoters: 1, 2, 3\n", ""))
         self.assert_refused(self.cluster.node(4).start(), ("7",), NO, "has no node.data_dir")
 
     def wait_until_reported_dead(self, nodes, *ids):
@@ -87,7 +89,8 @@ class Forget(VotersTest):
                 self.wait_until_reported_dead(nodes[:2])
             nodes[2].start()
             agree(nodes, (1, 2, 3))
-        self.assertEqual(self.forget(nodes[0], "7"), (DONE, "forgot node 7\n", ""))
+        self.assertEqual(self.forget(nodes[0], "7"), (
+            DONE, "this node does not know node 7; weft members lists the known nodes\n", ""))
 
     def test_only_a_possible_voter_needs_a_data_directory_and_a_majority(self):
         nodes = [self.start_node(i, **served(self.cluster), **{"checkpoint.expect": 5})
