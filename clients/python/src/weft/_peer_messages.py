@@ -150,7 +150,7 @@ def to_barrier(*numbers: SupportsIndex) -> Barrier:
 
 
 def encode_barrier(*numbers: SupportsIndex) -> bytes:
-    return _BARRIER + _NUMBERS.pack(*map(to_u64, Barrier._fields, numbers))
+    return _BARRIER + _NUMBERS.pack(*to_barrier(*numbers))
 
 
 def decode(records: list[bytes], sender: int, has_envelopes: bool) -> tuple[list[Message], int]:

@@ -31,7 +31,7 @@ from .._peer_messages import (
 from .._protocol import SendTimeoutError, StreamError, WeftError
 from .._protocol.wire import RECORD_BYTES
 from .._streams.blocking import deadline_of
-from .._streams.link import connect, left_to_parent
+from .._streams.link import is_accepting, left_to_parent
 from .._streams.steps import PAUSE_S
 from .protocol import PeerCore, process_number
 from .siblings import Sibling, Visit, owner_for_thread
@@ -43,7 +43,7 @@ _UNUSABLE = {-10: CLOSED, -11: INHERITED}
 _MESSAGE_KINDS = None, "record", "barrier", "lost", "reset", "joined", "left"
 _CALL_KINDS = "list", "send", "flush", "receive"
 
-_ALL = (1 << 64) - 1
+_EVERY_LOSS = (1 << 64) - 1  # A thread that has sent nothing need not hear of any earlier loss.
 _REFUSALS = {_ABSENT: AbsentPeerError, _NODE_DOWN: NodeStoppingError}
 _Results = list[tuple[int, int, bytes]]
 
@@ -54,14 +54,6 @@ class _Status(NamedTuple):
     is_node_stopping: bool = False
     failure: bytes = b""
     records: int = 0
-
-
-def _is_accepting(path: str) -> bool:
-    """Raises the usual errors if no node answers. Returns False if it is too busy to accept."""
-    link = connect(path, bytearray())
-    if link is not None:
-        link.close()
-    return link is not None
 
 
 def _reasons(results: _Results, have_failed: bool) -> dict[int, str]:
@@ -101,7 +93,7 @@ def _explain(path: str, handle: _native.Handle, code: int, reason: bytes,
     if status.failure:
         return StreamError(status.failure.decode(errors="replace"), status.records)
     if code == _NODE_DOWN and not status.is_node_stopping:
-        _is_accepting(path)
+        is_accepting(path)
     return _explain_sends(code, text, results)
 
 
@@ -120,7 +112,7 @@ class _ThreadSibling(Sibling):
 class _Losses(threading.local):
     """The number of losses that had been reported when this thread began to send."""
 
-    known = _ALL
+    known = _EVERY_LOSS
 
     def note_sender(self, reported: int) -> None:
         self.known = min(self.known, reported)
@@ -131,7 +123,7 @@ class ExtensionEngine:
         """`peers` is the object that the program holds. `core` supplies the stage and options."""
         check_has_epoll()
         deadline, inbox = deadline_of(open_timeout), core.inbox
-        while not _is_accepting(path):
+        while not is_accepting(path):
             if time.monotonic() >= deadline:
                 raise TimeoutError(f"timed out: {BUSY}")
             time.sleep(PAUSE_S)
@@ -185,9 +177,9 @@ class ExtensionEngine:
         try:
             self._handle.flush(timeout, self._losses.known)
         except LostMessagesError:
-            self._losses.known = _ALL
+            self._losses.known = _EVERY_LOSS
             raise
-        self._losses.known = _ALL
+        self._losses.known = _EVERY_LOSS
 
     def resume(self, node: int) -> None:
         self._handle.resume(node)
@@ -200,7 +192,7 @@ class ExtensionEngine:
     def finish(self, timeout: Optional[float]) -> None:
         if _Status(*self._handle.status()).is_usable:
             self._note_call()
-            self._handle.flush(timeout, _ALL)
+            self._handle.flush(timeout, _EVERY_LOSS)
 
     def abort(self, error: BaseException) -> None:
         if isinstance(error, SystemExit) and not error.code:

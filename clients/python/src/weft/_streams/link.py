@@ -60,13 +60,19 @@ def _tmp_directory() -> str:
     return f"/tmp/weft-{os.geteuid()}"
 
 
-def _is_listening(path: str) -> bool:
-    try:
-        link = connect(path, bytearray())
-    except WeftError:
-        return False
+def is_accepting(path: str) -> bool:
+    """Raises the usual errors if no node answers. Returns False if it is too busy to accept."""
+    link = connect(path, bytearray())
     if link is not None:
         link.close()
+    return link is not None
+
+
+def _is_listening(path: str) -> bool:
+    try:
+        is_accepting(path)
+    except WeftError:
+        return False
     return True
 
 
