@@ -56,7 +56,8 @@ struct client {
  * moment, so the caller should try again. */
 int client_connect(struct client *c, const char *path, struct error *err);
 
-/* Like client_connect, but the message also says how to start a node. Commands have their own. */
+/* Like client_connect, but the message also says how to start a node. It is meant for the library,
+ * because the commands add their own advice. */
 int client_connect_or_advise(struct client *c, const char *path, struct error *err);
 
 /* Initializes the client with a connected socket, which it then owns. */

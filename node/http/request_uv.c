@@ -292,7 +292,8 @@ struct flag {
     bool is_invalid;
 };
 
-/* Unlike a lookup, this sees a parameter without a value, and one that contradicts itself. */
+/* This callback is used to scan all parameters, because a lookup by name would miss a parameter
+ * that has no value, and one that is repeated with different values. */
 static enum MHD_Result note_flag(
         void *context, enum MHD_ValueKind kind, const char *name, const char *value)
 {

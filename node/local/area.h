@@ -55,8 +55,9 @@ struct area {
     uint64_t used_ms; /* When the connection last carried a large frame. */
     size_t missed_bytes; /* The recent traffic for which the area was absent or too small. */
 
-    /* The frames that blocks refer to, or did: those of a source that may have to be resent, or
-     * those of a sink that have not been delivered. The size of an unused entry is 0. */
+    /* Each entry describes a frame in the area for which a block was created. A source's frame is
+     * kept while it may have to be resent, and a sink's frame until it has been delivered. The size
+     * of an unused entry is 0. */
     struct block_alias aliases[AREA_ALIASES_MAX];
     size_t alias_bytes;
 

@@ -21,7 +21,7 @@ enum peer_failure {
 #define PEER_NO_MEMORY_TEXT "out of memory"
 
 enum {
-    PEER_IO_POLL_MAX = 64, /* The most connections that one poll reports. */
+    PEER_IO_POLL_MAX = 64, /* The maximum number of ready connections that one poll returns. */
 };
 
 enum peer_io_event {

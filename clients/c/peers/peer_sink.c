@@ -356,8 +356,8 @@ static void on_shared(struct peer_sink *sink, struct bytes payload)
     on_data(sink, peer_chunks_wrap(&sink->area, data, size));
 }
 
-/* The node offers the page before any DATA, so its descriptor cannot be taken for that of an area.
- * If the page cannot be mapped, the sink keeps sending GRANT. */
+/* The node sends the page's descriptor before any DATA, so the sink cannot confuse it with the
+ * descriptor of an area. If the page cannot be mapped, the sink keeps sending GRANT. */
 static void on_area(struct peer_sink *sink, struct bytes payload)
 {
     const struct peer_io *io = &sink->socket.all->io;

@@ -79,8 +79,8 @@ struct peer_sources {
     uint64_t written_bytes;
     uint64_t polled_ms; /* The last time that all sources were checked for input. */
     uint64_t changes; /* Increases whenever a blocked call should try again. */
-    /* How often a message has woken a receive of any handle in this process. A reply may arrive in
-     * another stage than that of its request. */
+    /* How often a message has woken a receive in this process. All handles are counted, because a
+     * program may send a request on one handle and receive the reply on another. */
     uint64_t process_wakeups;
     bool is_receiver_sending; /* The latest send came from the thread that received last. */
     bool ignores_pace; /* Pacing limits are ignored until the program's next receive. */

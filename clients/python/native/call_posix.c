@@ -75,8 +75,9 @@ struct native_call *native_call_lock(
     return c;
 }
 
-/* Python's registry decides which handles to serve, because it also knows those of asyncio, and
- * which threads have ended. Returns without the lock, and false if an exception is set. */
+/* The registry in siblings.py decides which handles to serve, because only it knows about asyncio
+ * handles and about threads that have ended. This function returns with the lock released, and
+ * returns false if an exception is set. */
 static bool visit_siblings(struct native_handle *h, struct native_call *c, uint64_t now_ms)
 {
     const struct peer_call *core = &c->core;

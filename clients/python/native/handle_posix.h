@@ -1,5 +1,6 @@
-/* The extension weft._native puts the C library's peers behind weft/_peers/extension.py, which
- * checks unusual arguments and chooses the exceptions. _native.pyi documents its interface.
+/* The extension weft._native exposes the C library's peer handles to Python. Its only caller is
+ * weft/_peers/extension.py, which validates unusual arguments and turns results into exceptions.
+ * _native.pyi documents the interface.
  *
  * Two rules keep the handle's lock and the GIL from deadlocking, and make signals harmless:
  *

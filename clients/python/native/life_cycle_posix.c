@@ -40,8 +40,9 @@ PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keyword
     return (PyObject *)h;
 }
 
-/* This does not close the handle. extension.py closes one that the program has dropped. A handle
- * that is still open when Python exits must not look as if it had been closed on purpose. */
+/* Freeing the object does not close the handle, because a handle that is still open when Python
+ * exits must not look as if it had been closed on purpose. If the program drops an open handle
+ * while it is running, extension.py closes it. */
 void native_free(PyObject *self)
 {
     struct native_handle *h = (struct native_handle *)self;

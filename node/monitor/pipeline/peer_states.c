@@ -384,7 +384,8 @@ static const struct pipeline_peer *find_failure(const struct pipeline_stage *sta
     return looping != NULL ? looping : open;
 }
 
-/* Names the peer that has been unresponsive for longest, or else a slow one that is awaited. */
+/* The verdict names the peer that has been unresponsive for the longest time. If all peers respond,
+ * it names a slow peer for which a sender is waiting. */
 static struct pipeline_verdict judge_readers(const struct pipeline_stage *stage)
 {
     struct pipeline_verdict verdict = {.named = NULL};

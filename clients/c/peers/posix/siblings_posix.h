@@ -45,9 +45,10 @@ static inline void siblings_note_call(struct sibling *s, uintptr_t thread, bool 
     }
 }
 
-/* Calls `visit` for this thread's other handles, at most once per PEER_VISIT_MS. Only a flush
- * visits those of the same stage. Returns when the next visit is due, or UINT64_MAX if none is
- * needed. The caller holds the lock of `s`, so `visit` must use trylock on the other handle. */
+/* Calls `visit` for this thread's other handles, at most once per PEER_VISIT_MS. Handles in the
+ * same stage as `s` are skipped, unless the call is a flush with a long timeout. Returns when the
+ * next visit is due, or UINT64_MAX if none is needed. The caller holds the lock of `s`, so `visit`
+ * must use trylock on the other handle. */
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
         void (*visit)(struct weft_peers *other, const struct peer_call *call, bool is_same_stage));
 

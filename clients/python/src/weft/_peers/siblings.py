@@ -71,8 +71,9 @@ class Sibling:
             self.owner = owner
 
     def visit_others(self, owner: Owner, kind: str, halfway_at: float, now: float) -> float:
-        """Serves the sockets of the owner's other handles. Only a flush serves those of the same
-        stage. Returns when the blocked call should wake up to serve them again."""
+        """Serves the sockets of the owner's other handles. Handles in the same stage are skipped,
+        unless the call is a flush with a long timeout. Returns when the blocked call should wake
+        up to serve them again."""
         if len(_visits) < 2:
             return math.inf
         if now < owner.visit_at:
