@@ -21,9 +21,10 @@ enum {
     READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
     IDLE_MS = 2, /* A record is written at once if its stream has been idle for this long. */
-    /* The longest burst of requests that is written record by record. Without a receiving thread,
+    /* The longest burst of requests that is written without a delay. Without a receiving thread,
      * the limit is 1, because the program's next receive writes the whole burst at once. */
     BURST_RECORDS_MAX = 16,
+    STEADY_REPEATS = 8, /* A burst's length is steady once it has repeated this often. */
     /* A source that has been unused for this long stops waiting for an absent peer. */
     UNUSED_MS = 5000,
     /* How long an unused source remembers that its peer is absent. */
@@ -350,24 +351,37 @@ static size_t envelope_bytes(enum shuffle_envelope_kind kind, struct bytes conte
     return SHUFFLE_ENVELOPE_HEAD_BYTES;
 }
 
+static void begin_burst(struct peer_burst *burst, uint64_t prompts, uint64_t first_record)
+{
+    uint64_t length = first_record - burst->first_record;
+
+    burst->repeats = length == burst->expected_records ? burst->repeats + 1 : 0;
+    burst->prompts = prompts;
+    burst->first_record = first_record;
+    burst->expected_records = length;
+}
+
 /* Returns true if the record that was just packed is probably a request or a reply, which somebody
  * awaits. A *burst* is what the program sends to one peer between two messages that it receives. If
- * the previous burst was short, this one is expected to be as long, and is not buffered. */
+ * the previous burst was short, this one is expected to be as long. While the lengths vary, any
+ * record may be the last one, and is written. Once they are steady, only the last one is. */
 static bool is_awaited(const struct peer_sources *pool, struct peer_source *s)
 {
     uint64_t prompts = pool->inbox->taken_records + pool->process_wakeups;
-    uint64_t earlier_records = s->packer.records - 1;
+    uint64_t length;
 
     if (s->burst.prompts != prompts) {
-        s->burst = (struct peer_burst){.prompts = prompts,
-                .first_record = earlier_records,
-                .expected_records = earlier_records - s->burst.first_record};
+        begin_burst(&s->burst, prompts, s->packer.records - 1);
     }
-    if (s->burst.expected_records > (pool->is_receiver_sending ? 1 : BURST_RECORDS_MAX)) {
+    if (s->burst.expected_records > (pool->is_receiver_sending ? 1 : BURST_RECORDS_MAX) ||
+            pool->inbox->queued_frames > 0) {
         return false;
     }
-    return earlier_records - s->burst.first_record < s->burst.expected_records &&
-           pool->inbox->queued_frames == 0;
+    length = s->packer.records - s->burst.first_record;
+    if (s->burst.repeats >= STEADY_REPEATS) {
+        return length == s->burst.expected_records;
+    }
+    return length <= s->burst.expected_records;
 }
 
 /* Begins a new frame with the message. Returns false if there is no memory. */

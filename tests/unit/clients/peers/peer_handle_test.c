@@ -379,3 +379,18 @@ TEST(short_bursts_are_written_at_once_and_long_ones_are_buffered)
         fake_node_close(&node, &h);
     }
 }
+
+TEST(bursts_of_a_steady_length_are_written_as_one_frame)
+{
+    attach(0);
+    start_stream(2);
+    for (int i = 0; i < 12; i++) {
+        (void)request(2, 3);
+    }
+    assert_int_equal(request(2, 3), 1);
+
+    /* One shorter burst waits for the timer, and the following ones are written at once again. */
+    assert_int_equal(request(2, 2), 0);
+    assert_int_equal(request(2, 2), 2);
+    fake_node_close(&node, &h);
+}
