@@ -5,7 +5,8 @@
 
 PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
 {
-    PyObject *objects[7];
+    PyObject *message_type, *barrier_type, *kinds;
+    PyObject *explain, *note_reader, *visit_during, *note_sender;
     const char *path;
     const char *stage;
     unsigned options;
@@ -14,21 +15,21 @@ PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keyword
 
     (void)keywords;
     if (!PyArg_ParseTuple(arguments, "ysIKO!O!O!OOOO", &path, &stage, &options, &process,
-                &PyType_Type, &objects[0], &PyType_Type, &objects[1], &PyTuple_Type, &objects[2],
-                &objects[3], &objects[4], &objects[5], &objects[6])) {
+                &PyType_Type, &message_type, &PyType_Type, &barrier_type, &PyTuple_Type, &kinds,
+                &explain, &note_reader, &visit_during, &note_sender)) {
         return NULL;
     }
     h = (struct native_handle *)PyType_GenericAlloc(type, 0);
     if (h == NULL) {
         return NULL;
     }
-    h->message_type = Py_NewRef(objects[0]);
-    h->barrier_type = Py_NewRef(objects[1]);
-    h->kinds = Py_NewRef(objects[2]);
-    h->explain = Py_NewRef(objects[3]);
-    h->note_reader = Py_NewRef(objects[4]);
-    h->visit_during = Py_NewRef(objects[5]);
-    h->note_sender = Py_NewRef(objects[6]);
+    h->message_type = Py_NewRef(message_type);
+    h->barrier_type = Py_NewRef(barrier_type);
+    h->kinds = Py_NewRef(kinds);
+    h->explain = Py_NewRef(explain);
+    h->note_reader = Py_NewRef(note_reader);
+    h->visit_during = Py_NewRef(visit_during);
+    h->note_sender = Py_NewRef(note_sender);
     h->peers = weft_peers_open_with(path, stage, options);
     if (native_lock(h) != WEFT_OK) {
         Py_DECREF((PyObject *)h);
