@@ -14,13 +14,23 @@ enum {
     REMEMBERED_MS = 7 * 24 * 3600 * 1000,
 };
 
-static void drop(struct node *n, uint64_t id)
+/* Returns the member's index among the remembered ones, or their count if it is not among them. */
+static size_t find_gone(const struct node *n, uint64_t id)
 {
     for (size_t i = 0; i < n->gone.count; i++) {
         if (n->gone.members[i].id == id) {
-            array_remove(n->gone.members, &n->gone.count, i, 1, sizeof(*n->gone.members));
-            return;
+            return i;
         }
+    }
+    return n->gone.count;
+}
+
+static void drop(struct node *n, uint64_t id)
+{
+    size_t i = find_gone(n, id);
+
+    if (i < n->gone.count) {
+        array_remove(n->gone.members, &n->gone.count, i, 1, sizeof(*n->gone.members));
     }
 }
 
@@ -278,25 +288,16 @@ const struct node_gone *node_next_gone(const struct node *n, size_t *next)
 
 bool node_remembers_member(const struct node *n, uint64_t id)
 {
-    for (size_t i = 0; i < n->gone.count; i++) {
-        if (n->gone.members[i].id == id) {
-            return true;
-        }
-    }
-    return node_member(n, id) != NULL;
+    return find_gone(n, id) < n->gone.count || node_member(n, id) != NULL;
 }
 
 bool node_is_known_diskless(const struct node *n, uint64_t id)
 {
     const struct gossip_member *m = node_member(n, id);
+    size_t i = find_gone(n, id);
 
     if (m != NULL && node_member_value(m, NODE_STATE_KEY).size > 0) {
         return node_member_value(m, NODE_EPOCHS_KEY).size == 0;
     }
-    for (size_t i = 0; i < n->gone.count; i++) {
-        if (n->gone.members[i].id == id) {
-            return n->gone.members[i].cluster_size != SIZE_MAX;
-        }
-    }
-    return false;
+    return i < n->gone.count && n->gone.members[i].cluster_size != SIZE_MAX;
 }
