@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "job.h"
+#include "migration.h"
 #include "util.h"
 
 #define USAGE "usage: auctions [--rate ROWS_PER_SECOND] [--copies N] [--follow] INPUT_DIR STORE_DIR"
@@ -96,6 +97,7 @@ int main(int argc, char **argv)
         store_create_job(&job.store, input);
     }
     store_join_job(&job.store, input);
+    migration_run(&job.store, input);
     state_check_input(&job.state, &job.store);
 
     /* A copy with the wrong store gets another stage, so it cannot stall this job. */

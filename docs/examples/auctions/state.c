@@ -1,7 +1,6 @@
 /* A part contains the position of each of its copy's partitions, and then the size, the rows and
  * the horizon of each table. A checksum follows each of these blocks. Numbers have the machine's
- * byte order, which all copies must therefore share. Format 1 has no horizons, and only the first
- * two fields of a position. */
+ * byte order, which all copies must therefore share. */
 #define _GNU_SOURCE
 #include "state.h"
 
@@ -11,24 +10,6 @@
 #include <unistd.h>
 
 #include "util.h"
-
-static void write_block(FILE *file, const void *data, size_t size)
-{
-    uint64_t checksum = hash_bytes(1, data, size);
-
-    if (size > 0) {
-        fwrite(data, 1, size, file);
-    }
-    fwrite(&checksum, sizeof(checksum), 1, file);
-}
-
-static bool read_block(FILE *file, void *data, size_t size)
-{
-    uint64_t checksum;
-
-    return fread(data, 1, size, file) == size && fread(&checksum, sizeof(checksum), 1, file) == 1 &&
-           checksum == hash_bytes(1, data, size);
-}
 
 static void write_table(FILE *file, struct table *table)
 {
@@ -40,7 +21,7 @@ static void write_table(FILE *file, struct table *table)
     write_block(file, &table->horizon, sizeof(table->horizon));
 }
 
-static bool read_table(FILE *file, uint64_t format, struct table *table, const struct group *group)
+static bool read_table(FILE *file, struct table *table, const struct group *group)
 {
     size_t rank = group_rank(group);
     uint64_t count, horizon = 0;
@@ -50,7 +31,7 @@ static bool read_table(FILE *file, uint64_t format, struct table *table, const s
     }
     char *rows = resize(NULL, count, query_info.row_size);
     bool is_intact = read_block(file, rows, count * query_info.row_size) &&
-                     (format == 1 || read_block(file, &horizon, sizeof(horizon)));
+                     read_block(file, &horizon, sizeof(horizon));
 
     /* The parts normally have the same horizon. If they differ, the lowest hides no part's rows. */
     table->horizon = table->count == 0 ? horizon : MIN(table->horizon, horizon);
@@ -105,15 +86,13 @@ bool state_save(struct state *state, const struct store *store, struct snapshot 
 static bool read_part(FILE *file, struct state *state, struct snapshot head, size_t rank,
         const struct group *group)
 {
-    size_t size = head.format == 1 ? offsetof(struct position, checksum) : sizeof(struct position);
-
     for (size_t i = rank; i < state->input.count; i += head.parts) {
-        if (!read_block(file, &state->input.partitions[i].start, size)) {
+        if (!read_block(file, &state->input.partitions[i].start, sizeof(struct position))) {
             return false;
         }
     }
     for (size_t i = 0; group != NULL && i < QUERY_TABLES; i++) {
-        if (!read_table(file, head.format, &state->tables[i], group)) {
+        if (!read_table(file, &state->tables[i], group)) {
             return false;
         }
     }

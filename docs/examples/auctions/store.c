@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -15,7 +14,6 @@
 #include "query.h"
 #include "util.h"
 
-#define LISTINGS_MAX 100
 #define ABANDONED_MAX 2 /* In a network split, so many snapshots may still be in progress. */
 
 /* A file in the directory `parts` that belongs to this job. */
@@ -30,17 +28,6 @@ struct listing {
     size_t count;
 };
 
-static struct name format_name(const char *format, ...)
-{
-    struct name name;
-    va_list arguments;
-
-    va_start(arguments, format);
-    vsnprintf(name.text, sizeof(name.text), format, arguments);
-    va_end(arguments);
-    return name;
-}
-
 static struct name head_name(const struct store *store, struct snapshot head)
 {
     return format_name("head-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64
@@ -49,23 +36,13 @@ static struct name head_name(const struct store *store, struct snapshot head)
             head.attempt, head.parts, head.watermark);
 }
 
-static bool scan_field(const char **text, uint64_t *number)
-{
-    return scan_text(text, "-") && scan_number(text, number);
-}
-
-/* The name of a head ends with the same four fields in both formats. */
-static bool parse_last_fields(const char *text, struct snapshot *head)
-{
-    return scan_field(&text, &head->number) && scan_field(&text, &head->attempt) &&
-           scan_field(&text, &head->parts) && scan_field(&text, &head->watermark) && *text == '\0';
-}
-
 static bool parse_head_name(const char *name, uint64_t *job_id, struct snapshot *head)
 {
     return scan_text(&name, "head") && scan_field(&name, job_id) &&
            scan_field(&name, &head->format) && scan_field(&name, &head->sweep_id) &&
-           scan_field(&name, &head->seal) && parse_last_fields(name, head);
+           scan_field(&name, &head->seal) && scan_field(&name, &head->number) &&
+           scan_field(&name, &head->attempt) && scan_field(&name, &head->parts) &&
+           scan_field(&name, &head->watermark) && *name == '\0';
 }
 
 static struct name part_prefix(const struct store *store)
@@ -76,9 +53,8 @@ static struct name part_prefix(const struct store *store)
 struct name store_part_name(
         const struct store *store, struct snapshot snapshot, size_t rank, const char *suffix)
 {
-    return format_name("parts/%s%" PRIu64 "-%" PRIu64 "-%zu.%s",
-            snapshot.format == 1 ? "" : part_prefix(store).text, snapshot.number, snapshot.attempt,
-            rank, suffix);
+    return format_name("parts/%s%" PRIu64 "-%" PRIu64 "-%zu.%s", part_prefix(store).text,
+            snapshot.number, snapshot.attempt, rank, suffix);
 }
 
 /* Returns whether a system call has succeeded. Other copies may rename or delete a file at any
@@ -101,9 +77,10 @@ static bool move(const struct store *store, struct name from, struct name to)
     return was_found(store, to.text, renameat(store->fd, from.text, store->fd, to.text));
 }
 
-static bool move_head(const struct store *store, struct name from, struct name to)
+bool store_move_head(const struct store *store, struct name from, struct snapshot to)
 {
-    return move(store, format_name("job/%s", from.text), format_name("job/%s", to.text));
+    return move(store, format_name("job/%s", from.text),
+            format_name("job/%s", head_name(store, to).text));
 }
 
 static void make_directory(const struct store *store, const char *name)
@@ -113,8 +90,7 @@ static void make_directory(const struct store *store, const char *name)
     }
 }
 
-/* Returns the number of entries, which are sorted by name. The caller frees each, and the array. */
-static int list_directory(const struct store *store, const char *name, struct dirent ***entries)
+int store_list_directory(const struct store *store, const char *name, struct dirent ***entries)
 {
     int count = scandirat(store->fd, name, entries, NULL, alphasort);
 
@@ -233,7 +209,7 @@ void store_require_seal(const struct store *store, uint64_t seal, const struct i
 static int find_heads(const struct store *store, uint64_t *job_id, struct snapshot *head)
 {
     struct dirent **entries;
-    int count = list_directory(store, "job", &entries);
+    int count = store_list_directory(store, "job", &entries);
     int heads = 0;
 
     for (int i = 0; i < count; i++) {
@@ -249,25 +225,6 @@ static int find_heads(const struct store *store, uint64_t *job_id, struct snapsh
     }
     free(entries);
     return heads;
-}
-
-/* Renames a head of format 1. That fails if old copies have committed since the listing. */
-static void convert_old_head(const struct store *store)
-{
-    struct dirent **entries;
-    int count = list_directory(store, "job", &entries);
-
-    for (int i = 0; i < count; i++) {
-        struct snapshot head = {.format = 1, .seal = store->identity.input_checksum};
-        const char *fields = entries[i]->d_name;
-
-        if (scan_text(&fields, "head") && parse_last_fields(fields, &head) &&
-                move_head(store, format_name("%s", entries[i]->d_name), head_name(store, head))) {
-            warnx("converted the store, which the example of Weft 0.12 can no longer use");
-        }
-        free(entries[i]);
-    }
-    free(entries);
 }
 
 static bool read_identity(const struct store *store, struct identity *identity)
@@ -300,33 +257,24 @@ void store_join_job(struct store *store, const struct input *input)
         errx(1, "the store %s belongs to another input%s; restore its files, or use a new store",
                 store->path, input->is_followed ? ", or to a job that began without --follow" : "");
     }
-    struct snapshot head;
-    uint64_t job_id;
-
-    for (int i = 0; i < LISTINGS_MAX && find_heads(store, &job_id, &head) == 0; i++) {
-        convert_old_head(store);
-    }
     make_directory(store, "parts");
     make_directory(store, "output");
     store_sync_directory(store, ".");
 }
 
-/* The caller frees the array. Names of format 1 have no prefix, so they count only if the store
- * still belongs to this job after they were listed. */
+/* The caller frees the array. */
 static struct listing list_parts(const struct store *store)
 {
     struct dirent **entries;
-    int count = list_directory(store, "parts", &entries);
+    int count = store_list_directory(store, "parts", &entries);
     struct listing listing = {.parts = resize(NULL, (size_t)count, sizeof(struct part))};
-    struct identity owner;
-    bool owns_store = read_identity(store, &owner) && owner.job_id == store->identity.job_id;
 
     for (int i = 0; i < count; i++) {
         struct part *part = &listing.parts[listing.count];
         const char *text = entries[i]->d_name;
-        bool is_own = scan_text(&text, part_prefix(store).text) || owns_store;
 
-        if (is_own && scan_number(&text, &part->number) && scan_field(&text, &part->attempt)) {
+        if (scan_text(&text, part_prefix(store).text) && scan_number(&text, &part->number) &&
+                scan_field(&text, &part->attempt)) {
             part->name = format_name("parts/%s", entries[i]->d_name);
             listing.count++;
         }
@@ -355,7 +303,6 @@ struct snapshot store_read_head(const struct store *store)
     struct snapshot head = {0};
     uint64_t job_id = 0;
 
-    /* A listing that overlaps a commit can contain both heads or neither, and is then repeated. */
     for (int i = 0; find_heads(store, &job_id, &head) != 1; i++) {
         if (i == LISTINGS_MAX) {
             errx(1, "%s/job is damaged: it must contain exactly one head", store->path);
@@ -381,23 +328,28 @@ const char *store_commit(const struct store *store, struct snapshot head, struct
     }
     /* This is the fence: once the head has a successor, its old name is gone. On NFS, a rename that
      * reports a failure may still have succeeded, so the loser must not delete its parts. */
-    if (!move_head(store, head_name(store, head), head_name(store, next))) {
+    if (!store_move_head(store, head_name(store, head), next)) {
         return "other copies have committed first";
     }
     return NULL;
+}
+
+void store_publish_part(
+        const struct store *store, struct name results, uint64_t number, size_t rank)
+{
+    struct name output = format_name("output/%010" PRIu64 "-%zu.csv", number, rank);
+
+    /* If the file is missing, the part has no results, or they are already published. */
+    if (!move(store, results, output) && exists(store, results.text)) {
+        errx(1, "cannot publish %s/%s", store->path, output.text);
+    }
 }
 
 void store_publish(const struct store *store, struct snapshot head)
 {
     store_sync_directory(store, "job"); /* No result may appear before its commit is durable. */
     for (size_t rank = 0; rank < head.parts; rank++) {
-        struct name results = store_part_name(store, head, rank, "results");
-        struct name output = format_name("output/%010" PRIu64 "-%zu.csv", head.number, rank);
-
-        /* If the file is missing, the part has no results, or they are already published. */
-        if (!move(store, results, output) && exists(store, results.text)) {
-            errx(1, "cannot publish %s/%s", store->path, output.text);
-        }
+        store_publish_part(store, store_part_name(store, head, rank, "results"), head.number, rank);
     }
     store_sync_directory(store, "output");
     struct listing listing = list_parts(store);
@@ -439,7 +391,7 @@ void store_sweep(const struct store *store, struct snapshot *head)
 
     fenced.sweep_id = random_id();
     if (needs_sweep(store, listing, *head) &&
-            move_head(store, head_name(store, *head), head_name(store, fenced))) {
+            store_move_head(store, head_name(store, *head), fenced)) {
         *head = fenced;
         store_sync_directory(store, "job");
         delete_parts(store, listing, fenced, UINT64_MAX);

@@ -8,19 +8,21 @@
  *
  * A commit renames the head. No name ever returns, so each snapshot has exactly one successor,
  * however many groups of copies believe that they run the job. The names contain the job's id, so a
- * copy that wakes after the store was emptied cannot touch the next job's files.
- *
- * Format 1, which Weft 0.12 wrote, has no id in its names. Renaming its head converts such a store,
- * and locks out all old copies. The head's parts keep format 1 until the next commit. */
+ * copy that wakes after the store was emptied cannot touch the next job's files. */
 #pragma once
 
+#include <dirent.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
 #include "input.h"
+#include "util.h"
 
 #define STORE_FORMAT 2
+
+/* A listing that overlaps a commit may contain two heads or none, and is then repeated. */
+#define LISTINGS_MAX 100
 
 struct identity {
     uint64_t job_id;
@@ -46,17 +48,13 @@ struct snapshot {
     uint64_t watermark;
 };
 
-struct name {
-    char text[288];
-};
-
 void store_open(struct store *store, const char *path);
 bool store_has_job(const struct store *store);
 
 /* Of several copies that create a job at once, one succeeds, and the others change nothing. */
 void store_create_job(struct store *store, const struct input *input);
 
-/* Reads the job's identity, and converts format 1. Exits if the job has another input or query. */
+/* Reads the job's identity. Exits if the job has another input or query. */
 void store_join_job(struct store *store, const struct input *input);
 
 /* Exits if the input does not match the seal. A seal of 0 matches any input. */
@@ -76,6 +74,15 @@ void store_publish(const struct store *store, struct snapshot head);
  * head first, so the commit of every attempt that has already begun will fail. */
 void store_sweep(const struct store *store, struct snapshot *head);
 
+/* --- Single files --- */
+
+/* Renames the head, unless it no longer has the name `from`. Returns whether it did so. */
+bool store_move_head(const struct store *store, struct name from, struct snapshot to);
+
+/* Moves one part's results to the output. The commit of their snapshot must be durable. */
+void store_publish_part(
+        const struct store *store, struct name results, uint64_t number, size_t rank);
+
 struct name store_part_name(
         const struct store *store, struct snapshot snapshot, size_t rank, const char *suffix);
 
@@ -86,3 +93,6 @@ FILE *store_create_file(const struct store *store, const char *name);
 /* Syncs and closes a new file. Returns false if NFS reports that another copy has deleted it. */
 bool store_finish_file(const struct store *store, FILE *file);
 void store_sync_directory(const struct store *store, const char *name);
+
+/* Returns the number of entries, which are sorted by name. The caller frees each, and the array. */
+int store_list_directory(const struct store *store, const char *name, struct dirent ***entries);

@@ -2,6 +2,7 @@
 #include "util.h"
 
 #include <err.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -63,6 +64,40 @@ bool scan_number(const char **text, uint64_t *number)
     *number = value;
     *text += length;
     return length > 0;
+}
+
+bool scan_field(const char **text, uint64_t *number)
+{
+    return scan_text(text, "-") && scan_number(text, number);
+}
+
+struct name format_name(const char *format, ...)
+{
+    struct name name;
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(name.text, sizeof(name.text), format, arguments);
+    va_end(arguments);
+    return name;
+}
+
+void write_block(FILE *file, const void *data, size_t size)
+{
+    uint64_t checksum = hash_bytes(1, data, size);
+
+    if (size > 0) {
+        fwrite(data, 1, size, file);
+    }
+    fwrite(&checksum, sizeof(checksum), 1, file);
+}
+
+bool read_block(FILE *file, void *data, size_t size)
+{
+    uint64_t checksum;
+
+    return fread(data, 1, size, file) == size && fread(&checksum, sizeof(checksum), 1, file) == 1 &&
+           checksum == hash_bytes(1, data, size);
 }
 
 void *resize(void *array, size_t count, size_t size)

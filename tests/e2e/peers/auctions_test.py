@@ -18,7 +18,7 @@ from support import ROOT
 from support.c_programs import compile_sources
 from support.cluster import LIMIT_S, ClusterTest, wait_until
 from support.machine import needs
-from support.released import V0_12
+from support.released import V0_12, V0_13
 
 EXAMPLE = pathlib.Path(ROOT, "docs/examples/auctions")
 COUNTER = pathlib.Path(ROOT, "tests/bench/streaming/auctions_counter.c")
@@ -52,7 +52,7 @@ TRAPS = r"""
 """
 
 # Without the fence, the last writer wins: a commit replaces whichever head it finds.
-FENCE = "!move_head(store, head_name(store, head), head_name(store, next))"
+FENCE = "!store_move_head(store, head_name(store, head), next)"
 NO_FENCE = f"{FENCE} && {FENCE.replace('store, head)', 'store, store_read_head(store))')}"
 
 # Like some shared folders, this file system cannot sync a directory.
@@ -488,16 +488,19 @@ class Store(Auctions):
         self.finish(self.nodes[:1])
         self.assert_exact()
 
-    @needs(V0_12)
-    def test_job_of_release_0_12_is_finished_and_its_frozen_copy_is_locked_out(self):
-        sources = self.folder / "old"
+    def compile_release(self, commit, folder):
+        sources = self.folder / folder
         sources.mkdir()
         archive = subprocess.check_output(
-            ["git", "-C", ROOT, "archive", f"{V0_12}:docs/examples/auctions"])
+            ["git", "-C", ROOT, "archive", f"{commit}:docs/examples/auctions"])
         subprocess.run(["tar", "x", "-C", sources], input=archive, check=True)
         compile_sources(sources / "auctions", "-Wl,--wrap=renameat", self.folder / "traps.c",
                         *sources.glob("*.c"))
-        shutil.copy(sources / "query.c", self.folder)  # Users keep their own query.
+
+    @needs(V0_12)
+    def test_job_of_release_0_12_is_finished_and_its_frozen_copy_is_locked_out(self):
+        self.compile_release(V0_12, "old")
+        shutil.copy(self.folder / "old/query.c", self.folder)  # Users keep their own query.
         self.compile()
 
         nodes = [self.nodes[0], self.cluster.node(3).start()]
@@ -515,6 +518,46 @@ class Store(Auctions):
         self.finish(self.nodes[1:])
         self.assert_exact()
         self.assertEqual(len(list(self.store.glob("parts/*"))), 1)
+
+    @needs(V0_12, V0_13)
+    def test_conversion_that_0_13_has_begun_survives_a_frozen_copy_and_a_rollback(self):
+        self.compile_release(V0_12, "0.12")
+        self.compile_release(V0_13, "0.13")
+        oldest = self.start(self.nodes[0], program="0.12/auctions")
+        self.await_work([oldest])
+        self.trap(oldest, "publish")
+        oldest.kill()
+        older = self.start(self.nodes[1], "--copies", "2", program="0.13/auctions")
+        self.await_message(older, "waiting for more copies")
+        older.kill()
+        self.assertTrue(list(self.store.glob("job/head-*-1-0-*")))
+
+        (self.folder / "trap-commit").touch()
+        frozen = self.start(self.nodes[0])
+        wait_until("a copy is about to commit", lambda: not (self.folder / "trap-commit").exists())
+        winner = self.start(self.nodes[1])
+        self.await_message(winner, "converted the store")
+        self.await_work([winner])
+        self.stop(winner)
+        frozen.send_signal(signal.SIGCONT)
+        self.await_work([frozen])
+        self.stop(frozen)
+        self.assertNotIn("converted the store", frozen.said())
+
+        older = self.start(self.nodes[1], rate=0, program="0.13/auctions")
+        self.assertEqual(older.wait(LIMIT_S), 0, older.said())
+        self.consume()
+        self.assert_exact()
+        self.assertEqual(len(list(self.store.glob("parts/*"))), 1)
+
+    def test_job_runs_without_the_migration(self):
+        for name in "migration.c", "migration.h":
+            (self.folder / name).unlink()
+        self.edit("main.c", '#include "migration.h"', "")
+        self.edit("main.c", "migration_run(&job.store, input);", "")
+        self.compile()
+        self.finish(self.nodes[:1])
+        self.assert_exact()
 
 
 class Fence(Auctions):
