@@ -83,8 +83,9 @@ class Network(contextlib.ExitStack):
         with concurrent.futures.ThreadPoolExecutor(1) as thread:
             return thread.submit(enter_and_open).result()
 
-    def open_peers(self, stage):
-        peers = {i: self.enter_context(self.clients[i].peers(stage, LIMIT_S)) for i in HOSTS}
+    def open_peers(self, stage, pace=False):
+        peers = {i: self.enter_context(self.clients[i].peers(stage, LIMIT_S, pace=pace))
+                 for i in HOSTS}
         for handle in peers.values():
             handle.list(wait=len(HOSTS))
         return peers
@@ -144,9 +145,11 @@ class TcpLoad(Load):
 class PeerLoad(Load):
     """Each sender ends with a barrier, and `barriers_s` lists how long those have taken."""
 
+    pace = False
+
     def start(self):
         self.barriers_s = []
-        peers = self.network.open_peers("bulk-" + secrets.token_hex(4))
+        peers = self.network.open_peers("bulk-" + secrets.token_hex(4), self.pace)
         return [*(THREADS.submit(self.send, peers[sender], to) for sender, to in self.pairs),
                 *(THREADS.submit(self.receive, handle) for handle in peers.values())]
 
@@ -161,6 +164,10 @@ class PeerLoad(Load):
             while (message := handle.recv()).kind != "barrier":
                 self.received.append(len(message.record))
             self.barriers_s.append((time.monotonic_ns() - message.barrier.checkpoint) / 1e9)
+
+
+class PacedLoad(PeerLoad):
+    pace = True
 
 
 # --- light work beside the load ---
@@ -253,13 +260,13 @@ def bench_files(cluster, rounds):
     rows.compare("files sent exactly once on a full link", "%", "TCP load", *zip(*shares))
 
 
-def bench_window(cluster, rounds, window):
-    with Network(cluster, 20, **({"shuffle.window": window} if window else {})) as network:
-        loads = [run_alone(PeerLoad(network)) for _ in range(rounds)]
-    name = f"a window of {window}" if window else "the default window"
-    rows.tell(f"a barrier with {name}",
+def bench_barriers(cluster, rounds, kind):
+    with Network(cluster, 20) as network:
+        loads = [run_alone(kind(network)) for _ in range(rounds)]
+    name = "with pacing" if kind.pace else "without pacing"
+    rows.tell(f"a barrier {name}",
               statistics.median(s for load in loads for s in load.barriers_s), "s")
-    rows.tell(f"the load with {name}", statistics.median(load.share for load in loads), "%")
+    rows.tell(f"the load {name}", statistics.median(load.share for load in loads), "%")
 
 
 # --- shared links, many nodes and long distances ---
@@ -297,8 +304,8 @@ def main():
     groups = {"neighbours": [lambda c: bench_neighbours(c, rounds, is_encrypted=False)],
               "encrypted": [lambda c: bench_neighbours(c, rounds, is_encrypted=True)],
               "files": [lambda c: bench_files(c, rounds)],
-              "windows": [lambda c: bench_window(c, rounds, None),
-                          lambda c: bench_window(c, rounds, "2MiB")],
+              "barriers": [lambda c: bench_barriers(c, rounds, PacedLoad),
+                           lambda c: bench_barriers(c, rounds, PeerLoad)],
               "foreign": [lambda c: bench_foreign(c, rounds)],
               "thirty": [lambda c: bench_thirty(c, rounds)],
               "far": [lambda c: bench_far(c, rounds)]}
