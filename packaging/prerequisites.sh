@@ -276,6 +276,7 @@ need_for_bench() {
         fi
     fi
     if [[ " $* " == *" peers "* || ! " $*" =~ \ [a-z] ]]; then
+        need gnuplot-nox
         need_from_pip pyzmq
         need_aegis
     fi

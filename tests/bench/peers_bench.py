@@ -6,7 +6,7 @@
 All systems run peers/mesh.c or peers/mesh.py on loopback, in turns. libweft and the directory
 python must be beside the program. The groups are the kinds of connection, and ZeroMQ uses CURVE
 where Weft encrypts. The group "eight" is an unencrypted mesh of eight peers, and all other groups
-have three.
+have three. The group "unencrypted" also draws its rates in peers.svg, beside the program.
 """
 
 import contextlib
@@ -20,6 +20,7 @@ import time
 from typing import NamedTuple
 
 import rows
+from peers_chart import Chart
 
 SOURCES = pathlib.Path(__file__).resolve().parent / "peers"
 ROOT = SOURCES.parents[2]
@@ -50,6 +51,9 @@ LOADS = [
         ("4 KiB", 4 << 10, 1024, 9), ("64 KiB", 64 << 10, 64, 15), ("1 MiB", 1 << 20, 4, 15),
         ("round trip", 64, 0, 1500))),
 ]
+# These sizes fill the gaps of the chart. Weft stops packing records into frames at 16 KiB.
+LOADS_OF_CHART = [Load(language, *load) for language in ("C", "Python") for load in (
+    ("512 B", 512, 4096, 9), ("16 KiB", 16 << 10, 256, 9))]
 WORD_COUNT = Load("Python", "word count", 8, 10_000, 9)
 # A round among eight peers moves nine times as much as a round among three.
 LOADS_OF_EIGHT = [Load("C", "64 KiB", 64 << 10, 64, 6), Load("C", "1 MiB", 1 << 20, 4, 6)]
@@ -67,6 +71,7 @@ class Mesh:
     def __init__(self, stack, cluster, library, group):
         self.stack, self.folder, self.group = stack, pathlib.Path(cluster.dir), group
         self.size = 8 if group == "eight" else 3
+        self.chart = Chart()
         self.compile("delay", "delay.c")
         if group == "unencrypted":
             self.compile("tcp", "mesh.c", "over_tcp.c")
@@ -159,6 +164,10 @@ class Mesh:
         units = ("MB/s", "s/GB") if load.records else ("us", "us")
         if load is WORD_COUNT:
             units = "kwords/s", "us"
+        if units[0] == "MB/s":
+            for system, column in zip(systems, zip(*results)):
+                self.chart.add(load.language, system, load.record_bytes,
+                               [rate for rate, _ in column])
         rows.compare(name, units[0], "ZeroMQ", rates, baselines[0][0])
         rows.compare(f"{name}, processor", units[1], "ZeroMQ", costs, baselines[0][1])
         for system, (others, _) in zip(systems[2:], baselines[1:]):
@@ -181,22 +190,25 @@ class Mesh:
             rows.tell(f"peers, {self.group}, node when {name}", most_kib / 1024, "MiB")
 
 
-def is_measured(group, load):
+def loads_of(group):
+    if group == "unencrypted":
+        return [*LOADS, *LOADS_OF_CHART, WORD_COUNT]
+    if group == "eight":
+        return LOADS_OF_EIGHT
     if group == "delayed":
-        return load.language == "C" and load.record_bytes >= 64 << 10
-    return group == "unencrypted" or load.records > 0
+        return [load for load in LOADS if load.language == "C" and load.record_bytes >= 64 << 10]
+    return [load for load in LOADS if load.records > 0]
 
 
 def bench(arguments, group, cluster):
+    build = pathlib.Path(arguments.weft).resolve().parent
     with contextlib.ExitStack() as stack:
-        mesh = Mesh(stack, cluster, pathlib.Path(arguments.weft).resolve().parent, group)
-        loads = LOADS_OF_EIGHT if group == "eight" else LOADS
-        for load in sorted(loads, key=lambda load: load.language):
-            if is_measured(group, load):
-                mesh.compare(load, arguments.rounds)
-        if group == "unencrypted":
-            mesh.compare(WORD_COUNT, arguments.rounds)
+        mesh = Mesh(stack, cluster, build, group)
+        for load in sorted(loads_of(group), key=lambda load: load.language):
+            mesh.compare(load, arguments.rounds)
         mesh.check_nodes()
+    if group == "unencrypted":
+        mesh.chart.draw(build / "peers.svg")
 
 
 def main():
