@@ -334,6 +334,7 @@ bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes 
 
     if (s == NULL || s->packer.capacity == 0 || s->line != NULL || shuffle_is_envelope(record) ||
             is_at_pace(pool, s) || peer_area_wants_alone(&s->area, record.size) ||
+            s->packer.records + 1 == s->burst.awaited_record ||
             !packer_add_whole(&s->packer, record)) {
         return false;
     }
@@ -368,7 +369,7 @@ static void begin_burst(struct peer_burst *burst, uint64_t prompts, uint64_t fir
 static bool is_awaited(const struct peer_sources *pool, struct peer_source *s)
 {
     uint64_t prompts = pool->inbox->taken_records + pool->process_wakeups;
-    uint64_t length;
+    uint64_t last_record;
 
     if (s->burst.prompts != prompts) {
         begin_burst(&s->burst, prompts, s->packer.records - 1);
@@ -377,11 +378,12 @@ static bool is_awaited(const struct peer_sources *pool, struct peer_source *s)
             pool->inbox->queued_frames > 0) {
         return false;
     }
-    length = s->packer.records - s->burst.first_record;
+    last_record = s->burst.first_record + s->burst.expected_records;
     if (s->burst.repeats >= STEADY_REPEATS) {
-        return length == s->burst.expected_records;
+        s->burst.awaited_record = last_record;
+        return s->packer.records == last_record;
     }
-    return length <= s->burst.expected_records;
+    return s->packer.records <= last_record;
 }
 
 /* Begins a new frame with the message. Returns false if there is no memory. */

@@ -48,6 +48,7 @@ struct peer_burst {
     uint64_t first_record;
     uint64_t expected_records; /* The length of the previous burst. */
     uint64_t repeats; /* How many bursts directly before that one had the same length. */
+    uint64_t awaited_record; /* The number of a record that must not take the fast path, or 0. */
 };
 
 struct peer_source {

@@ -380,14 +380,14 @@ TEST(short_bursts_are_written_at_once_and_long_ones_are_buffered)
     }
 }
 
-TEST(bursts_of_a_steady_length_are_written_as_one_frame)
+TEST(bursts_of_a_steady_length_are_written_after_their_last_record)
 {
     attach(0);
     start_stream(2);
     for (int i = 0; i < 12; i++) {
-        (void)request(2, 3);
+        (void)request(2, 5);
     }
-    assert_int_equal(request(2, 3), 1);
+    assert_int_equal(request(2, 5), 2); /* The last record has a frame of its own. */
 
     /* One shorter burst waits for the timer, and the following ones are written at once again. */
     assert_int_equal(request(2, 2), 0);
