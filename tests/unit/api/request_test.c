@@ -343,3 +343,30 @@ TEST(keep_is_sent_only_if_it_is_set)
         free(json);
     }
 }
+
+TEST(kv_set_rejects_a_ttl_or_keep_that_is_not_a_boolean)
+{
+    static const char *const invalid[] = {"{\"cmd\":\"kv_set\",\"key\":\"a\",\"ttl\":60}",
+            "{\"cmd\":\"kv_set\",\"key\":\"a\",\"keep\":\"true\"}"};
+    struct request r;
+    struct error err;
+
+    for (size_t i = 0; i < COUNT_OF(invalid); i++) {
+        assert_int_equal(request_parse(&r, bytes_text(invalid[i]), &err), ERR_INVALID);
+        assert_non_null(strstr(err.text, "must be true or false"));
+    }
+}
+
+TEST(end_of_a_program_keeps_its_exit_code_and_signal)
+{
+    char *json = request_format(&(struct request){.command = REQUEST_PROGRAM_ENDED,
+            .end = {.exit_code = 3, .signal = 15, .was_stopped = true}});
+    struct request r;
+
+    assert_int_equal(request_parse(&r, bytes_text(json), NULL), 0);
+    assert_int_equal(r.end.exit_code, 3);
+    assert_int_equal(r.end.signal, 15);
+    assert_true(r.end.was_stopped);
+    request_close(&r);
+    free(json);
+}
