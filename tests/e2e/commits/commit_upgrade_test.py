@@ -531,10 +531,10 @@ class StoredStateWithExpect(StoredState):
 
 
 class Rollback(Releases):
-    """The procedure "Roll back to 0.3 or earlier" of CHANGELOG.md."""
+    """The procedure "Roll back to 0.3 or earlier" of docs/internals/early-releases.md."""
 
     def move_unfinished_files(self):
-        with open(os.path.join(ROOT, "CHANGELOG.md"), encoding="utf-8") as page:
+        with open(os.path.join(ROOT, "docs/internals/early-releases.md"), encoding="utf-8") as page:
             (command,) = (line for line in page if line.lstrip().startswith("find DIR "))
         subprocess.run(command.replace("DIR", self.files), shell=True, check=True)
 
