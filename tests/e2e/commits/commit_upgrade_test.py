@@ -310,7 +310,7 @@ class Releases(ClusterTest, Stories, Voters):
             node.kill()
 
     def restart_and_stop(self, nodes):
-        """Prepares crashed nodes for a rollback, as CHANGELOG.md describes.
+        """Prepares crashed nodes for a rollback, as early-releases.md describes.
         Each node runs alone, so the voters stay the same."""
         for node in nodes:
             self.assertEqual(self.start_node(node.number).stop(), DONE)
