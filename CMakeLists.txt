@@ -55,7 +55,7 @@ if(WEFT_SANITIZE OR WEFT_FUZZ)
 endif()
 
 # xxHash forces the inlining of some indirect calls, which gcc 14 cannot do with -Og.
-target_compile_definitions(weft_flags INTERFACE $<$<CONFIG:Debug>:XXH_NO_INLINE_HINTS=1>)
+add_compile_definitions($<$<CONFIG:Debug>:XXH_NO_INLINE_HINTS=1>)
 
 # Programs start sooner if they contain the sanitizers' libraries, as they always do with clang.
 if(WEFT_SANITIZE AND NOT WEFT_SHARED AND CMAKE_C_COMPILER_ID STREQUAL "GNU")
