@@ -292,8 +292,8 @@ struct flag {
     bool is_invalid;
 };
 
-/* This callback is used to scan all parameters, because a lookup by name would miss a parameter
- * that has no value, and one that is repeated with different values. */
+/* This callback examines every parameter of the URL. A lookup by name would not notice that a
+ * parameter has no value, or that it occurs twice with different values. */
 static enum MHD_Result note_flag(
         void *context, enum MHD_ValueKind kind, const char *name, const char *value)
 {

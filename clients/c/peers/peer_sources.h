@@ -47,7 +47,7 @@ struct peer_burst {
     uint64_t prompts; /* A number that changes whenever the program receives a message. */
     uint64_t first_record;
     uint64_t expected_records; /* The length of the previous burst. */
-    uint64_t repeats; /* How many bursts directly before that one had the same length. */
+    uint64_t repeats; /* How many times in a row the length of a burst has stayed the same. */
     uint64_t awaited_record; /* The number of a record that must not take the fast path, or 0. */
 };
 

@@ -1,4 +1,6 @@
-/* In format 1, the names of the head and the parts lack the job's id. A part has no horizons, and
+/* Converts a store from format 1 to format 2.
+ *
+ * In format 1, the names of the head and the parts lack the job's id. A part has no horizons, and
  * only the first two fields of each position. The conversion has three steps:
  *
  * 1. Give the head a name of format 2, which locks out all old copies. The name records that the
