@@ -102,6 +102,14 @@ static bool copy_part(const struct store *store, const struct input *input, stru
     return store_finish_file(store, to) && is_intact;
 }
 
+/* Without this, a job that is restarted after each failure would fill the store. */
+static void delete_copied_parts(const struct store *store, struct snapshot next)
+{
+    for (size_t rank = 0; rank < next.parts; rank++) {
+        unlinkat(store->fd, store_part_name(store, next, rank, "state").text, 0);
+    }
+}
+
 /* This fails quietly if another copy has replaced the head. */
 static void convert_snapshot(
         const struct store *store, const struct input *input, struct snapshot head)
@@ -120,6 +128,7 @@ static void convert_snapshot(
 
     for (size_t rank = 0; rank < head.parts; rank++) {
         if (!copy_part(store, input, head, next, rank)) {
+            delete_copied_parts(store, next);
             struct snapshot now = store_read_head(store);
 
             if (now.number == head.number && now.sweep_id == head.sweep_id) {

@@ -550,6 +550,25 @@ class Store(Auctions):
         self.assert_exact()
         self.assertEqual(len(list(self.store.glob("parts/*"))), 1)
 
+    @needs(V0_12)
+    def test_damaged_old_part_is_reported_and_the_restored_one_is_converted(self):
+        self.compile_release(V0_12, "old")
+        old = self.start(self.nodes[0], program="old/auctions")
+        self.await_work([old])
+        old.terminate()
+        old.wait(LIMIT_S)
+        intact = {part: part.read_bytes() for part in self.store.glob("parts/*.state")}
+
+        for part, content in intact.items():
+            part.write_bytes(content[:-1])
+        for _ in range(2):
+            self.assert_fails(self.start(self.nodes[0]), ".state is missing or damaged")
+            self.assertCountEqual(self.store.glob("parts/*.state"), intact)
+        for part, content in intact.items():
+            part.write_bytes(content)
+        self.finish(self.nodes[:1])
+        self.assert_exact()
+
     def test_job_runs_without_the_migration(self):
         for name in "migration.c", "migration.h":
             (self.folder / name).unlink()
