@@ -62,6 +62,17 @@ static void on_turn(void *owner)
     }
 }
 
+/* A write makes room in the queues, but the pool has no action that says so. */
+static void on_after_writes(uv_prepare_t *prepare)
+{
+    struct bench_node *node = prepare->data;
+
+    if (node->written_bytes != node->pool.count.bytes_out) {
+        node->written_bytes = node->pool.count.bytes_out;
+        on_turn(node);
+    }
+}
+
 static void on_after_poll(uv_check_t *check)
 {
     struct bench_node *node = check->data;
@@ -73,9 +84,13 @@ static void open_handles(struct bench_node *node)
 {
     (void)uv_loop_init(&node->loop);
     (void)uv_idle_init(&node->loop, &node->filling);
+    (void)uv_prepare_init(&node->loop, &node->after_writes);
     (void)uv_check_init(&node->loop, &node->after_poll);
     node->filling.data = node;
+    node->after_writes.data = node;
     node->after_poll.data = node;
+    /* libuv runs prepare handles in reverse order of starting, so this follows the adaptor's. */
+    (void)uv_prepare_start(&node->after_writes, on_after_writes);
     (void)uv_check_start(&node->after_poll, on_after_poll);
 }
 
@@ -120,6 +135,7 @@ void bench_node_open(struct bench_node *node, uint64_t id)
 void bench_node_close(struct bench_node *node)
 {
     uv_close((uv_handle_t *)&node->filling, NULL);
+    uv_close((uv_handle_t *)&node->after_writes, NULL);
     uv_close((uv_handle_t *)&node->after_poll, NULL);
     shuffle_tcp_close(&node->tcp);
     (void)uv_run(&node->loop, UV_RUN_DEFAULT);

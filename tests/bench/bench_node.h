@@ -27,8 +27,10 @@ struct bench_node {
     struct shuffle_pool pool;
     struct shuffle_tcp tcp;
     uv_idle_t filling;
+    uv_prepare_t after_writes;
     uv_check_t after_poll;
     struct addr bound; /* where it listens */
+    uint64_t written_bytes; /* the pool's count when room was last reported */
     uint64_t polls; /* how often the loop has asked the system */
     bool has_lost; /* a link, since the node was opened */
 };
