@@ -344,7 +344,7 @@ def bench_gaps(rounds, fault):
 
 def main():
     arguments = rows.begin(__doc__.splitlines()[0], ("neighbours", "waits", "gaps"))
-    rounds = min(arguments.rounds, 3)
+    rounds = min(arguments.rounds, 5)
     if "neighbours" in arguments.groups:
         rows.run((lambda c: bench_idle(c, rounds, "quiet sources", add_quiet_sources),
                   lambda c: bench_idle(c, rounds, "idle stages", add_idle_stages),
