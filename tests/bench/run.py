@@ -98,6 +98,8 @@ def parse():
     parser.add_argument("names", nargs="*", metavar="NAME",
                         help="one of " + ", ".join(BENCHES))
     arguments = parser.parse_args()
+    if arguments.rounds < 1:
+        parser.error("--rounds must be at least 1")
     for name in arguments.names:
         if name not in BENCHES:
             parser.error(f"there is no benchmark {name}; choose from "
