@@ -89,7 +89,8 @@ static void open_handles(struct bench_node *node)
     node->filling.data = node;
     node->after_writes.data = node;
     node->after_poll.data = node;
-    /* libuv runs prepare handles in reverse order of starting, so this follows the adaptor's. */
+    /* The adaptor writes in a prepare handle that it starts later. libuv runs the newest
+     * prepare handle first, so ours runs after those writes. */
     (void)uv_prepare_start(&node->after_writes, on_after_writes);
     (void)uv_check_start(&node->after_poll, on_after_poll);
 }
