@@ -26,6 +26,7 @@ from support.released import (
     V0_11,
     V0_12,
     V0_13,
+    V0_14,
     released_weft,
 )
 from support.voters import Voters, commits_of, trouble_of, voters_are
@@ -142,6 +143,10 @@ class RollingUpgradeFromV0_13(RollingUpgradeFromV0_4):
     release = V0_13
 
 
+class RollingUpgradeFromV0_14(RollingUpgradeFromV0_4):
+    release = V0_14
+
+
 class RollingUpgradeFromV0_2(RollingUpgrade):
     release = V0_2
 
@@ -155,7 +160,7 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
     Its programs stop before their node does, and start again afterwards."""
 
     is_release_check = True
-    release = V0_13
+    release = V0_14
     usual_seconds = 100
     slots = 5
     NUMBERS = range(1, 13)
@@ -273,6 +278,10 @@ class RollingUpgradeOfTwelveFromV0_7(RollingUpgradeOfTwelve):
 
 class RollingUpgradeOfTwelveFromV0_8(RollingUpgradeOfTwelve):
     release = V0_8
+
+
+class RollingUpgradeOfTwelveFromV0_13(RollingUpgradeOfTwelve):
+    release = V0_13
 
 
 class RollingUpgradeOfTwelveFromV0_12(RollingUpgradeOfTwelve):
@@ -410,6 +419,10 @@ class StoredState(Releases):
     def test_state_of_release_0_13_keeps_its_named_sources(self):
         self.resume_named_source_of(V0_13)
 
+    @needs(V0_14)
+    def test_state_of_release_0_14_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_14)
+
 
 class RollbackToV0_5(Releases):
     release = V0_5
@@ -471,6 +484,10 @@ class RollbackToV0_12(RollbackToV0_6):
 
 class RollbackToV0_13(RollbackToV0_6):
     release = V0_13
+
+
+class RollbackToV0_14(RollbackToV0_6):
+    release = V0_14
 
 
 class RoundTrip(Releases):

@@ -15,7 +15,7 @@ from support.c_programs import compile_sources
 from support.cluster import LIMIT_S, ClusterTest, agree
 from support.peers import Handles, records
 from support.programs import FAST, Shared
-from support.released import V0_9, V0_10, V0_11, V0_12, V0_13, released_python, released_weft
+from support.released import V0_9, V0_10, V0_11, V0_12, V0_13, V0_14, released_python, released_weft
 
 ROLES = os.path.join(ROOT, "tests/e2e/peers/peer_roles")
 CLIENTS = "c", "blocking", "asyncio"
@@ -194,7 +194,7 @@ class PreviousRelease(ClusterTest, Handles):
     """Nodes 1 and 2 are new, and nodes 3 and 4 run the earlier release. The senders on nodes 2 and
     4 use its library."""
 
-    release = V0_13
+    release = V0_14
     SENDER = """
         receiver = int(os.environ["RECEIVER"])
         peers.list(4)
@@ -242,6 +242,10 @@ class PreviousRelease(ClusterTest, Handles):
 
     def test_paced_handle_on_an_older_node(self):
         self.check_pace_and_leave(3, set())
+
+
+class ReleaseV0_13(PreviousRelease):
+    release = V0_13
 
 
 class ReleaseV0_12(PreviousRelease):

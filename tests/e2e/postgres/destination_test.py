@@ -17,6 +17,7 @@ from support.released import (
     V0_11,
     V0_12,
     V0_13,
+    V0_14,
     released_python,
     released_weft,
 )
@@ -171,6 +172,10 @@ class DestinationWithoutWorkers(PostgresTest):
     @needs(V0_13)
     def test_upgrade_from_0_13_and_rollback_keep_the_destination(self):
         self.upgrade_and_roll_back(V0_13)
+
+    @needs(V0_14)
+    def test_upgrade_from_0_14_and_rollback_keep_the_destination(self):
+        self.upgrade_and_roll_back(V0_14)
 
     def upgrade_and_roll_back(self, release):
         current, released = self.nodes[0].weft, released_weft(release)
