@@ -10,9 +10,8 @@
  *   so the handle may be closed or inherited when the call continues. */
 #pragma once
 
-#define Py_LIMITED_API 0x030B0000
-#define PY_SSIZE_T_CLEAN
-#include <Python.h>
+/* Python's header must come before all others. */
+#include "clients/python/native/stable_abi_posix.h"
 
 #include "clients/c/peers/posix/handle_posix.h"
 
