@@ -11,6 +11,8 @@ enum {
     VERSION = 1,
     CLUSTER_MAX_BYTES = 255,
     SECOND_BYTES = SHUFFLE_SECURE_LENGTH_BYTES + SHUFFLE_NOISE_HANDSHAKE_BYTES,
+    /* The size of the longest message, including its length field. */
+    LONGEST_BYTES = SHUFFLE_SECURE_LENGTH_BYTES + SHUFFLE_NOISE_MESSAGE_BYTES,
     PIECES_MAX = 64,
     SMALL_OUTPUT_BYTES = 4096, /* size of the output block when memory is short */
 };
@@ -219,35 +221,34 @@ static void add_to_partial(struct shuffle_secure *s, size_t bytes)
     s->rest = bytes_skip(s->rest, bytes);
 }
 
-/* Adds new input to the partly received message. Returns true if the message is now complete. */
-static bool complete_partial(struct shuffle_secure *s)
+/* Adds new input to the partly received message, up to the end of that message. */
+static void fill_partial(struct shuffle_secure *s)
 {
-    while (s->partial->size < SHUFFLE_SECURE_LENGTH_BYTES && s->rest.size > 0) {
-        add_to_partial(s, 1);
+    if (s->partial->size < SHUFFLE_SECURE_LENGTH_BYTES) {
+        add_to_partial(s, SHUFFLE_SECURE_LENGTH_BYTES - s->partial->size);
     }
-    add_to_partial(s, message_bytes(block_bytes(s->partial)) == 0
-                              ? 0
-                              : message_bytes(block_bytes(s->partial)) - s->partial->size);
-    return s->partial->size >= SHUFFLE_SECURE_LENGTH_BYTES &&
-           s->partial->size == message_bytes(block_bytes(s->partial));
+    if (s->partial->size >= SHUFFLE_SECURE_LENGTH_BYTES) {
+        add_to_partial(s, message_bytes(block_bytes(s->partial)) - s->partial->size);
+    }
 }
 
-/* Returns the next complete message without its length field, or an empty result. */
-static struct bytes next_message(struct shuffle_secure *s)
+/* Finds the next message, without its length field. Returns false if it is still incomplete. The
+ * length is not authenticated, so it can have any value, including 0. */
+static bool next_message(struct shuffle_secure *s, struct bytes *message)
 {
-    struct bytes message = s->rest;
+    struct bytes input = s->rest;
     size_t bytes;
 
     if (s->partial != NULL) {
-        return complete_partial(s)
-                       ? bytes_skip(block_bytes(s->partial), SHUFFLE_SECURE_LENGTH_BYTES)
-                       : bytes_of(NULL, 0);
+        fill_partial(s);
+        input = block_bytes(s->partial);
     }
-    bytes = message_bytes(message);
-    if (bytes == 0 || bytes > message.size) {
-        return bytes_of(NULL, 0);
+    bytes = message_bytes(input);
+    if (bytes == 0 || bytes > input.size) {
+        return false;
     }
-    return bytes_skip(bytes_of(message.data, bytes), SHUFFLE_SECURE_LENGTH_BYTES);
+    *message = bytes_skip(bytes_of(input.data, bytes), SHUFFLE_SECURE_LENGTH_BYTES);
+    return true;
 }
 
 /* Discards a message that has been decrypted. */
@@ -267,7 +268,7 @@ static enum shuffle_secure_status keep_rest(struct shuffle_secure *s, struct blo
     if (s->rest.size > 0 && s->partial == NULL) {
         size_t bytes = message_bytes(s->rest);
 
-        s->partial = block_new(blocks, bytes == 0 ? SHUFFLE_NOISE_MESSAGE_BYTES : bytes);
+        s->partial = block_new(blocks, bytes == 0 ? LONGEST_BYTES : bytes);
         if (s->partial == NULL) {
             return SHUFFLE_SECURE_NO_MEMORY;
         }
@@ -288,17 +289,21 @@ static void on_empty_message(struct shuffle_secure *s)
  * message is invalid. */
 static size_t decrypt(struct shuffle_secure *s, uint8_t *at, size_t room)
 {
+    struct bytes message;
     size_t size = 0;
 
-    for (;;) {
-        struct bytes message = next_message(s);
+    while (next_message(s, &message)) {
         size_t tag = shuffle_noise_tag_bytes(&s->in);
-        size_t plain = message.size - tag;
+        size_t plain;
 
-        if (message.size == 0 || (message.size >= tag && plain > room - size)) {
+        if (message.size < tag) {
+            return SIZE_MAX;
+        }
+        plain = message.size - tag;
+        if (plain > room - size) {
             return size;
         }
-        if (message.size < tag || !shuffle_noise_decrypt(&s->in, message, at + size)) {
+        if (!shuffle_noise_decrypt(&s->in, message, at + size)) {
             return SIZE_MAX;
         }
         drop_message(s, message);
@@ -312,6 +317,7 @@ static size_t decrypt(struct shuffle_secure *s, uint8_t *at, size_t room)
             return size;
         }
     }
+    return size;
 }
 
 enum shuffle_secure_status shuffle_secure_next(

@@ -1,4 +1,5 @@
 /* Encrypted connections between pools, and what they refuse. */
+#include "base/macros.h"
 #include "base/prng.h"
 #include "tests/unit/shuffle/link/pool_harness.h"
 
@@ -199,6 +200,44 @@ TEST(a_changed_byte_ends_the_connection)
         assert_int_equal(failures, 1);
         assert_int_equal(net->nodes[1].frames, 0);
         end();
+    }
+}
+
+/* Sends a message of zeros with the given length, and more zeros after it, on an established
+ * connection. The first read ends after `first_bytes`. */
+static void expect_forged_length_to_fail(size_t length, size_t first_bytes)
+{
+    static uint8_t forged[2 * SHUFFLE_NOISE_MESSAGE_BYTES];
+    const struct bytes reads[] = {bytes_of(forged, first_bytes),
+            bytes_skip(bytes_of(forged, sizeof(forged)), first_bytes)};
+    struct net *net = begin(KEY_A, KEY_A);
+    struct block_pool *blocks = &net->nodes[0].pool.control;
+    struct shuffle_secure *a = shuffle_secure_connect(&rings[0], &rings[0].keys[0], blocks);
+    struct shuffle_secure *b = shuffle_secure_accept(&rings[1]);
+    enum shuffle_secure_status status = SHUFFLE_SECURE_MORE;
+
+    assert_int_equal(deliver(b, block_bytes(a->unsent_ciphertext), blocks), SHUFFLE_SECURE_READY);
+    forged[0] = (uint8_t)(length >> 8);
+    forged[1] = (uint8_t)length;
+    for (size_t i = 0; i < COUNT_OF(reads) && status == SHUFFLE_SECURE_MORE; i++) {
+        status = deliver(b, reads[i], blocks);
+    }
+    assert_int_equal(status, SHUFFLE_SECURE_FAILED);
+    assert_int_equal(b->drop, SHUFFLE_DROP_FORGED);
+    shuffle_secure_close(a);
+    shuffle_secure_close(b);
+    end();
+}
+
+TEST(a_forged_length_ends_the_connection_wherever_a_read_ends)
+{
+    static const size_t lengths[] = {0, 1, 15, 16, 17, 4094, 4095, 4096, 65534, 65535};
+    static const size_t first_reads[] = {0, 1, 2, 3, 4096, 4097, 65536};
+
+    for (size_t i = 0; i < COUNT_OF(lengths); i++) {
+        for (size_t k = 0; k < COUNT_OF(first_reads); k++) {
+            expect_forged_length_to_fail(lengths[i], first_reads[k]);
+        }
     }
 }
 
