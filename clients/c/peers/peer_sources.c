@@ -365,25 +365,31 @@ static void begin_burst(struct peer_burst *burst, uint64_t prompts, uint64_t fir
 /* Returns true if the record that was just packed is probably a request or a reply, which somebody
  * awaits. A *burst* is what the program sends to one peer between two messages that it receives. If
  * the previous burst was short, this one is expected to be as long. While the lengths vary, any
- * record may be the last one, and is written. Once they are steady, only the last one is. */
+ * record may be the last one, and is written. Once they are steady, only the last one is.
+ *
+ * Whatever is expected, the first record may be a single request. It is therefore written too,
+ * unless its thread is the receiver, whose next receive writes the buffer. */
 static bool is_awaited(const struct peer_sources *pool, struct peer_source *s)
 {
     uint64_t prompts = pool->inbox->taken_records + pool->process_wakeups;
+    bool may_be_single = s->burst.prompts != prompts && !pool->is_receiver_sending;
     uint64_t last_record;
 
     if (s->burst.prompts != prompts) {
         begin_burst(&s->burst, prompts, s->packer.records - 1);
     }
-    if (s->burst.expected_records > (pool->is_receiver_sending ? 1 : BURST_RECORDS_MAX) ||
-            pool->inbox->queued_frames > 0) {
+    if (pool->inbox->queued_frames > 0) {
         return false;
+    }
+    if (s->burst.expected_records > (pool->is_receiver_sending ? 1 : BURST_RECORDS_MAX)) {
+        return may_be_single;
     }
     last_record = s->burst.first_record + s->burst.expected_records;
     if (s->burst.repeats >= STEADY_REPEATS) {
         s->burst.awaited_record = last_record;
-        return s->packer.records == last_record;
+        return may_be_single || s->packer.records == last_record;
     }
-    return s->packer.records <= last_record;
+    return may_be_single || s->packer.records <= last_record;
 }
 
 /* Begins a new frame with the message. Returns false if there is no memory. */

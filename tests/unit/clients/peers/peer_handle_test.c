@@ -368,7 +368,7 @@ TEST(short_bursts_are_written_at_once_and_long_ones_are_buffered)
         uintptr_t thread;
         int records;
         size_t written;
-    } rows[] = {{1, 1, 1}, {1, 3, 0}, {2, 1, 1}, {2, 3, 3}, {2, 100, 0}};
+    } rows[] = {{1, 1, 1}, {1, 3, 0}, {2, 1, 1}, {2, 3, 3}, {2, 100, 1}};
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
         attach(0);
@@ -380,17 +380,30 @@ TEST(short_bursts_are_written_at_once_and_long_ones_are_buffered)
     }
 }
 
-TEST(bursts_of_a_steady_length_are_written_after_their_last_record)
+TEST(bursts_of_a_steady_length_are_written_after_their_first_and_last_records)
 {
     attach(0);
     start_stream(2);
     for (int i = 0; i < 12; i++) {
         (void)request(2, 5);
     }
-    assert_int_equal(request(2, 5), 2); /* The last record has a frame of its own. */
+    assert_int_equal(request(2, 5), 3); /* The last record has a frame of its own. */
 
-    /* One shorter burst waits for the timer, and the following ones are written at once again. */
-    assert_int_equal(request(2, 2), 0);
+    /* The rest of one shorter burst waits for the timer. Later ones are written at once again. */
+    assert_int_equal(request(2, 2), 1);
     assert_int_equal(request(2, 2), 2);
     fake_node_close(&node, &h);
+}
+
+TEST(single_request_after_any_bursts_is_written_at_once)
+{
+    for (int records = 1; records <= 40; records++) {
+        attach(0);
+        start_stream(2);
+        for (int i = 0; i < 12; i++) {
+            (void)request(2, records);
+        }
+        assert_int_equal(request(2, 1), 1);
+        fake_node_close(&node, &h);
+    }
 }
