@@ -81,6 +81,7 @@ void peer_handle_prepare_close(struct peer_handle *h)
 
 void peer_handle_prepare_exit(struct peer_handle *h)
 {
+    peer_sources_write(&h->sources);
     report_end(h, h->sink.inbox.queued_frames == 0 && peer_sources_are_flushed(&h->sources));
 }
 

@@ -68,7 +68,8 @@ void peer_handle_init(
 /* Writes the handle's last frames. A forked child must not call this. */
 void peer_handle_prepare_close(struct peer_handle *h);
 
-/* Sends a final report when the process exits with the handle open. The handle remains usable. */
+/* Writes the buffers and a final report when the process exits with the handle open. The handle
+ * remains usable. */
 void peer_handle_prepare_exit(struct peer_handle *h);
 
 /* Clears the wait status that is reported to the node, unless a list, send or flush is running. */

@@ -295,6 +295,17 @@ HANDLE_TEST(queue_and_source_of_a_peer_that_has_gone_are_freed)
     assert_int_equal(node.connections[3].events, 0);
 }
 
+HANDLE_TEST(exit_writes_the_buffered_records)
+{
+    attach(0);
+    start_stream(2);
+    (void)count_written(2, SHUFFLE_TAG_DATA);
+    assert_int_equal(send_within(0, 2, BYTES("buffered")), WEFT_OK);
+    assert_int_equal(count_written(2, SHUFFLE_TAG_DATA), 0);
+    peer_handle_prepare_exit(&h);
+    assert_int_equal(count_written(2, SHUFFLE_TAG_DATA), 1);
+}
+
 TEST(close_is_clean_only_directly_after_a_flush)
 {
     for (int has_unread = 0; has_unread <= 1; has_unread++) {
