@@ -10,6 +10,7 @@ import sysconfig
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import weft
 import weft.aio
@@ -60,6 +61,12 @@ class Alike(Shared, Handles):
             self.assertEqual(hash(message), hash(tuple(message)))
             self.assertEqual(pickle.loads(pickle.dumps(message)), message)
         self.assertEqual(message.barrier, weft.Barrier(2 ** 64 - 1, 0, 0))
+
+    def test_end_of_the_block_calls_the_public_methods(self):
+        calls = mock.Mock()
+        with self.open(self.nodes[0]) as peers:
+            peers.flush, peers.close = calls.flush, calls.close
+        self.assertEqual(calls.mock_calls, [mock.call.flush(), mock.call.close()])
 
     def test_flush_covers_the_send_in_which_another_thread_is_blocked(self):
         one, two = self.open_all(self.nodes[:2])

@@ -47,9 +47,9 @@ class Engine(Protocol):
 
     def leave(self) -> None: ...
 
-    def finish(self, timeout: Optional[float]) -> None:
-        """Flushes at the end of a `with` block, if the handle is usable. It does not raise again
-        for a loss that was already reported to any thread."""
+    def prepare_last_flush(self) -> bool:
+        """Prepares the flush at the end of a `with` block, which does not raise again for a loss
+        that was already reported to any thread. Returns False if the handle is not usable."""
 
     def abort(self, error: BaseException) -> None:
         """Closes the handle at the end of a `with` block that has raised an exception."""

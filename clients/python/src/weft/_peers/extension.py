@@ -189,10 +189,9 @@ class ExtensionEngine:
 
     # --- the end of the handle ---
 
-    def finish(self, timeout: Optional[float]) -> None:
-        if _Status(*self._handle.status()).is_usable:
-            self._note_call()
-            self._handle.flush(timeout, _EVERY_LOSS)
+    def prepare_last_flush(self) -> bool:
+        self._losses.known = _EVERY_LOSS
+        return _Status(*self._handle.status()).is_usable
 
     def abort(self, error: BaseException) -> None:
         if isinstance(error, SystemExit) and not error.code:

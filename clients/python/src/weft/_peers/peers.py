@@ -136,7 +136,7 @@ class Peers:
         try:
             if error is not None:
                 self._engine.abort(error)
-            else:
-                self._engine.finish(self.timeout)
+            elif self._engine.prepare_last_flush():
+                self.flush()
         finally:
             self.close()

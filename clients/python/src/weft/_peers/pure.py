@@ -148,10 +148,9 @@ class PureEngine:
         call = self._call("flush", timeout)
         self._run(call, self._steps.flush(call))
 
-    def finish(self, timeout: Optional[float]) -> None:
-        if not (self._steps.is_closed or self._steps.is_inherited):
-            self._thread.caller.known_losses = None
-            self.flush(timeout)
+    def prepare_last_flush(self) -> bool:
+        self._thread.caller.known_losses = None
+        return not (self._steps.is_closed or self._steps.is_inherited)
 
     def abort(self, error: BaseException) -> None:
         self._steps.abort(error)
