@@ -73,6 +73,14 @@ static int fail_to_connect(const char *path, int reason, struct error *err)
                 "its node.socket_group, or as root",
                 path);
     }
+    if (reason == EMFILE) {
+        return error_set(err, ERR_FULL,
+                "cannot open a socket, because this process has reached its limit of open files; "
+                "close some, or raise the limit with `ulimit -n`");
+    }
+    if (reason == ENFILE || reason == ENOMEM || reason == ENOBUFS) {
+        return error_set_system(err, ERR_FULL, reason, "cannot open a socket");
+    }
     return error_set(err, ERR_NOT_FOUND, "no node answers at %s: %s", path, strerror(reason));
 }
 

@@ -51,9 +51,10 @@ struct client {
     struct byte_queue full_answer;
 };
 
-/* Connects to the node at `path`. Returns ERR_NOT_FOUND if no node answers there, and ERR_DENIED if
- * permission is denied. CLIENT_BUSY means that the node is running but accepts no connection at the
- * moment, so the caller should try again. */
+/* Connects to the node at `path`. Returns ERR_NOT_FOUND if no node answers there, ERR_DENIED if
+ * permission is denied, and ERR_FULL if this process or the system has no room for another socket.
+ * CLIENT_BUSY means that the node is running but accepts no connection at the moment, so the caller
+ * should try again. */
 int client_connect(struct client *c, const char *path, struct error *err);
 
 /* Like client_connect, but the message also says how to start a node. It is meant for the library,

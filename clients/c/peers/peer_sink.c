@@ -252,9 +252,10 @@ void peer_sink_open(struct peer_sink *sink)
     const struct shuffle_wire_attach attach = {
             .role = SHUFFLE_ROLE_SINK, .name = bytes_text(SHUFFLE_HANDLE_OPTION)};
     struct error err;
+    int rc = peer_socket_open(&sink->socket, attach, &err);
 
-    if (peer_socket_open(&sink->socket, attach, &err) != WEFT_OK) {
-        peer_sink_fail(sink, PEER_NODE_DOWN, err.text);
+    if (rc != WEFT_OK) {
+        peer_sink_fail(sink, rc == WEFT_AGAIN ? PEER_NODE_DOWN : rc, err.text);
         return;
     }
     queue_grant(sink, SHUFFLE_GRANT_ACK_PAGE);

@@ -68,6 +68,25 @@ class Alike(Shared, Handles):
             peers.flush, peers.close = calls.flush, calls.close
         self.assertEqual(calls.mock_calls, [mock.call.flush(), mock.call.close()])
 
+    def test_lack_of_descriptors_is_not_blamed_on_the_node(self):
+        program = self.start_peer(self.nodes[0], """
+            import contextlib, resource
+            resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))
+            node, files = weft.connect(), []
+            with contextlib.suppress(OSError):
+                while True:
+                    files.append(os.open(os.devnull, os.O_RDONLY))
+            for call in lambda: peers.send_to(1, "first"), node.info:
+                try:
+                    call()
+                except weft.WeftError as error:
+                    print(type(error).__name__, "limit of open files" in str(error))
+            os.close(files.pop())
+            peers.send_to(1, "second")
+            print(peers.recv().record.decode())""")
+        self.assertEqual(program.communicate(timeout=LIMIT_S)[0].decode().splitlines(),
+                         ["PeerError True", "NoNodeError True", "second"])
+
     def test_flush_covers_the_send_in_which_another_thread_is_blocked(self):
         one, two = self.open_all(self.nodes[:2])
         record = bytes(1 << 20)

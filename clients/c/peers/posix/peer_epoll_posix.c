@@ -31,6 +31,9 @@ static int connect_socket(void *owner, struct peer_connection *c, struct error *
         return error_set(
                 err, WEFT_AGAIN, "the local node is not accepting connections at the moment");
     }
+    if (rc == ERR_FULL) {
+        return PEER_NO_MEMORY;
+    }
     if (rc != 0) {
         return PEER_NODE_DOWN;
     }

@@ -97,6 +97,7 @@ class PeerStream(SourceStream):
         self.follows_gap: bool = previous is not None and previous.leaves_gap
         self.is_settled = False  # The stream has ended, and `PeerCore.settle` has processed it.
         self.is_delivered = False  # The peer is stopping, and its handle has all messages.
+        self.lacks_socket = False  # The latest send has found no free descriptor for this stream.
         self.refusal = ""  # Why the node refused the stream. Cleared once a send has reported it.
         # Incremented for each barrier sent to the peer, and decremented when the program resumes
         # that peer. A value above 0 means that the peer may have paused this stream.
@@ -189,7 +190,7 @@ class PeerStream(SourceStream):
         return self._reason_code in (wire.NO_SUCH_NODE, wire.NO_SINK, wire.TARGET_NODE)
 
     def note_send(self, now: float) -> None:
-        self.used_at = now
+        self.used_at, self.lacks_socket = now, False
         if self.is_delivered:
             self._absent_until = min(self._absent_until, now + ABSENT_S)
 
@@ -425,6 +426,8 @@ class PeerCore(Stream):
         stream = self.streams.get(node)
         if self.is_node_stopping:
             return NodeStoppingError
+        if stream is not None and stream.lacks_socket:
+            return PeerError
         if stream is not None and stream.is_refused:
             return _REFUSALS.get(stream._reason_code, AbsentPeerError)
         return AbsentPeerError

@@ -22,9 +22,9 @@ from typing import Callable, Optional, SupportsIndex, TypeVar
 from .._base.buffers import Buffer
 from .._base.threads import Abandoned, Lock, start_daemon, uncaught_exception
 from .._peer_messages import PREFIX, loss_error, name_nodes, to_u64, warn_unflushed
-from .._protocol import WeftError
+from .._protocol import NoNodeError, WeftError
 from .._protocol.wire import LENGTH_BYTES
-from .._streams.link import fork_flag, left_to_parent
+from .._streams.link import fork_flag, is_shortage, left_to_parent
 from .._streams.steps import LINGER_S, PAUSE_S, QUEUE_BYTES
 from .inbox import INBOX_BYTES
 from .protocol import UNUSED_S, PeerCore, PeerStream
@@ -438,8 +438,15 @@ class PeerSteps:
         if now >= stream.deadline and stream in self._sockets.links:
             failed[node] = stream.waits_for
             return None
-        if not self._sockets.connect(stream):
-            return Wait(BUSY, now + PAUSE_S)
+        try:
+            if not self._sockets.connect(stream):
+                return Wait(BUSY, now + PAUSE_S)
+        except NoNodeError as error:
+            if not is_shortage(error):
+                raise
+            stream.lacks_socket = True
+            failed[node] = str(error)
+            return None
         if not stream.has_receiver:
             return Wait(stream.waits_for, min(stream.deadline, now + UNUSED_S / 2))
         keeps_pace = not (stream.is_ending or is_barrier or self._waits.ignores_pace)

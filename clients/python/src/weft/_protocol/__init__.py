@@ -35,7 +35,8 @@ class SendTimeoutError(TimeoutError):
 
 
 class NoNodeError(WeftError):
-    """No node answers, because it has exited or has not started yet."""
+    """The node cannot be reached. It has exited or has not started yet, or this process cannot open
+    another socket."""
 
 
 class StreamError(WeftError):

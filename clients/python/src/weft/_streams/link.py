@@ -20,9 +20,14 @@ _SYSTEM_FILE = "/etc/weft/weft.ini"
 _QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“", "‘": "’", "«": "»"}
 _READ_BYTES = 256 * 1024
 _SHORT_READ_BYTES = 120 * 1024
+_MADV_WIPEONFORK = 18
+# The errors of a process that has no room for another socket, and what each says about the cause.
+_SHORTAGES = {
+    errno.EMFILE: ", because this process has reached its limit of open files; close some, or "
+                  "raise the limit with `ulimit -n`",
+    **{code: f": {os.strerror(code)}" for code in (errno.ENFILE, errno.ENOMEM, errno.ENOBUFS)}}
 # The errors of a connection that has ended. Any other OSError is passed on, because it may come
 # from a signal handler, such as one that raises TimeoutError.
-_MADV_WIPEONFORK = 18
 _ENDED = (errno.EPIPE, errno.ECONNRESET, errno.ENOTCONN, errno.EBADF)
 
 
@@ -336,6 +341,13 @@ def connect(path: str, output: bytearray) -> Optional[Link]:
         raise WeftError(f"permission denied for the node at {path}; run this as the node's user, "
                          "as a member of its node.socket_group, or as root") from error
     except OSError as error:
+        if error.errno in _SHORTAGES:
+            raise NoNodeError(f"cannot open a socket{_SHORTAGES[error.errno]}") from error
         raise NoNodeError(f"no node answers at {path}: {error.strerror or error}; start a local "
                           "cluster with `weft dev`, or a single node with `weft run`") from error
     return Link(connected, output)
+
+
+def is_shortage(error: NoNodeError) -> bool:
+    """True if `connect` has failed for lack of descriptors or memory, and not through the node."""
+    return getattr(error.__cause__, "errno", None) in _SHORTAGES
