@@ -1,6 +1,7 @@
 """The choice between Python's two engines, and what the extension could easily get wrong."""
 
 import asyncio
+import contextlib
 import pathlib
 import pickle
 import random
@@ -86,6 +87,16 @@ class Alike(Shared, Handles):
             print(peers.recv().record.decode())""")
         self.assertEqual(program.communicate(timeout=LIMIT_S)[0].decode().splitlines(),
                          ["PeerError True", "NoNodeError True", "second"])
+
+    def test_pickling_any_handle_says_that_it_belongs_to_its_process(self):
+        node, stage = weft.connect(self.nodes[0].socket), self.stage()
+        lazy = weft.aio.Node(node.path, LIMIT_S)
+        with (self.open(self.nodes[0]) as peers, node.sink(f"{stage}.s") as sink,
+              node.source(f"{stage}.s", key=lambda record: record) as source,
+              node.events() as changes, contextlib.closing(node.group(f"{stage}.g", 2)) as group):
+            for handle in (peers, sink, source, changes, group,
+                           lazy.peers(stage), lazy.sink(stage), lazy.source(stage)):
+                self.assertRaisesRegex(TypeError, "belongs to the process", pickle.dumps, handle)
 
     def test_flush_covers_the_send_in_which_another_thread_is_blocked(self):
         one, two = self.open_all(self.nodes[:2])

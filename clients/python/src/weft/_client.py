@@ -35,7 +35,7 @@ from ._protocol.streams import SinkStream, SourceStream
 from ._protocol.wire import owner_fields
 from ._streams import steps as _steps
 from ._streams.blocking import deadline_of, run, wait_for_input
-from ._streams.link import socket_path
+from ._streams.link import BoundToProcess, socket_path
 from ._streams.steps import Steps
 from ._streams.unfinished import Unfinished
 
@@ -294,7 +294,7 @@ class Changes:
 
 # --- streams ---
 
-class _Stream:
+class _Stream(BoundToProcess):
     """Lets one thread at a time use a stream."""
 
     def __init__(self, steps: _steps.Attached) -> None:

@@ -77,7 +77,7 @@ from ._protocol.streams import SinkStream, SourceStream
 from ._protocol.wire import owner_fields
 from ._streams import steps as _steps
 from ._streams.blocking import deadline_of
-from ._streams.link import Link, socket_path
+from ._streams.link import BoundToProcess, Link, socket_path
 from ._streams.producer import Call, SenderPerProcess
 from ._streams.steps import Steps
 from ._streams.unfinished import Unfinished
@@ -385,7 +385,7 @@ class Producer:
                                 self.timeout if timeout is None else timeout, _TimeoutError)
 
 
-class Source:
+class Source(BoundToProcess):
     """The asyncio version of [`weft.Source`](#weftsource). Tasks may share a source."""
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
@@ -604,7 +604,7 @@ class Source:
             self._steps.warn_if_unclosed()
 
 
-class Sink:
+class Sink(BoundToProcess):
     """The asyncio version of [`weft.Sink`](#weftsink). Tasks may share a sink."""
 
     def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:

@@ -34,7 +34,7 @@ from .._exactly_once.source_list import check_names
 from .._protocol import StreamError, WeftError
 from .._protocol.streams import SinkStream
 from .._streams.blocking import deadline_of
-from .._streams.link import left_to_parent
+from .._streams.link import BoundToProcess, left_to_parent
 from .batch import Batch
 
 
@@ -48,7 +48,7 @@ def _first_number(after: object, has_partition: bool) -> int:
     return check_number("after", after, 0)
 
 
-class BatchReader:
+class BatchReader(BoundToProcess):
     """Starts the sink's thread, and hands out its batches without waiting for them. The blocking
     iterator and the asyncio iterator add the waiting, and `shared.on_change` wakes them.
 

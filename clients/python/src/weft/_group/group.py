@@ -51,7 +51,7 @@ from .._protocol.wire import (
     pack_u32,
 )
 from .._streams.blocking import deadline_of, run
-from .._streams.link import left_to_parent
+from .._streams.link import BoundToProcess, left_to_parent
 from .._streams.steps import QUEUE_BYTES, Steps, open_link
 from . import collectives
 from .abort import send_abort
@@ -111,7 +111,7 @@ def _encode(records: list[bytes]) -> list[bytes]:
     return [b"".join(parts[at:at + step]) for at in range(0, len(parts), step)]
 
 
-class Group:
+class Group(BoundToProcess):
     """This program's membership in a [group](groups.md). The attribute `size` is the number of
     members. A `with` block calls `join()` at its start and `close()` at its end.
 

@@ -31,7 +31,7 @@ from .._peer_messages import (
 from .._protocol import SendTimeoutError, StreamError, WeftError
 from .._protocol.wire import RECORD_BYTES
 from .._streams.blocking import deadline_of
-from .._streams.link import is_accepting, left_to_parent
+from .._streams.link import BoundToProcess, is_accepting, left_to_parent
 from .._streams.steps import PAUSE_S
 from .protocol import PeerCore, process_number
 from .siblings import Sibling, Visit, owner_for_thread
@@ -118,7 +118,7 @@ class _Losses(threading.local):
         self.known = min(self.known, reported)
 
 
-class ExtensionEngine:
+class ExtensionEngine(BoundToProcess):
     def __init__(self, peers: object, path: str, core: PeerCore, open_timeout: float) -> None:
         """`peers` is the object that the program holds. `core` supplies the stage and options."""
         check_has_epoll()

@@ -24,7 +24,7 @@ from .._base.threads import Abandoned, Lock, start_daemon, uncaught_exception
 from .._peer_messages import PREFIX, loss_error, name_nodes, to_u64, warn_unflushed
 from .._protocol import NoNodeError, WeftError
 from .._protocol.wire import LENGTH_BYTES
-from .._streams.link import fork_flag, is_shortage, left_to_parent
+from .._streams.link import BoundToProcess, fork_flag, is_shortage, left_to_parent
 from .._streams.steps import LINGER_S, PAUSE_S, QUEUE_BYTES
 from .inbox import INBOX_BYTES
 from .protocol import UNUSED_S, PeerCore, PeerStream
@@ -48,7 +48,7 @@ def check_has_epoll() -> None:
                         "or asyncio instead")
 
 
-class PeerSteps:
+class PeerSteps(BoundToProcess):
     def __init__(self, handle: object, path: str, core: PeerCore) -> None:
         """`handle` is the object that the program holds."""
         check_has_epoll()

@@ -11,7 +11,7 @@ import socket
 import stat
 import threading
 import weakref
-from typing import Any, Callable, Optional, Union
+from typing import Any, Callable, NoReturn, Optional, Union
 
 from .._base.atomic import append_next, at_once, sending_steps
 from .._protocol import NoNodeError, WeftError
@@ -277,6 +277,14 @@ class Link:
     def __del__(self) -> None:
         if not self.is_closed and hasattr(self, "_socket"):  # __init__ may have been interrupted.
             self.close()
+
+
+class BoundToProcess:
+    """A base class for objects with connections, which explains why they cannot be pickled."""
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("cannot pickle a Weft handle, because it belongs to the process that "
+                        "opened it; pass the Node to the other process, and open a handle there")
 
 
 class _LeftToParent:

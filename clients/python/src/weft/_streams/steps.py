@@ -20,7 +20,7 @@ from typing import Any, Callable, Generator, Iterator, Optional, Sequence, TypeV
 from .._protocol import NoNodeError, Record, StreamError, WeftError
 from .._protocol.streams import SinkStream, SourceStream, summarize_losses
 from .._protocol.wire import Answers, request
-from .link import Link, connect, left_to_parent
+from .link import BoundToProcess, Link, connect, left_to_parent
 from .source_status import SourceStatus
 
 _Result = TypeVar("_Result")
@@ -85,7 +85,7 @@ def wait_for_node(path: str, wait_s: float) -> Steps[None]:
         yield None
 
 
-class Changes:
+class Changes(BoundToProcess):
     """A request that has many answers, such as a watch."""
 
     def __init__(self, path: str, command: str, fields: dict[str, Any]) -> None:
