@@ -199,27 +199,44 @@ static int perform_request(struct weft_node *n, const struct request *request)
     return rc == WEFT_OK ? weft_node_answer(n, &json) : rc;
 }
 
+/* Returns WEFT_OK if a node answers that is not stopping, and WEFT_AGAIN if one may do so later. */
+static int try_node(struct weft_node *n)
+{
+    struct client client;
+    struct bytes state;
+    int rc = stream_connect(&client, n->path, &n->error);
+
+    if (rc != 0) {
+        return rc == ERR_NOT_FOUND || rc == ERR_FULL ? WEFT_AGAIN : WEFT_ERROR;
+    }
+    client_close(&client);
+    rc = perform_request(n, &(struct request){.command = REQUEST_HEALTH});
+    if (rc == WEFT_ERROR && (n->client.fd < 0 || n->client.ended)) {
+        return WEFT_AGAIN; /* The node has just exited. */
+    }
+    if (rc != WEFT_OK) {
+        return rc;
+    }
+    state = fields_find(bytes_text(n->text), "state");
+    if (bytes_equal_text(state, "\"draining\"") || bytes_equal_text(state, "\"left\"")) {
+        return error_set(&n->error, WEFT_AGAIN, "the node is shutting down");
+    }
+    return WEFT_OK;
+}
+
 int weft_node_wait(struct weft_node *n)
 {
-    const struct request request = {.command = REQUEST_HEALTH};
-    uint64_t deadline_ms = stream_deadline_ms(n == NULL ? 0 : n->timeout_ms);
-    struct client client;
+    uint64_t deadline_ms;
     int rc;
 
     if (n == NULL) {
         return WEFT_ERROR;
     }
-    while ((rc = stream_connect(&client, n->path, &n->error)) != 0) {
-        if (rc != ERR_NOT_FOUND && rc != ERR_FULL) {
-            return WEFT_ERROR;
-        }
-        if (client_remaining_ms(deadline_ms) == 0) {
-            return WEFT_AGAIN;
-        }
+    deadline_ms = stream_deadline_ms(n->timeout_ms);
+    while ((rc = try_node(n)) == WEFT_AGAIN && client_remaining_ms(deadline_ms) != 0) {
         (void)poll(NULL, 0, CONNECT_PAUSE_MS);
     }
-    client_close(&client);
-    return perform_request(n, &request);
+    return rc;
 }
 
 /* --- requests with one answer --- */

@@ -701,8 +701,8 @@ void weft_node_close(struct weft_node *node);
 const char *weft_node_error(const struct weft_node *node);
 void weft_node_set_timeout(struct weft_node *node, int timeout_ms);
 
-/* Waits for a node that is starting, and returns WEFT_OK when it answers. The other functions fail
- * if no node is running. */
+/* Waits for a node that is starting, or that replaces one which is stopping. Returns WEFT_OK when
+ * it answers. The other functions fail if no node is running. */
 int weft_node_wait(struct weft_node *node);
 
 /* Sends any request of docs/reference/requests.md, such as {"cmd":"info"}. Returns the JSON of the

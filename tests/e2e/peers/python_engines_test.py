@@ -136,7 +136,7 @@ class Alike(Shared, Handles):
         thread.start()
         thread.join()
         two = asyncio.run(open_in_task())
-        self.addCleanup(two.close)
+        self.addCleanup(lambda: asyncio.run(two.close()))
         for node in 2, 3:
             one.send_to(node, "unread")
         one.flush()

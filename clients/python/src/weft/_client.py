@@ -49,7 +49,9 @@ _CHECK_WITHOUT_READER_S = 0.002
 
 def connect(path: Union[str, os.PathLike[str], None] = None, timeout: float = 30.0,
             wait: float = 10.0) -> Node:
-    """Connects to the node on this machine, and waits up to `wait` seconds for it to start.
+    """Connects to the node on this machine, and waits up to `wait` seconds for it to start. If
+    the node is stopping, it still answers requests, but opening a stage or group waits in the same
+    way for the node that replaces it.
 
     `path` is the node's socket. If you omit it, Weft uses `$WEFT_NODE_SOCKET`, or else the socket
     configured in the file `$WEFT_CONFIG`, or else the default path.

@@ -687,7 +687,7 @@ class Peers:
     def __init__(self, path: str, core: PeerCore, timeout: Optional[float],
                  open_timeout: float) -> None:
         self.timeout = timeout
-        self._open_timeout = open_timeout
+        self._path, self._open_timeout = path, open_timeout
         self._steps = PeerSteps(self, path, core)
         self._sleeping: set[asyncio.Event] = set()
         self._callers: weakref.WeakKeyDictionary[object, _peer_waits.Caller]
@@ -815,6 +815,8 @@ class Peers:
 
     async def __aenter__(self) -> Peers:
         try:
+            await _run(_steps.wait_for_restart(self._path), deadline_of(self._open_timeout),
+                       lambda: _steps.STILL_STOPPING)
             await self._run(self._call("list", self._open_timeout), self._steps.open())
         except BaseException:
             self._steps.close()

@@ -50,7 +50,7 @@ from .._protocol.wire import (
     frame,
     pack_u32,
 )
-from .._streams.blocking import deadline_of, run
+from .._streams.blocking import await_restart, deadline_of, run
 from .._streams.link import BoundToProcess, left_to_parent
 from .._streams.steps import QUEUE_BYTES, Steps, open_link
 from . import collectives
@@ -158,7 +158,8 @@ class Group(BoundToProcess):
         self._unhandled: deque[tuple[int, memoryview]] = deque()  # The complete frames in `_input`.
         self._partial = self._input[:0]  # The incomplete frame that follows them.
         attach = wire.attach(wire.MEMBER, wire.WHOLE, size, name.encode())
-        self._link = run(open_link(path, bytearray(attach)), deadline_of(timeout),
+        await_restart(path, deadline := deadline_of(timeout))
+        self._link = run(open_link(path, bytearray(attach)), deadline,
                          lambda: f"the node at {path} is not responding")
         self._link.enlarge_send_buffer()
         self._link.send()

@@ -15,6 +15,7 @@ from .._peer_messages import (
     to_u64,
 )
 from .._protocol import WeftError
+from .._streams.blocking import await_restart, deadline_of
 from .choice import ENGINE, any_owner, open_engine, quick_owner
 from .protocol import PeerCore
 
@@ -39,6 +40,7 @@ class Peers:
     def __init__(self, path: str, core: PeerCore, timeout: Optional[float],
                  open_timeout: float) -> None:
         self.timeout = timeout
+        await_restart(path, deadline_of(open_timeout))
         self._engine = open_engine(self, path, core, open_timeout)
         # These are used for every record.
         self._append, self._messages = self._engine.append, self._engine.messages

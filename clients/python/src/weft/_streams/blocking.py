@@ -45,6 +45,10 @@ def run(steps: Steps[_Result], deadline: float, message: Callable[[], str]) -> _
         steps.close()
 
 
+def await_restart(path: str, deadline: float) -> None:
+    run(_steps.wait_for_restart(path), deadline, lambda: _steps.STILL_STOPPING)
+
+
 def wait_for_input(link: Link) -> None:
     """Waits until the link has input or is closed. Another thread may use the link meanwhile."""
 

@@ -30,6 +30,10 @@ PAUSE_S = 0.02  # The length of the pause when a generator yields None.
 LINGER_S = 0.002  # How long a record waits for further records to share its frame.
 QUEUE_BYTES = 256 * 1024  # A source accepts no more records while this many bytes are unsent.
 SLICE_RECORDS = 1024  # The most records that a source packs in one step.
+STILL_STOPPING = "timed out: the local node is stopping, and no new one has started yet"
+
+# For each socket at which a stopping node was found, how long the program would wait for a new one.
+_restart_waits: dict[str, float] = {}
 
 
 def open_link(path: str, output: bytearray) -> Steps[Link]:
@@ -72,17 +76,40 @@ def split_records(records: Sequence[Record], first: int) -> Iterator[Sequence[Re
             yield from zip(part)
 
 
+def _is_stopping(path: str) -> Steps[bool]:
+    health = yield from call(path, "health", {})
+    return health.get("state") in ("draining", "left")
+
+
 def wait_for_node(path: str, wait_s: float) -> Steps[None]:
-    """Waits for a node that is starting."""
+    """Waits for a node that is starting. A node that is stopping still answers requests, so it is
+    only noted for `wait_for_restart`."""
     until = time.monotonic() + wait_s
     while True:
         try:
-            yield from call(path, "health", {})
+            if (yield from _is_stopping(path)) and wait_s > 0:
+                _restart_waits[path] = wait_s
             return
         except NoNodeError:
             if time.monotonic() >= until:
                 raise
         yield None
+
+
+def wait_for_restart(path: str) -> Steps[None]:
+    """Precedes the opening of a stage, which a stopping node would refuse. If `wait_for_node` has
+    found such a node, this waits until it has exited, and then for its successor."""
+    until = time.monotonic() + _restart_waits.get(path, 0)
+    while (wait_s := _restart_waits.get(path)) is not None:
+        try:
+            if not (yield from _is_stopping(path)):
+                break
+            until = time.monotonic() + wait_s
+        except NoNodeError:
+            if time.monotonic() >= until:
+                break
+        yield None
+    _restart_waits.pop(path, None)
 
 
 class Changes(BoundToProcess):
@@ -181,6 +208,8 @@ class Attached:
 
     def open(self) -> Steps[Link]:
         """Connects if necessary, and sends as much queued output as the socket accepts."""
+        if self._link is None:
+            yield from wait_for_restart(self._path)
         while self._link is None:
             self.check()
             self._link = connect(self._path, self._stream.output)
