@@ -41,26 +41,28 @@ static int read_digits(
     return 0;
 }
 
-static bool is_flag_or_absent(struct json_object *object, const char *name)
+/* Reads a boolean, which may also be written as 0 or 1. Returns false for any other value. */
+static bool read_flag(struct json_object *object, const char *name, bool *value)
 {
     struct json_object *flag = json_field(object, name);
+    int64_t number = json_object_get_int64(flag);
 
-    return flag == NULL || json_object_is_type(flag, json_type_boolean);
+    *value = number == 1;
+    return flag == NULL || json_object_is_type(flag, json_type_boolean) ||
+           (json_object_is_type(flag, json_type_int) && (number == 0 || number == 1));
 }
 
-/* Rejects the fields of a new KV entry that would otherwise count as an empty text, or as false. */
-static int check_value(const struct request *r, struct json_object *object, struct error *err)
+/* Reads the options of a new KV entry, and rejects the fields that would otherwise count as an
+ * empty text, or as false. */
+static int read_new_entry(struct request *r, struct json_object *object, struct error *err)
 {
     struct json_object *value;
 
-    if (r->command != REQUEST_KV_SET) {
-        return 0;
-    }
     if (json_object_object_get_ex(object, "value", &value) &&
             !json_object_is_type(value, json_type_string)) {
         return error_set(err, ERR_INVALID, "the value of a KV entry must be a JSON string");
     }
-    if (!is_flag_or_absent(object, "ttl") || !is_flag_or_absent(object, "keep")) {
+    if (!read_flag(object, "ttl", &r->ttl) || !read_flag(object, "keep", &r->keep)) {
         return error_set(err, ERR_INVALID, "\"ttl\" and \"keep\" must be true or false");
     }
     return 0;
@@ -212,8 +214,6 @@ static int read_fields(struct request *r, struct json_object *object, struct err
     r->address = json_text(object, "address");
     r->reason = json_text(object, "reason");
     r->wait = json_number(object, "wait");
-    r->ttl = json_flag(object, "ttl");
-    r->keep = json_flag(object, "keep");
     r->all = json_flag(object, "all");
     r->dead = json_flag(object, "dead");
     r->force = json_flag(object, "force");
@@ -228,6 +228,8 @@ static int read_fields(struct request *r, struct json_object *object, struct err
         return ERR_INVALID;
     }
     switch (r->command) {
+    case REQUEST_KV_SET:
+        return read_new_entry(r, object, err);
     case REQUEST_FORGET_NODE:
         return read_nodes(r, object, err);
     case REQUEST_FORGET_PARTITION:
@@ -243,7 +245,7 @@ static int read_fields(struct request *r, struct json_object *object, struct err
                        ? 0
                        : request_read_report(&r->report, object, err);
     default:
-        return check_value(r, object, err);
+        return 0;
     }
 }
 

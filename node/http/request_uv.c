@@ -284,7 +284,7 @@ static unsigned read_node(const struct admin_call *call, uint64_t *id, struct er
     return 0;
 }
 
-/* A query parameter that must be true or false. */
+/* A query parameter that must be true or false, which may also be written as 1 or 0. */
 struct flag {
     const char *name;
     bool is_given;
@@ -298,8 +298,8 @@ static enum MHD_Result note_flag(
         void *context, enum MHD_ValueKind kind, const char *name, const char *value)
 {
     struct flag *flag = context;
-    bool is_true = value != NULL && strcasecmp(value, "true") == 0;
-    bool is_false = value != NULL && strcasecmp(value, "false") == 0;
+    bool is_true = value != NULL && (strcasecmp(value, "true") == 0 || strcmp(value, "1") == 0);
+    bool is_false = value != NULL && (strcasecmp(value, "false") == 0 || strcmp(value, "0") == 0);
 
     (void)kind;
     if (strcasecmp(name, flag->name) == 0) {
@@ -310,12 +310,15 @@ static enum MHD_Result note_flag(
     return MHD_YES;
 }
 
+/* Reads an option of a new KV entry. A request that writes no value ignores these parameters. */
 static struct flag read_flag(const struct admin_call *call, const char *name)
 {
     struct flag flag = {.name = name};
 
-    (void)call->self->mhd.get_connection_values(
-            call->connection, MHD_GET_ARGUMENT_KIND, note_flag, &flag);
+    if (call->resource->command == REQUEST_KV_SET) {
+        (void)call->self->mhd.get_connection_values(
+                call->connection, MHD_GET_ARGUMENT_KIND, note_flag, &flag);
+    }
     return flag;
 }
 
@@ -347,7 +350,7 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
     if (keep.is_invalid) {
         return respond_error(call, MHD_HTTP_BAD_REQUEST, "keep must be true or false");
     }
-    if (ttl.is_invalid && request.command == REQUEST_KV_SET) {
+    if (ttl.is_invalid) {
         return respond_error(call, MHD_HTTP_BAD_REQUEST,
                 "ttl must be true or false; the lifetime is the setting gossip.tombstone_grace");
     }

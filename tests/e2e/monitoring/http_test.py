@@ -113,6 +113,15 @@ class HttpAnswers(SharedClusterTest):
             self.assertEqual(ask(self.node, "DELETE", path, token=TOKEN).status, 200)
             self.assertEqual(ask(self.node, "GET", path).status, 404)
 
+    def test_ttl_and_keep_accept_numbers_and_are_checked_only_when_a_value_is_written(self):
+        refusal = ask(self.node, "PUT", "/v1/kv/flags?ttl=1&keep=1", b"x")
+        self.assertIn("cannot have both", refusal.json()["error"])
+        for query in ("ttl=1&keep=0", "ttl=0"):
+            self.assertEqual(ask(self.node, "PUT", f"/v1/kv/flags?{query}", b"x").status, 200)
+        for method in ("GET", "DELETE"):
+            answer = ask(self.node, method, "/v1/kv/flags?keep&ttl=60")
+            self.assertEqual(answer.status, 200)
+
     def test_bad_request_gets_a_status_and_a_sentence(self):
         for status, method, path, body in (
                 (404, "GET", "/v2", None),
@@ -120,7 +129,7 @@ class HttpAnswers(SharedClusterTest):
                 (405, "POST", "/v1/info", None),
                 (400, "PUT", "/v1/kv/node:state", b"x"),
                 (400, "PUT", "/v1/kv/x", b"\xff"),
-                (400, "PUT", "/v1/kv/x?keep=1", b"x"),
+                (400, "PUT", "/v1/kv/x?keep=2", b"x"),
                 (400, "PUT", "/v1/kv/x?keep", b"x"),
                 (400, "PUT", "/v1/kv/x?ttl=60", b"x"),
                 (400, "PUT", "/v1/kv/x?ttl=true&ttl=false", b"x"),

@@ -344,6 +344,21 @@ TEST(keep_is_sent_only_if_it_is_set)
     }
 }
 
+TEST(kv_set_accepts_0_and_1_for_ttl_and_keep)
+{
+    static const char *const texts[] = {"{\"cmd\":\"kv_set\",\"ttl\":0,\"keep\":1}",
+            "{\"cmd\":\"kv_set\",\"ttl\":1,\"keep\":0}"};
+
+    for (size_t ttl = 0; ttl < COUNT_OF(texts); ttl++) {
+        struct request r;
+
+        assert_int_equal(request_parse(&r, bytes_text(texts[ttl]), NULL), 0);
+        assert_int_equal(r.ttl, ttl);
+        assert_int_equal(r.keep, !ttl);
+        request_close(&r);
+    }
+}
+
 TEST(kv_set_rejects_a_ttl_or_keep_that_is_not_a_boolean)
 {
     static const char *const invalid[] = {"{\"cmd\":\"kv_set\",\"key\":\"a\",\"ttl\":60}",
