@@ -1,5 +1,6 @@
 /* The program `weft`: parses the command line and runs the command. */
 #include <signal.h>
+#include <sys/stat.h>
 
 #include "cli/admin/admin.h"
 #include "cli/common/cli_verbs.h"
@@ -10,6 +11,7 @@
 #include "cli/run/run.h"
 #include "cli/run/stray_argument_posix.h"
 #include "cli/send/send_posix.h"
+#include "conf/text.h"
 
 static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
         [CLI_DEV] = cmd_dev,
@@ -65,6 +67,17 @@ static int run_command(struct cli *cli)
     return cli->flag[CLI_LISTEN].given ? cmd_listen(cli) : commands[cli->verb](cli);
 }
 
+/* Returns true if the flag takes a path, and both paths lead to the same existing file. */
+static bool is_same_file(enum cli_flag_id id, const char *a, const char *b)
+{
+    struct stat first;
+    struct stat second;
+
+    return conf_text_is_one_of(bytes_text(cli_flags[id].value), "FILE DIR PATH") &&
+           stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev &&
+           first.st_ino == second.st_ino;
+}
+
 /* This is no error, because scripts rely on the last value winning. */
 static void warn_of_replaced_values(const struct cli *cli)
 {
@@ -72,9 +85,10 @@ static void warn_of_replaced_values(const struct cli *cli)
             r++) {
         const char *last = cli->flag[r->flag].text;
 
-        if (strcmp(r->text, last) != 0) {
+        if (!cli_has_value(cli, r->flag, &r->value) &&
+                !is_same_file(r->flag, r->value.text, last)) {
             cmd_notice("warning: --%s takes one value, so \"%s\" applies and \"%s\" is ignored",
-                    cli_flags[r->flag].name, last, r->text);
+                    cli_flags[r->flag].name, last, r->value.text);
         }
     }
 }
@@ -106,7 +120,9 @@ int main(int argc, char **argv)
     if (cli.flag[CLI_PROGRAM_VERSION].given) {
         return cmd_version(&cli);
     }
-    warn_of_replaced_values(&cli);
+    if (!cli.flag[CLI_QUIET].given) {
+        warn_of_replaced_values(&cli);
+    }
     cmd_exit_on_signals();
     if (cli_verb_is_launcher(cli.verb)) {
         /* A code above 128 comes from a program, and is no signal for this process to raise. */

@@ -173,7 +173,7 @@ struct cli {
     /* The values that a repetition of their flag has replaced with another. */
     struct cli_replaced {
         enum cli_flag_id flag;
-        const char *text;
+        struct cli_value value;
     } replaced[CLI_REPLACED_MAX];
     size_t replaced_count;
     char **arguments;
@@ -185,6 +185,9 @@ struct cli {
 /* Parses main's `argv`. Returns ERR_INVALID with a message for a usage error. With --help,
  * required arguments may be missing. */
 int cli_parse(struct cli *cli, int argc, char **argv, struct error *err);
+
+/* True if a flag that was given has this value, however it is spelled: 60s is the same as 1m. */
+bool cli_has_value(const struct cli *cli, enum cli_flag_id id, const struct cli_value *value);
 
 /* True if the value of a CLI_FIELD is a list of numbers. */
 bool cli_is_number_list(const struct cli_value *value);

@@ -161,12 +161,22 @@ static int read_value(const struct cli_flag *flag, struct cli_value *value, stru
                           expected, value->text);
 }
 
+bool cli_has_value(const struct cli *cli, enum cli_flag_id id, const struct cli_value *value)
+{
+    enum cli_kind kind = cli_flags[id].kind;
+
+    if (kind == CLI_TEXT || (kind == CLI_FIELD && value->number == 0)) {
+        return strcmp(cli->flag[id].text, value->text) == 0;
+    }
+    return cli->flag[id].number == value->number;
+}
+
 /* `attached` is the value in the same word as the flag, or NULL. */
 static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
 {
     const struct cli_flag *flag = &cli_flags[id];
     struct cli *cli = p->cli;
-    const char *earlier = cli->flag[id].text;
+    const struct cli_value earlier = cli->flag[id];
 
     if (id == CLI_TO && cli->flag[id].given) {
         return error_set(p->err, ERR_INVALID,
@@ -191,13 +201,16 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
                 "file",
                 CLI_SETS_MAX);
     }
+    if (read_value(flag, &cli->flag[id], p->err) != 0) {
+        return ERR_INVALID;
+    }
     if (id == CLI_SET) {
         cli->sets[cli->sets_count++] = cli->flag[id].text;
-    } else if (earlier != NULL && strcmp(earlier, cli->flag[id].text) != 0 &&
+    } else if (earlier.given && !cli_has_value(cli, id, &earlier) &&
                cli->replaced_count < CLI_REPLACED_MAX) {
         cli->replaced[cli->replaced_count++] = (struct cli_replaced){id, earlier};
     }
-    return read_value(flag, &cli->flag[id], p->err);
+    return 0;
 }
 
 /* Parses a long flag, written as `--name` or `--name=value`. */

@@ -344,6 +344,14 @@ class Commands(Advice):
         self.assertEqual((code, said.count("takes one value")), (DONE, 1))
         self.assertIn(f'"{last}" applies and "{first}" is ignored', said)
 
+    def test_repeated_flag_is_silent_if_the_values_are_equal_or_the_command_is_quiet(self):
+        first, last = self.path("first.ini", "[node]\n"), self.path("last.ini", "[node]\n")
+        for flags in (("-c", first, "-c", last, "-q"),
+                      ("-c", first, "-c", str(first).replace("first.ini", "./first.ini")),
+                      ("-c", first, "--timeout", "60s", "--timeout", "1m")):
+            code, said = weft("check-config", *flags)
+            self.assertEqual((code, said.count("takes one value")), (DONE, 0), said)
+
     def test_no_node(self):
         path = self.path("s")
         configuration = self.path("w.ini", f"[node]\nsocket = {path}\n[gossip]\n"
