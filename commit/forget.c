@@ -19,6 +19,37 @@ enum {
     RELEASE_MS = 2000,
 };
 
+/* Returns false if no node, as far as gossip shows, has ever decided an epoch. */
+static bool may_have_epochs(const struct commit *c)
+{
+    for (size_t i = 0; i < c->members->count; i++) {
+        const struct shuffle_member_entry *entry = &c->members->items[i];
+
+        if (entry->is_member && control_epochs_of(&entry->facts)->epoch > 0) {
+            return true;
+        }
+    }
+    return commit_head(c) > 0 || commit_knows_history(c) ||
+           commit_keeper_find_outdated(c, false) != 0;
+}
+
+/* Returns whether this node's tables are current. The proof is `fresh_epoch`, the first epoch that
+ * is decided after the command began, so this function asks for it.
+ *
+ * A command never asks for the cluster's first epoch, because that would make the nodes voters. The
+ * empty tables are current as soon as this node would be allowed to start a history. */
+static bool has_current_tables(struct commit *c, uint64_t now_ms, uint64_t fresh_epoch)
+{
+    if (commit_head(c) >= fresh_epoch) {
+        return true;
+    }
+    if (!may_have_epochs(c)) {
+        return c->startup.has_joined && commit_quorum_is_possible(c);
+    }
+    commit_request_outcome(c, now_ms, fresh_epoch);
+    return false;
+}
+
 /* --- weft forget source --- */
 
 int commit_forget_source_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *name,
@@ -34,9 +65,7 @@ int commit_forget_source_name(struct commit *c, uint64_t now_ms, const struct sh
                 " runs a version of Weft that cannot remove names; upgrade it first",
                 outdated);
     }
-    /* This node's table is known to be current only after a new epoch. */
-    if (known == NULL && commit_head(c) <= since) {
-        commit_request_outcome(c, now_ms, since + 1);
+    if (known == NULL && !has_current_tables(c, now_ms, since + 1)) {
         return 0;
     }
     if (known == NULL) {
@@ -145,24 +174,6 @@ static void request_forgetting(
     commit_tick(c, now_ms);
 }
 
-/* Returns whether an epoch was decided since the command began, and otherwise asks for one. Only a
- * new epoch proves that this node's table is current. */
-static bool has_current_table(
-        struct commit *c, uint64_t now_ms, struct commit_partition_forget *forget)
-{
-    if (forget->fresh_epoch == 0) {
-        forget->fresh_epoch = commit_head(c) + 1;
-    }
-    if (commit_head(c) < forget->fresh_epoch) {
-        commit_request_outcome(c, now_ms, forget->fresh_epoch);
-        return false;
-    }
-    if (forget->refuse_ms == 0) {
-        forget->refuse_ms = now_ms + RELEASE_MS;
-    }
-    return true;
-}
-
 int commit_forget_partitions(struct commit *c, uint64_t now_ms,
         struct commit_partition_forget *forget, bool *is_done, struct error *err)
 {
@@ -185,8 +196,14 @@ int commit_forget_partitions(struct commit *c, uint64_t now_ms,
                 "this node has no node.data_dir, so it does not know the partitions; run the "
                 "command on another node");
     }
-    if (!has_current_table(c, now_ms, forget)) {
+    if (forget->fresh_epoch == 0) {
+        forget->fresh_epoch = commit_head(c) + 1;
+    }
+    if (!has_current_tables(c, now_ms, forget->fresh_epoch)) {
         return 0;
+    }
+    if (forget->refuse_ms == 0) {
+        forget->refuse_ms = now_ms + RELEASE_MS;
     }
     code = check_forgetting(c, first, forget, err);
     if (code != 0) {

@@ -142,11 +142,17 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
     bool has_crashes = node_latest_unsettled_ms(n, stage) != 0;
     bool is_done = false;
     struct error err;
-    int code = commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err);
+    int code = 0;
 
-    /* A node without a data directory knows no partitions, but peers and groups have none. */
-    if (forget->is_whole_stage &&
-            (code == ERR_NOT_FOUND || (has_crashes && !n->options.checkpoint.has_disk))) {
+    /* Peers and groups have no partitions. A node that takes no part in any commit history can
+     * therefore close their crashes at once, even if it has no data directory or no majority. */
+    if (forget->is_whole_stage && has_crashes && !has_workers &&
+            (!n->options.checkpoint.has_disk || !commit_knows_history(&n->commit))) {
+        is_done = true;
+    } else {
+        code = commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err);
+    }
+    if (forget->is_whole_stage && code == ERR_NOT_FOUND) {
         /* Only the stage's crashes, reports and destination are forgotten. */
         if (has_workers && n->now_ms < forget->refuse_ms) {
             return true; /* The workers may have exited just now. */

@@ -2,7 +2,8 @@
  *
  * Forgetting changes the decided state. The client therefore waits while the node repeats the
  * request to the leader, until it is committed or refused. The exception is a member without a data
- * directory, which cannot be a voter, and which any node therefore dismisses at once. */
+ * directory, which cannot be a voter, and which any node therefore dismisses at once. Only a forced
+ * recovery can be the first commit of a cluster. */
 #pragma once
 
 #include "node/core/requests/answer.h"

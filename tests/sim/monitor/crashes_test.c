@@ -1,5 +1,6 @@
 /* Who counts a crash, and when it makes its stage fail. Node 1 observes, and all simulated
  * nodes have the same name unless a test renames them. */
+#include "commit/policy/quorum.h"
 #include "node/monitor/programs/crash_rules.h"
 #include "tests/sim/node/requests.h"
 #include "tests/sim/peers/library.h"
@@ -495,4 +496,55 @@ TEST(loss_is_blamed_on_the_crash_of_its_sender_only_if_they_coincide)
         expect_pipeline(w, delay_ms == 0 ? "from the crashed peer on node 9" : "has lost 7");
         story_end(w);
     }
+}
+
+/* --- forgetting in a cluster that has never committed --- */
+
+static void expect_three_nodes(struct node_options *options)
+{
+    options->checkpoint.expect = 3;
+}
+
+static void expect_forget(
+        struct world *w, const char *request, unsigned exit_code, const char *part)
+{
+    size_t program = call(w, 1, request);
+
+    world_run(w, 10000);
+    (void)expect_reply(w, program, exit_code, part);
+    assert_int_equal(commit_head(&world_node(w, 1)->commit), 0);
+    assert_false(commit_knows_history(&world_node(w, 1)->commit));
+}
+
+TEST(no_way_of_forgetting_makes_the_first_commit)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    expect_forget(w, "{\"cmd\":\"forget_stage\",\"stage\":\"typo\"}", 1, "typo");
+    expect_forget(w, "{\"cmd\":\"forget_partition\",\"stage\":\"s\",\"partition\":0}", 1,
+            "has no partitions");
+    expect_forget(w, "{\"cmd\":\"forget_source\",\"stage\":\"s\",\"name\":\"n\"}", 1,
+            "has no source named");
+    run_peer(w, 2, true);
+    expect_failing(w, 12000, true);
+    expect_forget(w, "{\"cmd\":\"forget_stage\",\"stage\":\"mesh\"}", 0, "mesh");
+    expect_failing(w, 0, false);
+    end_node(w, 3, WORLD_KILL);
+    assert_true(world_within(w, world_agrees_down, 3, MINUTE_MS));
+    expect_forget(w, "{\"cmd\":\"forget_node\",\"nodes\":[\"3\"]}", 0, "3");
+    story_end(w);
+}
+
+TEST(crashes_are_forgotten_without_a_majority_if_nothing_was_committed)
+{
+    struct world *w = begin_with_disks(3, expect_three_nodes);
+
+    run_peer(w, 1, true);
+    end_node(w, 2, WORLD_KILL);
+    end_node(w, 3, WORLD_KILL);
+    expect_failing(w, MINUTE_MS, true);
+    assert_false(commit_quorum_is_possible(&world_node(w, 1)->commit));
+    expect_forget(w, "{\"cmd\":\"forget_stage\",\"stage\":\"mesh\"}", 0, "mesh");
+    expect_failing(w, 0, false);
+    story_end(w);
 }

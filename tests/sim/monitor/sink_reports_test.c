@@ -57,7 +57,7 @@ static void expect_gossip(struct world *w, uint64_t node, uint64_t owner, const 
     free(json);
 }
 
-/* The node answers only after a new epoch has shown that the stage has no partitions. */
+/* The node answers only once it knows that the stage has no partitions. */
 static void expect_forget(struct world *w, unsigned exit_code, const char *part)
 {
     size_t program = call(w, 1, FORGET);
