@@ -152,7 +152,11 @@ static void add_peer(struct findings *f, bool has_crashed)
     pipeline_peer_note(f->n, peer, &note);
     finding_say(f, "%s", note.text);
     if (has_crashed) {
-        finding_advise(f, PIPELINE_CRASH_REMEDY, f->stage->name);
+        finding_advise(f,
+                "Check the log of its program, and the memory limit of its container. If it was "
+                "stopped on purpose, give it a handler for SIGTERM that closes its "
+                "handle. " PIPELINE_FORGET_REMEDY,
+                f->stage->name);
     } else if (peer == f->stage->verdict.stuck) {
         finding_advise(f, stuck_peer_remedy);
     }

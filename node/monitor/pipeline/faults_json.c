@@ -153,7 +153,11 @@ void pipeline_faults_add_group(struct json_object *faults, const char *name, con
 {
     struct error remedy;
 
-    (void)error_set(&remedy, 0, PIPELINE_CRASH_REMEDY, name);
+    (void)error_set(&remedy, 0,
+            "Check the logs of its members, and the memory limits of their containers. To stop a "
+            "group on purpose, let all members call finish after the same "
+            "round. " PIPELINE_FORGET_REMEDY,
+            name);
     add(&(struct listing){.faults = faults, .stage = name, .is_about_peer = true}, 0, cause,
             remedy.text);
 }

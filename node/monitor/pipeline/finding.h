@@ -9,11 +9,8 @@
 #include "node/core/state/state.h"
 #include "node/monitor/pipeline/view.h"
 
-/* A format whose argument is the name of the stage or group. */
-#define PIPELINE_CRASH_REMEDY                                                                      \
-    "Check the log of its program, and the memory limit of its container. If it was stopped on "   \
-    "purpose, give it a handler for SIGTERM that closes its handle. To clear this fault, run: "    \
-    "weft forget stage %s"
+/* The end of the remedy for a crash. The format's argument is the name of the stage or group. */
+#define PIPELINE_FORGET_REMEDY "To clear this fault, run: weft forget stage %s"
 
 /* The arguments of the conversion "%.*s". */
 #define FINDING_TEXT(bytes) (int)(bytes).size, ((bytes).size > 0 ? (const char *)(bytes).data : "")

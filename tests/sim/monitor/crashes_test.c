@@ -498,6 +498,21 @@ TEST(loss_is_blamed_on_the_crash_of_its_sender_only_if_they_coincide)
     }
 }
 
+/* --- advice --- */
+
+TEST(only_peers_are_advised_to_close_and_groups_are_advised_to_finish)
+{
+    struct world *w = begin_cluster(2);
+
+    node_add_group_failure(world_node(w, 1), bytes_text("train"), 0);
+    world_run(w, 12000);
+    assert_null(strstr(expect_pipeline(w, "call finish after the same round"), "closes"));
+    run_peer(w, 2, true);
+    world_run(w, 12000);
+    assert_contains(expect_pipeline(w, "closes its handle"), "run: weft forget stage train\"");
+    story_end(w);
+}
+
 /* --- forgetting in a cluster that has never committed --- */
 
 static void expect_three_nodes(struct node_options *options)
