@@ -32,6 +32,7 @@
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/programs/incidents_json.h"
 #include "node/monitor/programs/crash_detector_json.h"
+#include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/sampling.h"
@@ -276,6 +277,7 @@ void node_close(struct node *n)
     node_sources_close(n);
     node_incidents_close(n);
     node_runs_close(n);
+    node_crash_log_close(n);
     node_events_close(n);
     node_commit_close(n);
     stage_reasons_clear(&n->waits.logged);

@@ -325,6 +325,12 @@ struct node_source {
     uint64_t failing_since_ms; /* The first failure of a series. Valid only if there is an error. */
     uint64_t error_logged_ms;
     uint64_t error_kept_ms; /* Until then, a running source keeps its error. */
+    /* How much the log knows about a crash or failure of this holder. */
+    enum {
+        NODE_SOURCE_END_UNSEEN,
+        NODE_SOURCE_END_SUSPECTED,
+        NODE_SOURCE_END_LOGGED,
+    } end;
 };
 
 /* The table of sources (node/monitor/programs/source_reports_json.c). */
@@ -356,6 +362,12 @@ struct node_runs {
     struct node_remote_run *remote;
     size_t remote_count;
     uint64_t check_ms;
+};
+
+/* The programs that have crashed recently (node/monitor/programs/crash_log.c). */
+struct node_crash_log {
+    struct node_crash_log_entry *items;
+    size_t count;
 };
 
 /* A KV entry that lists some of this node's reports. */

@@ -166,6 +166,7 @@ struct node {
     struct node_sources sources;
     struct node_incidents incidents;
     struct node_runs runs;
+    struct node_crash_log crash_log;
     struct node_commit_watch commit_watch;
     struct node_waits waits;
     struct node_totals totals;

@@ -1,5 +1,6 @@
 #include "node/monitor/programs/crash_detector_json.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,10 +8,12 @@
 
 #include "base/macros.h"
 #include "base/text/build_json.h"
+#include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
+#include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/crash_rules.h"
 #include "node/monitor/programs/incidents_json.h"
 #include "shuffle/data_path/sink_state.h"
@@ -33,18 +36,54 @@ struct node_remote_run {
     uint64_t replaced_ms; /* When a new process with its id or name appeared, or 0. */
 };
 
+/* Describes a program for the log. `stage` is empty if the program has opened no stage. */
+static const char *describe_program(const char *stage, const char *node, struct error *out)
+{
+    if (stage[0] == '\0') {
+        (void)error_set(out, 0, "the program on %s", node);
+    } else {
+        (void)error_set(out, 0, "the peer of stage %s on %s", stage, node);
+    }
+    return out->text;
+}
+
 /* --- local runs --- */
+
+/* Adds crashes of a local run to the table of incidents and to the log. */
+static void record_crashes(struct node *n, const char *stage, uint64_t began_ms, uint64_t count,
+        const struct request_end *end)
+{
+    struct error ending = {.text = ""};
+    struct error program;
+
+    node_add_crashes(n, stage, began_ms, count, end);
+    if (end->signal != 0) {
+        (void)error_set(&ending, 0, " with signal %" PRIu64, end->signal);
+    } else if (end->exit_code != 0) {
+        (void)error_set(&ending, 0, " with exit code %" PRIu64, end->exit_code);
+    }
+    node_crash_log_add(n, describe_program(stage, "this node", &program), count, ending.text);
+}
+
+/* The latest crash of the local peer was planned, and so deserves no warning. */
+static void record_planned_end(struct node *n, const char *stage)
+{
+    struct error program;
+
+    node_note_planned_end(n, stage);
+    node_crash_log_withdraw(n, describe_program(stage, "this node", &program));
+}
 
 static void end_peer_run(struct node *n, struct shuffle_stage *stage)
 {
     struct shuffle_peer_run *run = &stage->peer_run;
 
     if (stage->new_crashes > 0 && run->state != SHUFFLE_RUN_REPORTED) {
-        node_add_crashes(n, stage->name, run->opened_ms, stage->new_crashes,
+        record_crashes(n, stage->name, run->opened_ms, stage->new_crashes,
                 &(struct request_end){.exit_code = 0});
         run->state = SHUFFLE_RUN_CRASHED;
         if (run->has_succeeded) {
-            node_note_planned_end(n, stage->name);
+            record_planned_end(n, stage->name);
         }
     } else if (run->state == SHUFFLE_RUN_OPEN) {
         run->state = SHUFFLE_RUN_CLOSED;
@@ -136,6 +175,7 @@ void node_update_runs(struct node *n)
     if (n->runs.launched_ms != 0 || n->runs.has_opened_stage) {
         publish_runs(n);
     }
+    node_crash_log_write(n);
 }
 
 void node_note_program_start(struct node *n)
@@ -152,12 +192,12 @@ static void count_failure(struct node *n, const struct request_end *end)
         struct shuffle_peer_run *run = &stage->peer_run;
 
         if (is_running(run) || run->state == SHUFFLE_RUN_CRASHED) {
-            node_add_crashes(n, stage->name, run->opened_ms, is_running(run) ? 1 : 0, end);
+            record_crashes(n, stage->name, run->opened_ms, is_running(run) ? 1 : 0, end);
             run->state = SHUFFLE_RUN_REPORTED;
         }
     }
     if (!n->runs.has_opened_stage) {
-        node_add_crashes(n, "", n->runs.launched_ms, 1, end);
+        record_crashes(n, "", n->runs.launched_ms, 1, end);
     }
 }
 
@@ -168,7 +208,7 @@ static void note_requested_stop(struct node *n)
         struct shuffle_peer_run *run = &stage->peer_run;
 
         if (run->state == SHUFFLE_RUN_CRASHED) {
-            node_note_planned_end(n, stage->name);
+            record_planned_end(n, stage->name);
         }
         if (run->state == SHUFFLE_RUN_OPEN || run->state == SHUFFLE_RUN_CRASHED) {
             node_close_crashes(n, stage->name, 0);
@@ -185,7 +225,7 @@ static void note_success(struct node *n)
     for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
         stage->peer_run.has_succeeded = true;
         if (stage->peer_run.state == SHUFFLE_RUN_CRASHED) {
-            node_note_planned_end(n, stage->name);
+            record_planned_end(n, stage->name);
         }
     }
 }
@@ -294,6 +334,21 @@ void node_runs_read_entry(
     }
 }
 
+/* The node of this crash could not log it, so every witness does. */
+static void record_remote_crash(struct node *n, const struct node_incident *crash)
+{
+    struct error node;
+    struct error program;
+    char name[NODE_INCIDENT_NAME_BYTES];
+
+    node_add_remote_crash(n, crash);
+    (void)error_set(&node, 0,
+            crash->name[0] == '\0' ? "node %" PRIu64 "%s" : "node %" PRIu64 " (%s)", crash->node,
+            format_printable(bytes_text(crash->name), name, sizeof(name)));
+    node_crash_log_add(
+            n, describe_program(crash->stage, node.text, &program), 1, " together with its node");
+}
+
 /* Returns false if the run need not be watched any longer. */
 static bool check_remote_run(struct node *n, struct node_remote_run *run)
 {
@@ -311,7 +366,7 @@ static bool check_remote_run(struct node *n, struct node_remote_run *run)
         }
     }
     if (run->replaced_ms != 0 && n->now_ms >= run->replaced_ms + SETTLE_MS) {
-        node_add_remote_crash(n, &run->crash);
+        record_remote_crash(n, &run->crash);
         return false;
     }
     return n->now_ms < run->expiry_ms;

@@ -22,7 +22,7 @@ void node_note_program_end(struct node *n, const struct request_end *end);
 /* Handles the end of a run of a group that has had a member on this node for `duration_ms`. */
 void node_note_group_end(struct node *n, struct bytes name, uint64_t duration_ms, bool has_failed);
 
-/* Records what has happened to the local peers, and updates NODE_RUNS_KEY. */
+/* Records what has happened to the local peers, updates NODE_RUNS_KEY, and logs crashes. */
 void node_update_runs(struct node *n);
 
 /* Handles a changed KV entry of another node. */

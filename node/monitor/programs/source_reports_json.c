@@ -14,6 +14,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/session.h"
 #include "node/core/state/output.h"
+#include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/data_path/source_state.h"
 
@@ -171,10 +172,49 @@ static void set_error(struct node_source *source, struct bytes error, uint64_t s
     (void)format_shortened(error, source->error, sizeof(source->error));
 }
 
+/* True if a local source has disappeared without reporting a stop or a failure, and the log does
+ * not say so yet. A node that is stopping detaches its sources itself. */
+static bool has_unlogged_crash(const struct node *n, const struct node_source *source)
+{
+    return source->end != NODE_SOURCE_END_LOGGED && n->state < NODE_DRAINING &&
+           !is_adopted(n, source) && state_of(n, source) == NODE_SOURCE_CRASHED;
+}
+
+static void log_crash(struct node *n, struct node_source *source)
+{
+    struct error program;
+
+    (void)error_set(
+            &program, 0, "the source %s of stage %s on this node", source->name, source->stage);
+    node_crash_log_add(n, program.text, 1, "");
+    source->end = NODE_SOURCE_END_LOGGED;
+}
+
+/* A source's last report uses a connection of its own, and can arrive after the source has
+ * detached. A crash is therefore logged only by the second check that sees it. */
+static void check_crashes(struct node *n)
+{
+    for (size_t i = 0; i < n->sources.count; i++) {
+        struct node_source *source = &n->sources.items[i];
+
+        if (!has_unlogged_crash(n, source)) {
+            continue;
+        }
+        if (source->end == NODE_SOURCE_END_SUSPECTED) {
+            log_crash(n, source);
+        } else {
+            source->end = NODE_SOURCE_END_SUSPECTED;
+        }
+    }
+}
+
 void node_note_source_granted(struct node *n, const struct shuffle_name *name)
 {
-    struct node_source *source;
+    struct node_source *source = find(n, name->stage, name->name, true);
 
+    if (name->node != 0 && name->ended == 0 && source != NULL && has_unlogged_crash(n, source)) {
+        log_crash(n, source); /* Its successor has arrived before the next check. */
+    }
     if (name->node != 0) {
         drop(n, find(n, name->stage, name->name, false));
     }
@@ -193,6 +233,7 @@ void node_note_source_granted(struct node *n, const struct shuffle_name *name)
         source->number = name->number;
         source->records = name->records;
         source->is_watched = false;
+        source->end = NODE_SOURCE_END_UNSEEN;
         source->changed_ms = n->now_ms;
     }
 }
@@ -271,6 +312,7 @@ static void store_failure(struct node *n, struct node_source *source, const stru
     set_error(source, r->source.error.size > 0 ? r->source.error : bytes_text("unknown error"),
             n->now_ms);
     source->changed_ms = n->now_ms;
+    source->end = NODE_SOURCE_END_LOGGED;
     source->records = UINT64_MAX; /* The commit of its last records is not a recovery. */
     if (node_may_log_again(n, &source->error_logged_ms)) {
         node_log(n, NODE_WARNING, "%s%s of stage %s has failed: %s",
@@ -492,6 +534,7 @@ bool node_check_sources(struct node *n)
     }
     n->sources.check_ms = n->now_ms + CHECK_MS;
     expire(n);
+    check_crashes(n);
     for (size_t i = 0; n->commit.decided.named_sources.count > 0 && i < n->gossip.members.count;
             i++) {
         follow_member(n, n->gossip.members.list[i]);

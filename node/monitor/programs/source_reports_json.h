@@ -72,6 +72,6 @@ void node_restore_sources(struct node *n, struct bytes stored);
 /* Updates NODE_SOURCES_KEY. Returns true if it has changed, and must be stored. */
 bool node_publish_sources(struct node *n);
 
-/* Call this on every tick. Once a second, it expires entries, adopts the sources of absent
- * members, and returns the result of node_publish_sources. */
+/* Call this on every tick. Once a second, it expires entries, logs crashes, adopts the sources of
+ * absent members, and returns the result of node_publish_sources. */
 bool node_check_sources(struct node *n);

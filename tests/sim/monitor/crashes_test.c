@@ -1,6 +1,7 @@
 /* Who counts a crash, and when it makes its stage fail. Node 1 observes, and all simulated
  * nodes have the same name unless a test renames them. */
 #include "commit/policy/quorum.h"
+#include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/crash_rules.h"
 #include "tests/sim/node/requests.h"
 #include "tests/sim/peers/library.h"
@@ -496,6 +497,85 @@ TEST(loss_is_blamed_on_the_crash_of_its_sender_only_if_they_coincide)
         expect_pipeline(w, delay_ms == 0 ? "from the crashed peer on node 9" : "has lost 7");
         story_end(w);
     }
+}
+
+/* --- the log --- */
+
+TEST(crash_is_logged_at_once_by_its_own_node_but_a_clean_close_is_not)
+{
+    struct world *w = begin_cluster(2);
+
+    run_peer(w, 2, false);
+    assert_int_equal(logged(2, "crashed"), 0);
+    run_peer(w, 2, true);
+    assert_int_equal(logged(2, "the peer of stage mesh on this node has crashed"), 1);
+    world_run(w, 2 * MINUTE_MS);
+    assert_int_equal(logged(2, "crashed"), 1);
+    assert_int_equal(logged(1, "crashed"), 0);
+    story_end(w);
+}
+
+TEST(crash_loop_is_logged_once_a_minute_and_when_its_node_stops)
+{
+    struct world *w = begin_cluster(2);
+
+    for (int run = 0; run < 20; run++) {
+        run_peer(w, 2, true);
+    }
+    assert_int_equal(logged(2, "crashed"), 1);
+    world_run(w, 25000);
+    assert_int_equal(logged(2, "has crashed 19 more times"), 1);
+    run_peer(w, 2, true);
+    assert_int_equal(logged(2, "crashed"), 2);
+    end_node(w, 2, WORLD_STOP);
+    assert_int_equal(logged(2, "has crashed 1 more time,"), 1);
+    story_end(w);
+}
+
+TEST(crashes_of_too_many_programs_share_one_warning)
+{
+    struct world *w = begin_cluster(1);
+    char program[32];
+
+    for (int i = 0; i < NODE_CRASH_LOG_MAX + 100; i++) {
+        (void)snprintf(program, sizeof(program), "program %d", i);
+        node_crash_log_add(world_node(w, 1), program, 1, "");
+    }
+    world_run(w, 3 * MINUTE_MS);
+    assert_int_equal(logged(1, "crashed"), NODE_CRASH_LOG_MAX + 2);
+    assert_int_equal(logged(1, "another program has crashed 99 more times"), 1);
+    assert_int_equal(world_node(w, 1)->crash_log.count, 0);
+    story_end(w);
+}
+
+TEST(launched_program_is_logged_with_its_signal_unless_its_end_was_planned)
+{
+    static const char *const ends[] = {STOPPED, EXIT_0, KILLED};
+    struct world *w = begin_cluster(2);
+
+    for (size_t i = 0; i < COUNT_OF(ends); i++) {
+        assert_int_equal(logged(2, "crashed"), 0);
+        launch(w, 2);
+        run_peer(w, 2, true);
+        report(w, 2, ends[i]);
+        expect_crashes(w, i + 1, i == 2);
+    }
+    assert_int_equal(logged(2, "crashed"), 1);
+    assert_int_equal(logged(2, "mesh on this node has crashed with signal 9"), 1);
+    story_end(w);
+}
+
+TEST(peer_that_died_with_its_node_is_logged_by_the_witnesses)
+{
+    struct world *w = begin_cluster(2);
+    struct library *l = open_peer(w, 2);
+
+    end_node(w, 2, WORLD_KILL);
+    library_close(l, true);
+    start_node(w, 2, 12);
+    expect_crashes(w, 1, false);
+    assert_int_equal(logged(1, "mesh on node 2 (loom) has crashed together with its node"), 1);
+    story_end(w);
 }
 
 /* --- advice --- */

@@ -30,7 +30,7 @@ static struct world *begin_cluster(struct cluster *c, uint32_t nodes)
 {
     *c = (struct cluster){.settings = commits_settings(nodes, 4000)};
     c->settings.gossip.dead_grace_ms = DEAD_GRACE_MS;
-    c->w = world_open(&(struct world_options){.nodes = nodes,
+    c->w = story_open_with((struct world_options){.nodes = nodes,
             .seed = 1,
             .link = {.delay_us = 200},
             .has_disk = true,
@@ -43,7 +43,7 @@ static struct world *begin_cluster(struct cluster *c, uint32_t nodes)
 
 static void end_cluster(struct cluster *c)
 {
-    world_free(c->w);
+    story_end(c->w);
     recvs_close(&c->all);
 }
 
@@ -113,6 +113,28 @@ TEST(killed_source_is_a_fault_until_it_returns_on_another_node)
     expect_stage(w, 3, "has crashed before the end", "run: weft forget source orders shop\"");
     (void)start_source(w, 2);
     expect_stage(w, 1, RUNNING, NO_CAUSE);
+    end_cluster(&c);
+}
+
+TEST(killed_source_is_logged_even_if_it_returns_at_once_but_a_stopped_one_is_not)
+{
+    struct cluster c;
+    struct world *w = begin_cluster(&c, 2);
+    size_t source = start_source(w, 1);
+
+    world_kill_program(w, source);
+    report(w, 1, "shop", "stopped", source);
+    world_run(w, SETTLE_MS);
+    source = start_source(w, 1);
+    assert_int_equal(logged(1, "crashed"), 0);
+    world_kill_program(w, source);
+    world_run(w, SETTLE_MS);
+    assert_int_equal(logged(1, "the source shop of stage orders on this node has crashed"), 1);
+    world_kill_program(w, start_source(w, 1));
+    (void)start_source(w, 1);
+    world_run(w, 60000);
+    assert_int_equal(logged(1, "has crashed 1 more time,"), 1);
+    assert_int_equal(logged(1, "crashed") + logged(2, "crashed"), 2);
     end_cluster(&c);
 }
 
