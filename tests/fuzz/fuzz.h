@@ -3,7 +3,9 @@
  * There are two kinds. For a decoder, the input is what a remote peer sends, byte
  * for byte. For a state machine, the input is a list of choices among valid calls
  * and arguments, so that every byte matters. Both assert the invariants, and no
- * state survives a run: the same input gives the same run.
+ * state survives a run: the same input gives the same run. Bytes from the network
+ * or the local socket first pass through expand.h, so that they can exceed the
+ * buffers behind the target.
  *
  * A target is a file NAME_fuzz.c, linked with the folder that the first word of
  * NAME gives. `./dev fuzz` builds it with libFuzzer and searches; `./dev test --all`
@@ -13,6 +15,7 @@
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/macros.h"
 #include "base/reader.h"
@@ -78,8 +81,8 @@ static inline uint8_t *fuzz_copy(struct bytes b)
     uint8_t *copy = malloc(b.size > 0 ? b.size : 1);
 
     assert(copy != NULL);
-    for (size_t i = 0; i < b.size; i++) {
-        copy[i] = b.data[i];
+    if (b.size > 0) {
+        memcpy(copy, b.data, b.size);
     }
     return copy;
 }

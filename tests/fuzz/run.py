@@ -113,25 +113,29 @@ class Search:
     def run(self):
         for directory in (FOUND, BROKEN):
             (directory / self.target).mkdir(parents=True, exist_ok=True)
-        started = [self.start(worker) for worker in range(self.workers)]
-        self.outputs = [self.wait_for(process) for process in started]
+        with tempfile.NamedTemporaryFile("w") as dictionary:
+            print(words_of(self.target), file=dictionary, flush=True)
+            started = [self.start(worker, dictionary.name) for worker in range(self.workers)]
+            self.outputs = [self.wait_for(process) for process in started]
         self.is_broken = any(process.returncode for process in started)
         return self
 
-    def start(self, worker):
-        dictionary = HERE / "dict" / f"{self.target}.dict"
+    def start(self, worker, dictionary):
         return subprocess.Popen(
             [self.program,
              f"-max_total_time={self.seconds}",
              f"-max_len={INPUT_MAX_BYTES}",
              f"-artifact_prefix={BROKEN / self.target}/",
              "-len_control=0",  # a long list of choices is as good as a short one
+             # Inputs that expand to a MiB must not take all the time. The measured times
+             # differ from run to run, so a search with a seed cannot use them.
+             f"-entropic_scale_per_exec_time={0 if self.seed else 1}",
              "-timeout=20",
              "-rss_limit_mb=3000",
              f"-seed={self.seed + worker if self.seed else 0}",
              f"-reload={0 if self.seed else 1}",
              "-print_final_stats=1",
-             *([f"-dict={dictionary}"] if dictionary.exists() else []),
+             f"-dict={dictionary}",
              FOUND / self.target,
              HERE / "corpus" / self.target],
             cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
@@ -175,6 +179,12 @@ class Search:
         lines = [re.sub(r" \(BuildId: .*", "", line)
                  for line in output.splitlines() if not NOISE.search(line)]
         return "\n".join([*lines[-40:], "", f"replay: {replay}"])
+
+
+def words_of(target):
+    """Joins the common dictionary and the target's own, because libFuzzer reads only one."""
+    paths = [HERE / "dict" / f"{name}.dict" for name in ("repeats", target)]
+    return "\n".join(path.read_text() for path in paths if path.exists())
 
 
 def keep(build, target):
