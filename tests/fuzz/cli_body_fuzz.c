@@ -9,7 +9,7 @@
 #include "base/text/json_walk.h"
 #include "cli/formats/magic.h"
 #include "cli/listen/body.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 static const struct record_key_options key_options[] = {
         {.kind = RECORD_KEY_LINE},
@@ -69,7 +69,7 @@ static bool has_foreign_format(const struct rows_options *options, const struct 
     return magic_find_for_keys(text, body->has_lines, &options->keys, &magic) == MAGIC_FOUND;
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void try_body(struct bytes input)
 {
     struct rows_options options = {.is_raw = false};
     struct body body = {.key = bytes_text("given")};
@@ -77,15 +77,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t longest_bytes;
     uint64_t first;
 
-    if (size == 0) {
-        return 0;
+    if (input.size == 0) {
+        return;
     }
-    options.keys = key_options[data[0] % COUNT_OF(key_options)];
-    options.ends_with_nul = (data[0] & 8) != 0 && options.keys.kind != RECORD_KEY_CSV;
-    body.has_lines = (data[0] & 16) != 0;
-    body.has_key = (data[0] & 32) != 0;
-    body.data = fuzz_copy(bytes_of(data + 1, size - 1));
-    body.size = size - 1;
+    options.keys = key_options[input.data[0] % COUNT_OF(key_options)];
+    options.ends_with_nul = (input.data[0] & 8) != 0 && options.keys.kind != RECORD_KEY_CSV;
+    body.has_lines = (input.data[0] & 16) != 0;
+    body.has_key = (input.data[0] & 32) != 0;
+    body.data = fuzz_copy(bytes_skip(input, 1));
+    body.size = input.size - 1;
     first = read_all(&options, &body);
     if (body_check(&options, &body, &longest_bytes, &err) == 0) {
         assert(first != 0);
@@ -94,5 +94,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     assert(first == 0 || read_all(&options, &body) == first);
     free(body.data);
-    return 0;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    return fuzz_run_expanded(try_body, bytes_of(data, size), FUZZ_EXPANDED_MAX);
 }

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "cli/common/show.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 static const struct columns_style plain = {0};
 
@@ -40,9 +40,9 @@ static void assert_harmless(struct bytes text)
     }
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void try_answer(struct bytes input)
 {
-    struct reader r = reader_of(bytes_of(data, size));
+    struct reader r = reader_of(input);
     size_t what = fuzz_below(&r, 6);
     char *text = NULL;
     size_t text_size;
@@ -53,5 +53,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     (void)fclose(out);
     assert_harmless(bytes_of(text, text_size));
     free(text);
-    return 0;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    return fuzz_run_expanded(try_answer, bytes_of(data, size), FUZZ_EXPANDED_MAX);
 }

@@ -9,7 +9,7 @@
 
 #include "base/macros.h"
 #include "gossip/wire/blocks.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 enum {
     PLAIN_MAX = 1 << 20,
@@ -79,9 +79,8 @@ static bool write_all(struct fuzz *f, struct bytes plain, size_t item_bytes)
 static void read_any(struct fuzz *f, struct reader *r)
 {
     struct gossip_blocks_reader *reader = &f->readers[fuzz_below(r, BOUNDS)];
-    struct bytes stream = r->rest;
-    uint8_t *copy = fuzz_copy(stream);
-    struct reader at = reader_of(bytes_of(copy, stream.size));
+    struct bytes stream = fuzz_expand(r->rest, FUZZ_EXPANDED_MAX);
+    struct reader at = reader_of(stream);
     struct bytes plain = bytes_of(NULL, 0);
     bool is_over = false;
     enum gossip_drop drop = gossip_blocks_read(reader, &at, &plain, &is_over);
@@ -96,7 +95,7 @@ static void read_any(struct fuzz *f, struct reader *r)
             assert_says(f, gossip_blocks_finish(&f->writer), plain);
         }
     }
-    free(copy);
+    fuzz_free(stream);
 }
 
 /* One item: input bytes, repeated so that it may compress, or numbered so that

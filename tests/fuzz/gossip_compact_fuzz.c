@@ -2,7 +2,7 @@
  * three members must stay consistent when it receives the datagram. */
 #include "gossip/gossip.h"
 #include "gossip/wire/compact.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 static struct gossip_id id_of(uint8_t number)
 {
@@ -63,15 +63,18 @@ static void check_receiver(struct bytes datagram)
     gossip_close(&g);
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void try_datagram(struct bytes input)
 {
     struct gossip_compact c;
     struct bytes message;
 
-    if (size <= GOSSIP_DATAGRAM_BYTES &&
-            gossip_compact_decode(&c, bytes_of(data, size), &message)) {
+    if (gossip_compact_decode(&c, input, &message)) {
         check_round_trip(&c);
-        check_receiver(bytes_of(data, size));
+        check_receiver(input);
     }
-    return 0;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    return fuzz_run_expanded(try_datagram, bytes_of(data, size), GOSSIP_DATAGRAM_BYTES);
 }

@@ -5,7 +5,7 @@
  * then fetched and the invariants checked. */
 #include "base/reader.h"
 #include "gossip/kv.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 /* The sender of the datagrams is the core's seed, so the core sends Syns to
  * it. */
@@ -37,7 +37,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t now_ms = 0;
 
     while (r.rest.size > 0) {
-        struct bytes datagram = reader_string16(&r);
+        struct bytes datagram = fuzz_expand(reader_string16(&r), GOSSIP_DATAGRAM_BYTES);
 
         now_ms += 1000;
         gossip_receive(g, now_ms, &from, datagram);
@@ -46,6 +46,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             /* actions are discarded */
         }
         gossip_check(g);
+        fuzz_free(datagram);
         if (r.failed) {
             break;
         }

@@ -12,7 +12,7 @@
 #include "gossip/wire/decode.h"
 #include "gossip/wire/encode.h"
 #include "gossip/wire/id.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 enum {
     INFLATED = 8, /* the first byte, where 0 to 7 are the headers */
@@ -210,6 +210,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             {0x53, 0xb0, GOSSIP_V1, GOSSIP_BAD_CLUSTER},
     };
     struct fuzz *f = fuzz_of_process();
+    struct bytes datagram;
     uint8_t *copy;
 
     if (size > 0 && data[0] == INFLATED) {
@@ -217,14 +218,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     if (size == 0 || data[0] >= 8) {
-        try_datagram(f, bytes_of(data, size));
-        return 0;
+        datagram = fuzz_expand(bytes_of(data, size), GOSSIP_DATAGRAM_BYTES);
+    } else {
+        copy = malloc(4 + size - 1);
+        assert(copy != NULL);
+        memcpy(copy, headers[data[0]], 4);
+        memcpy(copy + 4, data + 1, size - 1);
+        datagram = fuzz_expand(bytes_of(copy, 4 + size - 1), GOSSIP_DATAGRAM_BYTES);
+        free(copy);
     }
-    copy = malloc(4 + size - 1);
-    assert(copy != NULL);
-    memcpy(copy, headers[data[0]], 4);
-    memcpy(copy + 4, data + 1, size - 1);
-    try_datagram(f, bytes_of(copy, 4 + size - 1));
-    free(copy);
+    try_datagram(f, datagram);
+    fuzz_free(datagram);
     return 0;
 }

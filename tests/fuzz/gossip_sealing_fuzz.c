@@ -4,16 +4,16 @@
 #include <string.h>
 
 #include "gossip/sealing.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 enum {
     SENT_MAX = 64,
-    DATAGRAM_MAX = 512,
-    MESSAGE_MAX = 300,
+    MESSAGE_MAX = 300, /* The size before expansion. */
+    EXPANDED_MAX = 2 * GOSSIP_DATAGRAM_BYTES,
 };
 
 struct sent {
-    uint8_t data[DATAGRAM_MAX];
+    uint8_t *data;
     size_t size;
     int to;
     bool is_accepted;
@@ -33,8 +33,8 @@ static void keep(struct fuzz *f, int to, struct bytes datagram)
     struct sent *s = &f->sent[f->sent_count];
 
     if (f->sent_count < SENT_MAX && datagram.size > 0) {
-        assert(datagram.size <= DATAGRAM_MAX);
-        memcpy(s->data, datagram.data, datagram.size);
+        assert(datagram.size <= GOSSIP_DATAGRAM_BYTES);
+        s->data = fuzz_copy(datagram);
         s->size = datagram.size;
         s->to = to;
         f->sent_count++;
@@ -59,7 +59,7 @@ static size_t deliver(struct fuzz *f, int to, struct bytes datagram)
 static void deliver_one(struct fuzz *f, struct reader *r)
 {
     struct sent *s;
-    uint8_t changed[DATAGRAM_MAX];
+    uint8_t changed[GOSSIP_DATAGRAM_BYTES];
     size_t at;
 
     if (f->sent_count == 0) {
@@ -84,6 +84,7 @@ static void deliver_one(struct fuzz *f, struct reader *r)
 static void act(struct fuzz *f, struct reader *r)
 {
     int side = fuzz_is(r) ? 1 : 0;
+    struct bytes any = bytes_of(NULL, 0);
 
     switch (fuzz_below(r, 8)) {
     case 0:
@@ -91,18 +92,19 @@ static void act(struct fuzz *f, struct reader *r)
         assert(gossip_sealing_init(&f->sides[side], &f->ring, NULL) == 0);
         break;
     case 1:
-        assert(deliver(f, side, fuzz_bytes(r, MESSAGE_MAX)) == 0);
+        any = fuzz_expand(fuzz_bytes(r, MESSAGE_MAX), EXPANDED_MAX);
+        assert(deliver(f, side, any) == 0);
         break;
     case 2:
     case 3:
-        keep(f, 1 - side,
-                gossip_seal(&f->sides[side], &f->ring.keys[0], &f->addrs[1 - side],
-                        fuzz_bytes(r, MESSAGE_MAX)));
+        any = fuzz_expand(fuzz_bytes(r, MESSAGE_MAX), EXPANDED_MAX);
+        keep(f, 1 - side, gossip_seal(&f->sides[side], &f->ring.keys[0], &f->addrs[1 - side], any));
         break;
     default:
         deliver_one(f, r);
         break;
     }
+    fuzz_free(any);
     f->now_ms += fuzz_below(r, 100);
 }
 
@@ -121,6 +123,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     while (fuzz_continues(&r)) {
         act(f, &r);
+    }
+    for (size_t i = 0; i < f->sent_count; i++) {
+        free(f->sent[i].data);
     }
     gossip_sealing_close(&f->sides[0]);
     gossip_sealing_close(&f->sides[1]);

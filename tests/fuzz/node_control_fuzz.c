@@ -11,10 +11,10 @@
 #include "control/control_json.h"
 #include "node/monitor/pipeline/summary_json.h"
 #include "node/monitor/sampling/sample_json.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 enum {
-    TEXT_BYTES = 256 * 1024,
+    TEXT_BYTES = 8 * SHUFFLE_FRAME_MAX, /* Escapes make a text longer when it is written. */
 };
 
 struct texts {
@@ -89,18 +89,16 @@ static void try_commit(struct control_memory *m, struct bytes json, struct texts
 
 static void try_text(struct bytes json)
 {
-    struct texts *t = malloc(sizeof(*t));
+    static struct texts texts; /* This is too large to allocate in every run. */
     struct control_memory m;
 
-    assert(t != NULL);
     control_memory_init(&m);
-    try_announcement(&m, json, t);
-    try_ack(&m, json, t);
-    try_request(&m, json, t);
-    try_placing(&m, json, t);
-    try_commit(&m, json, t);
+    try_announcement(&m, json, &texts);
+    try_ack(&m, json, &texts);
+    try_request(&m, json, &texts);
+    try_placing(&m, json, &texts);
+    try_commit(&m, json, &texts);
     control_memory_close(&m);
-    free(t);
 }
 
 /* What we take for an object json-c takes as well, unless it is deeper. */
@@ -142,13 +140,15 @@ static void try_sample(struct bytes json)
     sample_free(sample);
 }
 
+static void try_all(struct bytes input)
+{
+    assert_object(input);
+    try_text(input);
+    try_summary(input);
+    try_sample(input);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    if (size <= TEXT_BYTES / 8) {
-        assert_object(bytes_of(data, size));
-        try_text(bytes_of(data, size));
-        try_summary(bytes_of(data, size));
-        try_sample(bytes_of(data, size));
-    }
-    return 0;
+    return fuzz_run_expanded(try_all, bytes_of(data, size), SHUFFLE_FRAME_MAX);
 }

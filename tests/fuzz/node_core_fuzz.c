@@ -5,13 +5,14 @@
  *
  * After each step, all cores check their invariants, memory is within its budgets,
  * and each answer to a program is JSON that `weft` can show, or the text of the metrics. */
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 #include "tests/sim/harness.h"
 
 #include <json-c/json.h>
 
 #include "base/macros.h"
 #include "base/text/read_json.h"
+#include "base/xmalloc.h"
 #include "cli/common/show.h"
 #include "gossip/wire/encode.h"
 #include "node/core/cluster/member_view.h"
@@ -26,6 +27,9 @@ enum {
     NODE_GENERATION = 1000,
     LINKS = 4,
     FRAME_BYTES = 8192,
+    INSERTION_MAX = 12,
+    READ_MAX = 256 << 10, /* The largest read of the TCP adaptor. */
+    LONG_BYTES = FUZZ_EXPANDED_MAX + 64, /* Room for expanded bytes and the fields before them. */
     BUDGET_BYTES = 96 << 20,
     JSON_CALL = 1, /* The id of a call tells which format its answer must have. */
     METRICS_CALL = 2,
@@ -34,6 +38,7 @@ enum {
 struct fuzz {
     bool has_disk; /* The nodes can commit, so programs use names and committing sinks. */
     bool has_groups; /* Half of the steps concern a group. */
+    bool has_insertions; /* Bytes of the input are inserted into calls and control messages. */
     struct world *w;
     size_t count; /* of the nodes that run */
     struct reader r;
@@ -45,7 +50,7 @@ struct fuzz {
     uint32_t links[LINKS];
     FILE *nowhere;
     char text[FRAME_BYTES];
-    uint8_t frame[FRAME_BYTES];
+    struct bytes expanded; /* The latest result of any_bytes or varied. */
 };
 
 static struct world_node *first(struct fuzz *f)
@@ -58,6 +63,36 @@ static uint64_t now_ms(struct fuzz *f, struct world_node *n)
 {
     world_set_clock(f->w, n);
     return world_clock_ms(n);
+}
+
+/* Expands up to `size` bytes of the input to at most `max`. The result is valid until the next
+ * call. */
+static struct bytes any_bytes(struct fuzz *f, size_t size, size_t max)
+{
+    fuzz_free(f->expanded);
+    f->expanded = fuzz_expand(fuzz_bytes(&f->r, size), max);
+    return f->expanded;
+}
+
+/* Returns `json`, perhaps with bytes of the input inserted into it. A repeat among them makes one
+ * of its strings or lists long. The result is valid until the next call, or that of any_bytes. */
+static struct bytes varied(struct fuzz *f, const char *json)
+{
+    struct bytes text = bytes_text(json);
+    uint8_t joined[FRAME_BYTES + INSERTION_MAX];
+    struct writer w = writer_of(joined, sizeof(joined));
+    size_t at;
+
+    if (!f->has_insertions) {
+        return text;
+    }
+    at = fuzz_below(&f->r, text.size + 1);
+    writer_put(&w, bytes_of(text.data, at));
+    writer_put(&w, fuzz_bytes(&f->r, INSERTION_MAX));
+    writer_put(&w, bytes_skip(text, at));
+    fuzz_free(f->expanded);
+    f->expanded = fuzz_expand(writer_bytes(&w), FUZZ_EXPANDED_MAX);
+    return f->expanded;
 }
 
 /* --- gossip of the simulated peer --- */
@@ -264,16 +299,16 @@ static void gossip(struct fuzz *f)
                            "\"1\"]]}"));
         break;
     case 6:
-        say_key(f, "weft:sinks", fuzz_bytes(&f->r, 64));
+        say_key(f, "weft:sinks", any_bytes(f, 64, GOSSIP_DATAGRAM_BYTES));
         break;
     case 7:
-        say_key(f, "weft:epoch", fuzz_bytes(&f->r, 24));
+        say_key(f, "weft:epoch", any_bytes(f, 24, GOSSIP_DATAGRAM_BYTES));
         break;
     case 8:
-        say_key(f, "shuffle:addr", fuzz_bytes(&f->r, 24));
+        say_key(f, "shuffle:addr", any_bytes(f, 24, GOSSIP_DATAGRAM_BYTES));
         break;
     case 9:
-        say_datagram(f, fuzz_bytes(&f->r, 255));
+        say_datagram(f, any_bytes(f, 255, GOSSIP_DATAGRAM_BYTES));
         break;
     case 10:
         beat_as_twin(f);
@@ -286,7 +321,7 @@ static void gossip(struct fuzz *f)
 
         say_key(f, key,
                 fuzz_is(&f->r) ? bytes_text("[{\"stage\":\"words\"," REPORT_FIELDS "}]")
-                               : fuzz_bytes(&f->r, 128));
+                               : any_bytes(f, 128, GOSSIP_DATAGRAM_BYTES));
         break;
     }
     case 13:
@@ -301,21 +336,26 @@ static void say_bytes(struct fuzz *f, size_t link, struct bytes bytes)
 {
     struct world_node *n = first(f);
 
-    if (f->links[link] != 0 && n->is_up) {
-        shuffle_pool_received(&n->core.pool, now_ms(f, n), f->links[link], bytes);
+    while (bytes.size > 0 && f->links[link] != 0 && n->is_up) {
+        struct bytes read = bytes_of(bytes.data, MIN(bytes.size, READ_MAX));
+
+        shuffle_pool_received(&n->core.pool, now_ms(f, n), f->links[link], read);
         world_settle(f->w, n);
+        bytes = bytes_skip(bytes, read.size);
     }
 }
 
 static void say_frame(struct fuzz *f, size_t link, uint8_t tag, struct bytes payload)
 {
-    struct writer w = writer_of(f->frame, sizeof(f->frame));
+    size_t size = FRAME_HEADER_BYTES + payload.size;
+    struct writer w = writer_of(xmalloc(size), size);
 
     writer_u32be(&w, 1 + (uint32_t)payload.size);
     writer_u8(&w, tag);
     writer_put(&w, payload);
     assert(!w.failed);
     say_bytes(f, link, writer_bytes(&w));
+    free(w.data);
 }
 
 static void say_greeting(struct fuzz *f, size_t link, uint8_t tag)
@@ -461,18 +501,18 @@ static struct bytes numbers_of(struct fuzz *f, uint8_t tag, struct writer *w)
 static void say_control(struct fuzz *f, size_t link)
 {
     struct shuffle_wire_control control = {.kind = (uint8_t)(1 + fuzz_below(&f->r, 3))};
-    uint8_t payload[FRAME_BYTES - 16];
+    static uint8_t payload[LONG_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
 
     switch (control.kind) {
     case SHUFFLE_CONTROL_ANNOUNCEMENT:
-        control.text = bytes_text(announcement(f));
+        control.text = varied(f, announcement(f));
         break;
     case SHUFFLE_CONTROL_ACK:
-        control.text = bytes_text(acknowledgement(f));
+        control.text = varied(f, acknowledgement(f));
         break;
     default:
-        control.text = bytes_text(request(f));
+        control.text = varied(f, request(f));
         break;
     }
     shuffle_wire_encode(&w, SHUFFLE_TAG_CONTROL, &control);
@@ -485,7 +525,7 @@ static void say(struct fuzz *f, size_t link)
 {
     static const uint8_t numbers[] = {SHUFFLE_TAG_GRANT, SHUFFLE_TAG_DONE, SHUFFLE_TAG_FAIL,
             SHUFFLE_TAG_OPENED, SHUFFLE_TAG_BARRIER};
-    uint8_t payload[512];
+    static uint8_t payload[LONG_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
     uint8_t tag;
 
@@ -512,11 +552,11 @@ static void say(struct fuzz *f, size_t link)
         say_control(f, link);
         break;
     case 8:
-        say_bytes(f, link, fuzz_bytes(&f->r, 64));
+        say_bytes(f, link, any_bytes(f, 64, FUZZ_EXPANDED_MAX));
         break;
     case 9:
         writer_u32le(&w, (uint32_t)fuzz_below(&f->r, 256));
-        writer_put(&w, fuzz_bytes(&f->r, 64));
+        writer_put(&w, any_bytes(f, 64, FUZZ_EXPANDED_MAX));
         say_frame(f, link, SHUFFLE_TAG_VNODE_DATA, writer_bytes(&w));
         break;
     }
@@ -587,7 +627,7 @@ static void call(struct fuzz *f, struct world_node *n)
             "{\"cmd\":\"status\"," REPORT_FIELDS ",\"key\":\"words\"}",
             "{\"cmd\":\"status\",\"key\":\"words\",\"directory\":\"/w\",\"is_final\":true}"};
     const char *json = calls[fuzz_below(&f->r, COUNT_OF(calls))];
-    struct shuffle_wire_call call = {.id = JSON_CALL, .json = bytes_text(json)};
+    struct shuffle_wire_call call = {.id = JSON_CALL, .json = varied(f, json)};
 
     if (strstr(json, "metrics") != NULL) {
         call.id = METRICS_CALL;
@@ -633,7 +673,7 @@ static void put_record(struct fuzz *f, struct writer *w)
 
 static void say_locally(struct fuzz *f, struct world_program *c)
 {
-    uint8_t payload[512];
+    static uint8_t payload[LONG_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
     static const uint8_t numbers[] = {SHUFFLE_TAG_GRANT, SHUFFLE_TAG_DONE, SHUFFLE_TAG_FAIL};
     uint8_t tag = numbers[fuzz_below(&f->r, sizeof(numbers))];
@@ -651,12 +691,12 @@ static void say_locally(struct fuzz *f, struct world_program *c)
         world_put_frame(f->w, c, tag, numbers_of(f, tag, &w));
         break;
     case 3:
-        world_bytes_add(&c->to_node, fuzz_bytes(&f->r, 64));
+        world_bytes_add(&c->to_node, any_bytes(f, 64, FUZZ_EXPANDED_MAX));
         world_wake(f->w, world_node_at(f->w, c->node));
         break;
     case 4:
         writer_u64le(&w, fuzz_below(&f->r, 8));
-        writer_put(&w, fuzz_bytes(&f->r, SHUFFLE_POSITION_MAX + 1));
+        writer_put(&w, any_bytes(f, SHUFFLE_POSITION_MAX + 1, FUZZ_EXPANDED_MAX));
         world_put_frame(f->w, c, SHUFFLE_TAG_POSITION, writer_bytes(&w));
         break;
     }
@@ -738,7 +778,7 @@ static struct bytes any_records(struct fuzz *f)
 {
     static const uint8_t zeros[FRAME_BYTES - 64];
 
-    return fuzz_is(&f->r) ? bytes_of(zeros, sizeof(zeros)) : fuzz_bytes(&f->r, 16);
+    return fuzz_is(&f->r) ? bytes_of(zeros, sizeof(zeros)) : any_bytes(f, 16, FUZZ_EXPANDED_MAX);
 }
 
 /* The peer sends a frame that is close to what the first node expects. */
@@ -749,7 +789,7 @@ static void say_to_group(struct fuzz *f, size_t link)
     uint8_t tag = (uint8_t)(SHUFFLE_TAG_GROUP_DATA + fuzz_below(&f->r, 4));
     uint64_t run = mostly(f, g == NULL ? 0 : g->run);
     uint64_t number = mostly(f, peer == NULL ? 0 : peer->channel.in.count);
-    uint8_t payload[FRAME_BYTES - 16];
+    static uint8_t payload[LONG_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
 
     if (tag == SHUFFLE_TAG_GROUP_DATA) {
@@ -765,7 +805,7 @@ static void say_to_group(struct fuzz *f, size_t link)
         shuffle_wire_encode(&w, tag, &grant);
     } else {
         writer_u64le(&w, run);
-        writer_put(&w, fuzz_bytes(&f->r, 255));
+        writer_put(&w, any_bytes(f, 255, FUZZ_EXPANDED_MAX));
     }
     say_frame(f, link, tag, writer_bytes(&w));
 }
@@ -804,7 +844,7 @@ static void publish_member(struct fuzz *f)
 {
     (void)snprintf(f->text, sizeof(f->text), "%zu %zu", f->count + 1, fuzz_below(&f->r, 4));
     say_key(f, NODE_GROUP_PREFIX "ranks",
-            fuzz_is(&f->r) ? fuzz_bytes(&f->r, 48) : bytes_text(f->text));
+            fuzz_is(&f->r) ? any_bytes(f, 48, GOSSIP_DATAGRAM_BYTES) : bytes_text(f->text));
 }
 
 static void play_group(struct fuzz *f, struct world_node *n, size_t link)
@@ -917,6 +957,7 @@ static void start(struct fuzz *f)
 
     f->count = 1 + how % 2;
     f->has_groups = (how & 0x18) == 0x10;
+    f->has_insertions = (how & 0x26) == 0x26;
     f->has_disk = (how & 0x40) != 0;
     f->w = world_open(&(struct world_options){.nodes = STRANGER, .has_disk = f->has_disk});
     f->w->has_forger = true;
@@ -950,6 +991,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         step(f);
     }
     world_free(f->w);
+    fuzz_free(f->expanded);
     (void)fclose(f->nowhere);
     gossip_encoder_close(&f->encoder);
     free(f);

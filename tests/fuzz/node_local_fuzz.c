@@ -8,7 +8,7 @@
 #include "base/writer.h"
 #include "base/xmalloc.h"
 #include "node/local/local.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 enum {
     CLIENTS = 4,
@@ -88,6 +88,20 @@ static void receive(struct fuzz *f, uint32_t client, struct bytes bytes)
     local_feed(&f->local, client, bytes_of(copy, bytes.size));
     take_frames(f, client, bytes.size % 2 == 1);
     free(copy);
+}
+
+static void receive_any(struct fuzz *f, uint32_t client, struct reader *r)
+{
+    struct bytes all = fuzz_expand(fuzz_bytes(r, 200), FUZZ_EXPANDED_MAX);
+    struct bytes rest = all;
+
+    do {
+        size_t size = MIN(rest.size, SHUFFLE_CLIENT_READ_MAX);
+
+        receive(f, client, bytes_of(rest.data, size));
+        rest = bytes_skip(rest, size);
+    } while (rest.size > 0);
+    fuzz_free(all);
 }
 
 /* The start of a frame that is longer than what comes of it. */
@@ -218,7 +232,7 @@ static void step_of(struct fuzz *f, uint32_t client, struct reader *r)
     switch (fuzz_below(r, 8)) {
     case 0:
     case 1:
-        receive(f, client, fuzz_bytes(r, 200));
+        receive_any(f, client, r);
         break;
     case 2:
         begin_long(f, client, r);

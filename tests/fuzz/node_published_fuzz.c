@@ -3,7 +3,8 @@
 #include <string.h>
 
 #include "control/control_json.h"
-#include "tests/fuzz/fuzz.h"
+#include "gossip/wire/message.h"
+#include "tests/fuzz/expand.h"
 
 enum {
     TEXT_BYTES = 256 * 1024,
@@ -57,15 +58,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     while (fuzz_continues(&r)) {
         bool is_place = fuzz_is(&r);
         struct bytes stage = is_place ? fuzz_bytes(&r, 80) : bytes_of(NULL, 0);
-        struct bytes json = fuzz_bytes(&r, 1023);
-        uint8_t *copy = fuzz_copy(json);
+        struct bytes json = fuzz_expand(fuzz_bytes(&r, 1023), GOSSIP_DATAGRAM_BYTES);
 
         if (is_place && shuffle_wire_is_stage(stage)) {
-            try_place(&m, bytes_of(copy, json.size), text);
+            try_place(&m, json, text);
         } else if (!is_place) {
-            try_sinks(&m, bytes_of(copy, json.size), text);
+            try_sinks(&m, json, text);
         }
-        free(copy);
+        fuzz_free(json);
     }
     control_memory_close(&m);
     free(text);

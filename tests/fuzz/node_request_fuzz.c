@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "api/request_json.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 static void ask_again(const struct request *r)
 {
@@ -21,14 +21,14 @@ static void ask_again(const struct request *r)
     free(json);
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void try_request(struct bytes input)
 {
     struct request r;
     struct error err;
 
-    if (request_parse(&r, bytes_of(data, size), &err) != 0) {
+    if (request_parse(&r, input, &err) != 0) {
         assert(err.text[0] != '\0' && bytes_is_utf8(bytes_text(err.text)));
-        return 0;
+        return;
     }
     assert(bytes_is_utf8(r.key) && bytes_is_utf8(r.value));
     assert(bytes_is_utf8(r.prefix));
@@ -41,5 +41,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     ask_again(&r);
     request_close(&r);
-    return 0;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    return fuzz_run_expanded(try_request, bytes_of(data, size), FUZZ_EXPANDED_MAX);
 }

@@ -4,11 +4,13 @@
 #include <string.h>
 
 #include "shuffle/link/pool.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 enum {
     BUDGET_BYTES = 24 << 20,
     RESERVE_BYTES = 16 << 20,
+    SHORT_READS_MAX = 4096,
+    READ_MAX = 256 << 10, /* The largest read of the TCP adaptor. */
 };
 
 struct fixture {
@@ -75,11 +77,15 @@ static void write_out(struct fixture *f, uint32_t link)
     drain(f);
 }
 
+/* Splits `bytes` into reads of size `cut`. Later reads are longer, so that a MiB passes quickly. */
 static void receive(struct fixture *f, uint32_t link, struct bytes bytes, size_t cut)
 {
-    while (bytes.size > 0) {
-        size_t n = bytes.size < cut ? bytes.size : cut;
+    for (size_t reads = 0; bytes.size > 0; reads++) {
+        size_t n = MIN(bytes.size, MIN(cut, READ_MAX));
 
+        if (reads >= SHORT_READS_MAX) {
+            n = MIN(bytes.size, MIN(n * 1000, READ_MAX));
+        }
         shuffle_pool_received(&f->pool, f->now_ms, link, bytes_of(bytes.data, n));
         drain(f);
         write_out(f, link);
@@ -164,6 +170,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct fixture fixture;
     uint32_t link;
     size_t cut;
+    struct bytes input;
 
     if (size < 2) {
         return 0;
@@ -175,7 +182,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         /* Another connection of the same peer greets meanwhile. */
         (void)begin(&fixture, 2);
     }
-    receive(&fixture, link, bytes_of(data + 2, size - 2), cut);
+    input = fuzz_expand(bytes_of(data + 2, size - 2), FUZZ_EXPANDED_MAX);
+    receive(&fixture, link, input, cut);
+    fuzz_free(input);
     if ((data[0] & 0x40) != 0) {
         shuffle_pool_closed(&fixture.pool, fixture.now_ms, link, NULL);
         drain(&fixture);

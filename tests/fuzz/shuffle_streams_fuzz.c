@@ -6,7 +6,7 @@
 #include "base/reader.h"
 #include "shuffle/streams.h"
 #include "shuffle/wire/record.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 #include "tests/unit/shuffle/self_placed.h"
 
 enum {
@@ -110,7 +110,7 @@ static struct bytes with_placement_id(struct bytes payload, struct writer *w)
 
 static bool receive(struct fixture *f, uint32_t link, struct bytes frame)
 {
-    uint8_t copy[512];
+    static uint8_t copy[SHUFFLE_FRAME_MAX];
     struct writer w = writer_of(copy, sizeof(copy));
     struct bytes payload = bytes_skip(frame, 1);
 
@@ -249,7 +249,7 @@ static void step(struct fixture *f, uint8_t what, struct bytes bytes)
         shuffle_streams_flush(&f->st, f->now_ms);
         break;
     case 6:
-        f->now_ms += bytes.size * 100;
+        f->now_ms += bytes.size % 256 * 100;
         shuffle_streams_tick(&f->st, f->now_ms);
         break;
     case 7:
@@ -292,8 +292,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     start(&f);
     while (r.rest.size > 0 && !r.failed) {
         uint8_t what = reader_u8(&r);
+        struct bytes bytes = fuzz_expand(reader_string8(&r), SHUFFLE_FRAME_MAX);
 
-        step(&f, what, reader_string8(&r));
+        step(&f, what, bytes);
+        fuzz_free(bytes);
     }
     shuffle_streams_close(&f.st);
     block_pool_close(&f.blocks);

@@ -6,10 +6,9 @@
 #include "shuffle/wire/job_names.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/expand.h"
 
 enum {
-    OUT_BYTES = 64 << 10,
     RECORD_MAX = 1 << 20,
 };
 
@@ -169,17 +168,17 @@ static bool has_layout(uint8_t tag)
            (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_PROGRESS);
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void try_tagged(struct bytes input)
 {
-    uint8_t out[OUT_BYTES];
+    static uint8_t out[FUZZ_EXPANDED_MAX];
     struct writer w = writer_of(out, sizeof(out));
     struct bytes payload;
 
-    if (size == 0 || size > sizeof(out)) {
-        return 0;
+    if (input.size == 0) {
+        return;
     }
-    payload = bytes_of(data + 1, size - 1);
-    switch (data[0]) {
+    payload = bytes_skip(input, 1);
+    switch (input.data[0]) {
     case SHUFFLE_TAG_DATA:
         try_data(payload, &w);
         break;
@@ -187,10 +186,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         try_vnode_data(payload, &w);
         break;
     default:
-        if (has_layout(data[0])) {
-            try_frame(data[0], payload, &w);
+        if (has_layout(input.data[0])) {
+            try_frame(input.data[0], payload, &w);
         }
         break;
     }
-    return 0;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    return fuzz_run_expanded(try_tagged, bytes_of(data, size), FUZZ_EXPANDED_MAX);
 }
