@@ -5,9 +5,11 @@ import contextlib
 import pathlib
 import pickle
 import random
+import shutil
 import subprocess
 import sys
 import sysconfig
+import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -31,12 +33,27 @@ class Choice(ProcessTest):
             {"PYWEFT_ENGINE": wanted, **env}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         return program.communicate(timeout=LIMIT_S)[0].decode().splitlines()[-1]
 
+    def copy_without_extension(self):
+        """An editable installation may have left an extension in the source tree."""
+        folder = tempfile.TemporaryDirectory(prefix="weft-")
+        self.addCleanup(folder.cleanup)
+        return shutil.copytree(f"{ROOT}/clients/python/src/weft", pathlib.Path(folder.name, "weft"),
+                               ignore=shutil.ignore_patterns("*.so"))
+
     def test_extension_runs_if_it_is_installed_and_not_turned_off(self):
-        source = {"PYTHONPATH": f"{ROOT}/clients/python/src"}
+        source = {"PYTHONPATH": str(self.copy_without_extension().parent)}
         self.assertEqual((self.engine(""), self.engine("pure"), self.engine("", **source)),
                          ("extension", "pure", "pure"))
-        self.assertIn("cannot be loaded", self.engine("extension", **source))
         self.assertIn('must be "extension" or "pure"', self.engine("fast"))
+
+    def test_missing_or_damaged_extension_is_reported_with_the_way_to_build_it(self):
+        package = self.copy_without_extension()
+        source = {"PYTHONPATH": str(package.parent)}
+        advice = ".*libxxhash-dev.*pip install --force-reinstall --no-cache-dir"
+        self.assertRegex(self.engine("extension", **source), f"it is not installed{advice}")
+        (package / "_native.abi3.so").write_bytes(b"")
+        self.assertRegex(self.engine("extension", **source), f"so: file too short{advice}")
+        self.assertEqual(self.engine("", **source), "pure")
 
     def test_owner_is_the_same_for_all_kinds_of_arguments(self):
         chance = random.Random(1)

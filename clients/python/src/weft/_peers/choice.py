@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import importlib
 import os
 import sys
-from typing import Callable, Iterable, Union
+from typing import Callable, Iterable, Optional, Union
 
 from .._peer_messages import NodeId, node_ids, owner_of
 from .engine import Engine
@@ -13,6 +14,27 @@ from .pure import PureEngine
 
 # A node takes every variable that begins with WEFT_ for one of its settings.
 _VARIABLE = "PYWEFT_ENGINE"
+_HOW_TO_BUILD = (
+    "To build it, install a C compiler and the headers of Python and xxHash (on Debian: `sudo "
+    "apt-get install gcc libc6-dev python3-dev libxxhash-dev`). Then run `pip install "
+    "--force-reinstall --no-cache-dir ./clients/python` in a clone of Weft. If pip has also "
+    "installed the weft program, write `.` instead of `./clients/python`.")
+
+
+def _load_extension() -> Optional[str]:
+    """Returns the reason why the extension cannot be loaded, or None if it has been loaded."""
+    # A free-threaded Python has the flag "t".
+    if (sys.implementation.name != "cpython" or sys.version_info < (3, 11)
+            or "t" in getattr(sys, "abiflags", "")):
+        return "it needs CPython 3.11 or later, with the interpreter lock."
+    try:
+        # `from .. import _native` would blame a circular import for a missing module.
+        importlib.import_module(".._native", __package__)
+    except ModuleNotFoundError:
+        return f"it is not installed. {_HOW_TO_BUILD}"
+    except ImportError as error:
+        return f"{error}. {_HOW_TO_BUILD}"
+    return None
 
 
 def _can_use_extension() -> bool:
@@ -21,17 +43,10 @@ def _can_use_extension() -> bool:
         raise ImportError(f'{_VARIABLE} is {wanted!r}, and must be "extension" or "pure"')
     if wanted == "pure":
         return False
-    try:
-        # A free-threaded Python has the flag "t".
-        if sys.version_info < (3, 11) or "t" in getattr(sys, "abiflags", ""):
-            raise ImportError("it needs Python 3.11 or later, with the interpreter lock")
-        from .. import _native  # noqa: F401
-    except ImportError as error:
-        if wanted:
-            raise ImportError(f"{_VARIABLE} asks for the extension, which cannot be loaded: "
-                              f"{error}") from error
-        return False
-    return True
+    reason = _load_extension()
+    if reason is not None and wanted == "extension":
+        raise ImportError(f"{_VARIABLE} asks for the extension, which cannot be loaded: {reason}")
+    return reason is None
 
 
 def _no_quick_owner(nodes: object, key: object, /) -> int:
