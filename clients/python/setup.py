@@ -3,6 +3,7 @@
 It is compiled from the C library's sources, so this directory must be inside Weft's source tree. If
 it cannot be compiled, the package is installed without it."""
 
+import copy
 import pathlib
 import sys
 import sysconfig
@@ -15,12 +16,26 @@ NATIVE = ROOT / "clients/python/native"
 
 
 class BuildFromTree(build_ext):
-    """Names the sources only now, because setuptools refuses to list files outside the package."""
+    """Always compiles the extension afresh. setuptools would keep the result of an earlier build
+    when only a header has changed, and would install that result if the compiler fails."""
+
+    def run(self) -> None:
+        # In an editable installation, this is the copy among the modules.
+        self.remove_earlier_build(EXTENSION)
+        super().run()
 
     def build_extension(self, ext: Extension) -> None:
+        self.remove_earlier_build(ext)
+        # Only a copy names the sources, because setuptools refuses to list files outside the
+        # package.
+        with_sources = copy.copy(ext)
         patterns = (NATIVE / "sources.txt").read_text(encoding="utf-8").split()
-        ext.sources = sorted(str(path) for pattern in patterns for path in ROOT.glob(pattern))
-        super().build_extension(ext)
+        with_sources.sources = sorted(
+            str(path) for pattern in patterns for path in ROOT.glob(pattern))
+        super().build_extension(with_sources)
+
+    def remove_earlier_build(self, ext: Extension) -> None:
+        pathlib.Path(self.get_ext_fullpath(ext.name)).unlink(missing_ok=True)
 
 
 EXTENSION = Extension(
