@@ -1,0 +1,42 @@
+# shellcheck shell=bash
+# The functions that the installation tests share, and their temporary directory, `work`.
+
+folder=$(mktemp -d)
+trap 'rm -rf "$folder"' EXIT
+work="$folder/with a space"
+mkdir "$work"
+
+fail() {
+    echo "tests/install: $*" >&2
+    exit 1
+}
+
+# What a command prints matters only if it fails.
+quietly() {
+    "$@" >"$work/log" 2>&1 || {
+        tail -n 30 "$work/log" >&2
+        fail "command failed: $*"
+    }
+}
+
+# expect WHAT WANTED FOUND
+expect() {
+    [[ $3 == "$2" ]] || fail "$1 is \"$3\", and should be \"$2\""
+    echo "  $1: $3"
+}
+
+engine() {
+    env -C / "$work/venv/bin/python" -c 'import weft; print(weft.Peers.engine)'
+}
+
+# conda_python VERSION: installs that Python once, and prints the path of its interpreter.
+conda_python() {
+    local prefix=$PWD/build/python-$1
+    if [[ ! -x $prefix/bin/python3 ]]; then
+        command -v micromamba >/dev/null ||
+            fail "this test needs micromamba, to install Python $1 from conda-forge"
+        quietly micromamba create --yes --prefix "$prefix" --override-channels \
+            --channel conda-forge "python=$1" pip
+    fi
+    echo "$prefix/bin/python3"
+}
