@@ -34,6 +34,10 @@ class BuildFromTree(build_ext):
             str(path) for pattern in patterns for path in ROOT.glob(pattern))
         super().build_extension(with_sources)
 
+    def get_ext_filename(self, fullname: str) -> str:
+        # Python 3.15 would add the platform to the name, and older releases would not find that.
+        return fullname.replace(".", "/") + ".abi3.so"
+
     def remove_earlier_build(self, ext: Extension) -> None:
         pathlib.Path(self.get_ext_fullpath(ext.name)).unlink(missing_ok=True)
 
