@@ -18,13 +18,23 @@ bool budget_take(struct budget *b, size_t bytes)
     return true;
 }
 
+static size_t reserve_bytes(const struct budget *b)
+{
+    return MIN(b->max_bytes / RESERVE_SHARE, RESERVE_MAX_BYTES);
+}
+
 bool budget_can_spare(const struct budget *b, size_t bytes)
 {
     size_t left = b->max_bytes - b->used_bytes;
-    size_t reserve = b->max_bytes / RESERVE_SHARE;
 
-    reserve = MIN(reserve, RESERVE_MAX_BYTES);
-    return left >= reserve && bytes <= left - reserve;
+    return left >= reserve_bytes(b) && bytes <= left - reserve_bytes(b);
+}
+
+size_t budget_spare_bytes(const struct budget *b)
+{
+    size_t left = b->max_bytes - b->used_bytes;
+
+    return left - MIN(left, reserve_bytes(b));
 }
 
 void budget_release(struct budget *b, size_t bytes)

@@ -17,5 +17,8 @@ bool budget_take(struct budget *b, size_t bytes);
  * long-lived allocation, so that memory remains for short-lived allocations. */
 bool budget_can_spare(const struct budget *b, size_t bytes);
 
+/* Returns the largest amount that budget_can_spare accepts, or 0 if it accepts none. */
+size_t budget_spare_bytes(const struct budget *b);
+
 /* Releases `bytes` that budget_take has charged. */
 void budget_release(struct budget *b, size_t bytes);

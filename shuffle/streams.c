@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/frames/frame.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/barriers/barriers.h"
@@ -95,6 +96,8 @@ void shuffle_streams_init(
             .record_budget = {.max_bytes = (size_t)INCOMING_RECORDS * record_max(options)},
             .minimum_budget = {.max_bytes = SIZE_MAX},
             .credited_budget = {.max_bytes = (size_t)record_max(options) + BLOCK_CLASS_MAX_BYTES},
+            .headroom = {.budget = options->budget,
+                    .bytes = options->max_frame_bytes + FRAME_HEADER_BYTES},
             .record_max = record_max(options),
 
             .at_most_once = &shuffle_at_most_once,

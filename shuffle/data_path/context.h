@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/frames/block.h"
+#include "base/headroom.h"
 #include "base/prng.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
@@ -150,8 +151,8 @@ struct shuffle_streams {
     /* For windows of SHUFFLE_QUIET_WINDOW_BYTES, and for one additional frame per sink. */
     struct budget minimum_budget;
     uint64_t last_need_ticket;
-    /* Until this time, windows that follow the network are limited to the default size. */
-    uint64_t window_shortage_until_ms;
+    struct headroom headroom; /* The part of the shared budget that growing windows leave free. */
+    size_t excess_window_bytes; /* The memory that windows hold beyond the default size. */
     uint32_t record_max; /* the largest record that local sinks accept, including its header */
     size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
 

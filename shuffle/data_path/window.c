@@ -12,7 +12,6 @@
 enum {
     EXTEND_RETRY_MS = 50,
     RECENT_INTERVAL_MS = 25,
-    SHORTAGE_MS = 3000, /* This outlasts the longest round trip for which windows grow. */
 };
 
 /* Returns the memory to reserve for a window. It allows for blocks that are only half full, and for
@@ -20,6 +19,19 @@ enum {
 static size_t reservation_bytes(size_t window)
 {
     return 2 * window + MIN(window, SHUFFLE_DATA_FRAME_MAX);
+}
+
+/* Returns the part of a reservation that a window of the default size would not need. */
+static size_t excess_bytes(size_t reserved)
+{
+    return reserved - MIN(reserved, reservation_bytes(SHUFFLE_DEFAULT_WINDOW_BYTES));
+}
+
+static void note_reserved(struct shuffle_streams *st, struct shuffle_instream *in, size_t bytes)
+{
+    st->excess_window_bytes -= excess_bytes(in->reserved_bytes);
+    st->excess_window_bytes += excess_bytes(bytes);
+    in->reserved_bytes = bytes;
 }
 
 /* The limit for partly received frames rises by twice `bytes`, because a frame may need a block of
@@ -53,7 +65,7 @@ static bool reserve_window(struct shuffle_streams *st, struct shuffle_instream *
         shuffle_window_unreserve(st, in->budget, in->reserved_bytes);
     }
     in->budget = budget;
-    in->reserved_bytes = reservation_bytes(window);
+    note_reserved(st, in, reservation_bytes(window));
     in->window_bytes = window;
     return true;
 }
@@ -218,7 +230,7 @@ void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream 
 {
     release_extra(st, in, 0);
     shuffle_window_unreserve(st, in->budget, in->reserved_bytes);
-    in->reserved_bytes = 0;
+    note_reserved(st, in, 0);
     block_list_free(&in->waiting.blocks);
     in->waiting.bytes = 0;
 }
@@ -232,7 +244,7 @@ static void shrink_to(struct shuffle_streams *st, struct shuffle_instream *in, s
         in->window_bytes = (size_t)window;
         shuffle_window_unreserve(
                 st, in->budget, in->reserved_bytes - reservation_bytes(in->window_bytes));
-        in->reserved_bytes = reservation_bytes(in->window_bytes);
+        note_reserved(st, in, reservation_bytes(in->window_bytes));
     }
 }
 
@@ -254,9 +266,6 @@ static size_t find_usual_limit(
         shuffle_window_limit_update(&in->window_limit, st->now_ms, in->window_bytes,
                 prefers_short_queue(in->sink) &&
                         shuffle_streams_condition(st, in->source.node).is_saturated);
-    }
-    if (st->now_ms < st->window_shortage_until_ms) {
-        return MIN(in->window_limit.bytes, SHUFFLE_DEFAULT_WINDOW_BYTES);
     }
     return in->window_limit.bytes;
 }
@@ -282,26 +291,32 @@ static size_t update_limit(
     return MAX(usual, (size_t)stretched);
 }
 
-/* Grows the window to `window` bytes if memory is plentiful. Returns true if it has grown. If a
- * window cannot even reach the default size, the larger windows have to give memory back. */
+/* Grows the window to `window` bytes if memory is plentiful. Returns true if it has grown. To reach
+ * the default size, a window may borrow as much headroom as the larger windows hold beyond it. */
 static bool grow_to(struct shuffle_streams *st, struct shuffle_instream *in, size_t window)
 {
     struct budget *budget = st->options.budget;
     size_t left = budget->max_bytes - budget->used_bytes;
     size_t more = reservation_bytes(window) - in->reserved_bytes;
+    size_t loan_max = window <= SHUFFLE_DEFAULT_WINDOW_BYTES ? st->excess_window_bytes : 0;
 
-    if (window <= in->window_bytes) {
+    if (window <= in->window_bytes || 4 * more > left) {
         return false;
     }
-    /* Leave `max_frame_bytes` free, because some nodes send frames without asking for credit. */
-    if (4 * more <= left && more + st->options.max_frame_bytes <= left &&
-            reserve_window(st, in, budget, window)) {
-        return true;
+    return headroom_admit(&st->headroom, more, loan_max) && reserve_window(st, in, budget, window);
+}
+
+/* While a loan is recalled, every running stream helps to repay it, because the streams that have
+ * borrowed may be stalled. Each byte of a window has reserved two bytes. */
+static void repay_headroom(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    size_t debt = headroom_review_debt(&st->headroom);
+
+    if (debt > 0) {
+        size_t window = in->window_bytes - MIN(in->window_bytes, (debt + 1) / 2);
+
+        shrink_to(st, in, MAX(window, SHUFFLE_FIRST_WINDOW_BYTES));
     }
-    if (in->window_bytes < SHUFFLE_DEFAULT_WINDOW_BYTES) {
-        st->window_shortage_until_ms = st->now_ms + SHORTAGE_MS;
-    }
-    return false;
 }
 
 /* A window doubles, but stops once at the default size, which needs less memory to be free. */
@@ -327,6 +342,7 @@ void shuffle_window_note_use(
         (void)grow_to(st, in, MIN(next_size(in->window_bytes), limit));
     }
     shrink_to(st, in, limit);
+    repay_headroom(st, in);
 }
 
 bool shuffle_window_widen(struct shuffle_streams *st, struct shuffle_instream *in)

@@ -7,8 +7,10 @@
  * A window starts at SHUFFLE_FIRST_WINDOW_BYTES. It grows if half of it is used within a second and
  * memory is plentiful. A source that sends little returns its unused credit, and the window
  * shrinks. If that source later runs out of credit, it sends NEED to restore the initial size.
- * Windows exceed the default size only with spare memory: while another stream lacks the memory to
- * reach that size, they return to it.
+ *
+ * Growth leaves the headroom free (base/headroom.h). If windows above the default size have taken
+ * the rest of the budget, they keep it, and the other windows borrow from the headroom to reach the
+ * default size. A running stream loses memory only once, if LaminarDB connects during such a loan.
  *
  * If a frame is larger than the window, the source also requests the missing credit with NEED. The
  * extra memory is released when the sink has acknowledged the frame.

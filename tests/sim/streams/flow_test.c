@@ -211,11 +211,11 @@ static size_t window_with(size_t left_bytes)
     return window;
 }
 
-/* The next window takes 512 KiB more. */
-TEST(window_grows_while_three_times_as_much_stays_free)
+/* The next window takes 512 KiB more. The headroom and the budget's reserve have 2 MiB each. */
+TEST(window_grows_while_the_headroom_stays_free)
 {
-    assert_int_equal(window_with((2 << 20) - 1), 256 << 10);
-    assert_int_equal(window_with(5 << 19), 512 << 10);
+    assert_int_equal(window_with(9 << 19), 256 << 10);
+    assert_int_equal(window_with(10 << 19), 512 << 10);
 }
 
 /* Memory for one frame of all streams, and with a little more also for a small

@@ -1,11 +1,13 @@
 /* How the default window follows slow and distant links (shuffle/data_path/window_limit.h). */
 #include "shuffle/data_path/instream.h"
+#include "shuffle/sources_sinks/laminar.h"
 #include "tests/sim/commits/cluster.h"
 
 enum {
     SINK_NODE = 1,
     EARLY_NODE = 2,
     LATE_NODE = 3,
+    LAMINAR_NODE = 4,
     RECORD_BYTES = 16000,
 };
 
@@ -56,7 +58,7 @@ TEST_WITH(slow_link_shrinks_only_the_window_of_an_exactly_once_sink, cluster_set
 
 static bool has_far_window(struct world *w, uint64_t node)
 {
-    return window_from(w, node) >= 4 * SHUFFLE_DEFAULT_WINDOW_BYTES;
+    return window_from(w, node) == SHUFFLE_FAR_WINDOW_BYTES;
 }
 
 static bool has_default_window(struct world *w, uint64_t node)
@@ -64,21 +66,118 @@ static bool has_default_window(struct world *w, uint64_t node)
     return window_from(w, node) >= SHUFFLE_DEFAULT_WINDOW_BYTES;
 }
 
-TEST(grown_window_gives_memory_back_for_a_later_stream)
+/* Starts a distant stream, lets its window grow, and then takes all other memory that windows may
+ * grow into. The first window of a later stream still fits. */
+static struct world *open_crowded(void)
 {
-    struct world *w = agreed(&(struct world_options){
-            .nodes = LATE_NODE, .seed = 1, .link = {.delay_us = 200000}, .buffer_bytes = 32 << 20});
+    struct world *w = agreed(&(struct world_options){.nodes = LAMINAR_NODE,
+            .seed = 1,
+            .link = {.delay_us = 200000},
+            .buffer_bytes = 32 << 20});
     struct node *n = world_node(w, SINK_NODE);
-    size_t taken;
+    size_t first_reservation = 3 * SHUFFLE_FIRST_WINDOW_BYTES;
 
     (void)start_stream(w, EARLY_NODE, "early");
     assert_true(world_within(w, has_far_window, EARLY_NODE, 30000));
-    /* Other streams use all the memory that windows may grow into. */
-    taken = n->budget.max_bytes - n->budget.used_bytes - n->options.streams.max_frame_bytes;
-    assert_true(budget_take(&n->budget, taken));
+    /* Lowering the limit has the same effect as a charge, and leaves nothing to release. */
+    n->budget.max_bytes -=
+            budget_spare_bytes(&n->budget) - n->streams.headroom.bytes - first_reservation;
+    return w;
+}
+
+static void start_borrower(struct world *w)
+{
     (void)start_stream(w, LATE_NODE, "late");
     assert_true(world_within(w, has_default_window, LATE_NODE, 15000));
-    budget_release(&n->budget, taken);
-    assert_true(world_within(w, has_far_window, EARLY_NODE, 30000));
+    assert_int_equal(world_node(w, SINK_NODE)->streams.headroom.state, HEADROOM_LENT);
+}
+
+static void hang_sink(struct world *w, const char *stage)
+{
+    for (size_t i = 0; i < world_programs(w); i++) {
+        const struct world_program *p = world_program(w, i);
+
+        if (p->role == WORLD_SINK && strcmp(p->stage, stage) == 0) {
+            world_hang_program(w, i, true);
+            world_run(w, 3000);
+            return;
+        }
+    }
+    fail();
+}
+
+static bool has_laminar_bytes(struct world *w, uint64_t bytes)
+{
+    return world_node(w, SINK_NODE)->streams.laminar->waiting_bytes >= bytes;
+}
+
+/* Sends VnodeData with a payload of this size, for which no credit is needed. */
+static void expect_laminar_frame_to_arrive(struct world *w, size_t payload_bytes)
+{
+    static const uint8_t arrow_start[] = {0xff, 0xff, 0xff, 0xff, 8, 0, 0, 0};
+    struct world_node *sender = world_node_at(w, LAMINAR_NODE);
+    size_t size = payload_bytes - SHUFFLE_VNODE_HEAD_BYTES;
+    uint8_t *arrow = xcalloc(1, size);
+
+    memcpy(arrow, arrow_start, sizeof(arrow_start));
+    node_set_time(&sender->core, world_clock_ms(sender));
+    assert_int_equal(shuffle_pool_vnode_data(&sender->core.pool, world_clock_ms(sender), SINK_NODE,
+                             1, bytes_of(arrow, size), NULL, NULL),
+            0);
+    free(arrow);
+    world_settle(w, sender);
+    assert_true(world_within(w, has_laminar_bytes, size, 15000));
+}
+
+static size_t max_frame_of(struct world *w)
+{
+    return world_node(w, SINK_NODE)->options.pool.max_frame_bytes;
+}
+
+TEST(later_stream_borrows_headroom_and_leaves_a_grown_window_alone)
+{
+    struct world *w = open_crowded();
+
+    start_borrower(w);
+    world_run(w, 3000);
+    assert_true(has_far_window(w, EARLY_NODE));
+    assert_int_equal(window_from(w, LATE_NODE), SHUFFLE_DEFAULT_WINDOW_BYTES);
     world_free(w);
+}
+
+TEST(window_of_a_stalled_sink_does_not_starve_a_later_stream)
+{
+    struct world *w = open_crowded();
+
+    hang_sink(w, "early");
+    start_borrower(w);
+    world_free(w);
+}
+
+TEST(headroom_is_not_lent_after_a_laminar_frame)
+{
+    struct world *w = open_crowded();
+
+    expect_laminar_frame_to_arrive(w, 100);
+    (void)start_stream(w, LATE_NODE, "late");
+    world_run(w, 6000);
+    assert_int_equal(window_from(w, LATE_NODE), SHUFFLE_FIRST_WINDOW_BYTES);
+    expect_laminar_frame_to_arrive(w, max_frame_of(w));
+    assert_true(has_far_window(w, EARLY_NODE));
+    world_free(w);
+}
+
+TEST(largest_laminar_frame_recalls_a_loan_from_whichever_stream_runs)
+{
+    static const char *const stalled_stages[] = {"early", "late"};
+
+    for (size_t i = 0; i < COUNT_OF(stalled_stages); i++) {
+        struct world *w = open_crowded();
+
+        start_borrower(w);
+        hang_sink(w, stalled_stages[i]);
+        assert_false(budget_can_spare(&world_node(w, SINK_NODE)->budget, max_frame_of(w)));
+        expect_laminar_frame_to_arrive(w, max_frame_of(w));
+        world_free(w);
+    }
 }
