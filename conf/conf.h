@@ -28,7 +28,7 @@
 #include "base/bytes.h"
 
 enum {
-    CONF_SETTINGS = 49, /* The number of rows in conf_table. */
+    CONF_SETTINGS = 50, /* The number of rows in conf_table. */
     /* Buffer sizes, including the NUL. The first four are small enough to fit on a line of the
      * file. */
     CONF_NAME_BYTES = 129,
@@ -122,6 +122,7 @@ struct conf {
         char data_dir[CONF_DIR_BYTES]; /* If empty, the node keeps its state only in memory. */
         char socket[CONF_SOCKET_BYTES]; /* If empty, the user's default path is used. */
         char socket_group[CONF_NAME_BYTES]; /* A group's name or number, or empty for none. */
+        uint64_t stop_timeout_ms;
     } node;
     struct {
         char name[CONF_NAME_BYTES];

@@ -32,6 +32,8 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "The Unix socket through which programs connect to this node. The default is weft.sock in /run/weft for root, and in XDG_RUNTIME_DIR or /tmp/weft-UID for other users."},
     {"node", "socket_group", CONF_TEXT, AT(node.socket_group), 0, CONF_NAME_BYTES - 1, "", "loom",
      "The name or number of a Unix group that may also use the socket. The node must run as root or belong to this group."},
+    {"node", "stop_timeout", CONF_DURATION, AT(node.stop_timeout_ms), 8 * SECOND, 30 * SECOND, "30s", "",
+     "The longest time that the node takes to stop. It needs more than 8 seconds only while records are still crossing a slow link. Whatever stops the node, such as Docker, should wait longer than this before it kills the node."},
 
     {"cluster", "name", CONF_TEXT, AT(cluster.name), 1, CONF_NAME_BYTES - 1, "default", "",
      "Only nodes with the same cluster name communicate."},

@@ -365,6 +365,12 @@ void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t
     shuffle_laminar_end(st, SHUFFLE_FAIL_DRAINING, "the node is shutting down");
 }
 
+void shuffle_streams_extend_drain(struct shuffle_streams *st, uint64_t until_ms)
+{
+    assert(st->drain_at_ms != 0 && until_ms >= st->drain_at_ms);
+    st->drain_at_ms = until_ms;
+}
+
 void shuffle_streams_end_confirmed_sources(struct shuffle_streams *st, uint64_t now_ms)
 {
     struct shuffle_source *next;

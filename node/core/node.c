@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/deadline.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/admission/destinations.h"
 #include "node/admission/diskless.h"
@@ -44,7 +45,12 @@ enum {
     BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* The most memory in free blocks that is cached. */
     ALONE_AFTER_MS = 10000, /* The node runs alone if no seed has answered in this time. */
     PAUSED_MS = 50, /* A timer that is this late shows that the process was paused. */
-    STOP_MS = 7800, /* The time limit for the whole shutdown. */
+    DRAIN_REVIEW_MS = 1000, /* How often a draining node looks for a slow link. */
+    /* After a slow link was last found, this much time remains for the records in flight, for their
+     * acknowledgements and for a commit. */
+    DRAIN_TAIL_MS = 3000,
+    LEAVE_MS = 1800, /* The node leaves within this time after the drain's deadline. */
+    EXIT_MS = 200, /* The part of the shutdown that is left to the process. */
     /* The node announces that it has left for this many gossip rounds. */
     LEFT_ROUNDS = 3,
 };
@@ -419,6 +425,16 @@ void node_stop(struct node *n, uint64_t now_ms)
     node_request_stop(n);
 }
 
+/* Returns a node whose slow link is the bottleneck of records that advance, or 0. */
+static uint64_t find_slow_peer(struct node *n)
+{
+    uint64_t stream_peer = shuffle_network_review_drain(&n->streams, n->now_ms);
+    uint64_t group_peer = shuffle_groups_review_drain(&n->groups);
+
+    n->life.drain_review_ms = n->now_ms + DRAIN_REVIEW_MS;
+    return stream_peer != 0 ? stream_peer : group_peer;
+}
+
 void node_begin_draining(struct node *n)
 {
     if (n->state >= NODE_DRAINING) {
@@ -428,14 +444,52 @@ void node_begin_draining(struct node *n)
     node_queue_action(n, &(struct node_action){.type = NODE_DRAINING_BEGAN});
     checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, true);
     node_attach_waiting(n); /* This rejects the waiting programs with a message. */
-    shuffle_streams_drain(&n->streams, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
-    shuffle_groups_drain(&n->groups, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
+    n->life.drain_until_ms = n->stop_ms + SHUFFLE_DRAIN_MS;
+    shuffle_streams_drain(&n->streams, n->now_ms, n->life.drain_until_ms);
+    shuffle_groups_drain(&n->groups, n->now_ms, n->life.drain_until_ms);
+    (void)find_slow_peer(n); /* This takes the first samples. */
 }
 
-/* The time limit of a shutdown does not allow for the network, so the log names that cause. */
+/* Rule: the drain goes on while a slow link is the bottleneck of records that advance, as long as
+ * the whole shutdown still fits into `stop_timeout_ms`. */
+static void extend_drain(struct node *n)
+{
+    uint64_t drain_max_ms =
+            n->options.stop_timeout_ms - MIN(n->options.stop_timeout_ms, LEAVE_MS + EXIT_MS);
+    uint64_t until_ms = MIN(n->now_ms + DRAIN_TAIL_MS, n->stop_ms + drain_max_ms);
+    uint64_t peer = find_slow_peer(n);
+
+    if (peer != 0 && until_ms > n->life.drain_until_ms) {
+        n->life.drain_until_ms = until_ms;
+        n->life.slow_peer = peer;
+        shuffle_streams_extend_drain(&n->streams, until_ms);
+        shuffle_groups_extend_drain(&n->groups, until_ms);
+    }
+}
+
+static void review_drain(struct node *n)
+{
+    char name[NODE_PEER_BYTES];
+
+    if (n->state != NODE_DRAINING || n->now_ms < n->life.drain_review_ms) {
+        return;
+    }
+    extend_drain(n);
+    if (n->life.slow_peer != 0 && !n->life.has_logged_extension &&
+            n->now_ms >= n->stop_ms + SHUFFLE_DRAIN_MS) {
+        n->life.has_logged_extension = true;
+        node_log(n, NODE_NOTICE,
+                "still draining, because records are crossing a slow link with %s; the node stops "
+                "at most %" PRIu64 " s after the request (node.stop_timeout)",
+                node_peer_text(n, n->life.slow_peer, name),
+                (n->options.stop_timeout_ms + 999) / 1000);
+    }
+}
+
+/* If the network has kept the drain from finishing in time, the log names that cause. */
 static void log_slow_drain(struct node *n)
 {
-    if (n->now_ms < n->stop_ms + SHUFFLE_DRAIN_MS) {
+    if (n->now_ms < n->life.drain_until_ms) {
         return;
     }
     for (size_t i = 0; i < n->streams.members.count; i++) {
@@ -522,7 +576,6 @@ void node_finish(struct node *n, int exit_code)
 
 bool node_advance(struct node *n)
 {
-    uint64_t stopping_ms = n->now_ms - n->stop_ms;
     enum node_state before = n->state;
 
     if (n->life.exit != NODE_EXIT_RUNNING) {
@@ -545,13 +598,13 @@ bool node_advance(struct node *n)
          * first, or their peers would never be told. */
         if ((shuffle_streams_is_idle(&n->streams) && n->groups.first == NULL &&
                     !commit_delays_shutdown(&n->commit)) ||
-                n->life.ticked_ms >= n->stop_ms + SHUFFLE_DRAIN_MS) {
+                n->life.ticked_ms >= n->life.drain_until_ms) {
             log_slow_drain(n);
             publish_left(n);
         }
         break;
     case NODE_LEFT:
-        if (stopping_ms >= STOP_MS ||
+        if (n->now_ms >= n->life.drain_until_ms + LEAVE_MS ||
                 (n->pool.links_count == 0 &&
                         n->gossip.counters.rounds >= n->life.left_round + LEFT_ROUNDS)) {
             node_finish(n, 0);
@@ -576,9 +629,9 @@ static uint64_t life_deadline_ms(const struct node *n)
     case NODE_ACTIVE:
         break;
     case NODE_DRAINING:
-        return n->stop_ms + SHUFFLE_DRAIN_MS;
+        return deadline_earlier(n->life.drain_until_ms, n->life.drain_review_ms);
     case NODE_LEFT:
-        deadline = n->stop_ms + STOP_MS;
+        deadline = n->life.drain_until_ms + LEAVE_MS;
         break;
     }
     return deadline > n->now_ms ? deadline : UINT64_MAX;
@@ -594,6 +647,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     gossip_tick(&n->gossip, now_ms);
     shuffle_pool_tick(&n->pool, now_ms);
     node_report_silence(n);
+    review_drain(n);
     shuffle_streams_tick(&n->streams, now_ms);
     shuffle_groups_tick(&n->groups, now_ms);
     node_review_groups(n);

@@ -32,7 +32,8 @@
  * to other nodes (checkpoint.h); any other member asks the leader for such a checkpoint. While
  * draining, the node accepts no new streams, and running streams must finish within six seconds of
  * the signal. Then it closes its connections and publishes `left` for three gossip rounds. The
- * whole shutdown takes at most eight seconds.
+ * whole shutdown takes at most eight seconds. While a slow link is the bottleneck and records
+ * advance, the drain goes on, and the shutdown may take up to `stop_timeout_ms`.
  *
  * Pauses. After a pause (SIGSTOP, suspend, VM migration) that is long enough for
  * others to declare the node dead, it delivers no records until another member
@@ -111,7 +112,7 @@ void node_clock(struct node *n, uint64_t now_us);
  * still. Call it before node_clock. */
 void node_suspended(struct node *n, uint64_t away_ms);
 
-/* Starts the shutdown, which takes at most eight seconds. */
+/* Starts the shutdown, which takes at most eight seconds unless a link is slow. */
 void node_stop(struct node *n, uint64_t now_ms);
 
 /* --- time and actions --- */

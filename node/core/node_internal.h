@@ -40,7 +40,7 @@ void node_publish_shuffle(struct node *n);
 void node_return_to_joining(struct node *n);
 
 /* Rejects new streams from now on. Running streams have until six seconds after the shutdown
- * request. */
+ * request, or longer on a slow link. */
 void node_begin_draining(struct node *n);
 
 /* Makes the process exit once all queued actions have been performed. */

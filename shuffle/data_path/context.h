@@ -22,7 +22,8 @@ enum {
     SHUFFLE_QUIET_WINDOW_BYTES = 8 << 10, /* The window of a stream with little or no traffic. */
     SHUFFLE_WINDOW_RECORDS = 3, /* A peer's window may grow to hold this many large records. */
     SHUFFLE_WINDOW_PERIOD_MS = 1000, /* how often the usage of a window is evaluated */
-    SHUFFLE_DRAIN_MS = 6000, /* the time from SIGTERM until the remaining clients are failed */
+    /* The time from SIGTERM until the remaining clients are failed, unless a link is slow. */
+    SHUFFLE_DRAIN_MS = 6000,
     SHUFFLE_STATUS_MS = 10000, /* how often a waiting client is told why it is waiting */
     SHUFFLE_CONNECTING_MS = 1000, /* a client is told if connecting takes longer than this */
     SHUFFLE_BUCKETS = 1024,

@@ -2,6 +2,8 @@
 
 #include <inttypes.h>
 
+#include "shuffle/data_path/instream.h"
+
 enum {
     QUEUED_MS = 500, /* A stream is congested once its blocks have been queued for this long. */
     /* A finding lasts until the next sample, and until the last bytes in flight have arrived. */
@@ -47,6 +49,71 @@ bool shuffle_network_describe(const struct shuffle_streams *st, enum shuffle_pat
                    "waiting for the network: nothing moves on the connection from node %" PRIu64
                    " to node %" PRIu64 "; " SHUFFLE_NETWORK_ADVICE,
                    st->options.id, node);
+}
+
+/* True if the sink has acknowledged what had arrived by the previous review, and more is on its way
+ * over a slow link. The source of an idle stream has returned its credit. */
+static bool receives_slowly(const struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    if (in->state != SHUFFLE_IN_OPEN || in->link == 0 || in->acked_records < in->reviewed_records) {
+        return false;
+    }
+    if (in->received_records == in->reviewed_records &&
+            in->credit_limit - in->received_bytes <= SHUFFLE_QUIET_WINDOW_BYTES) {
+        return false;
+    }
+    return shuffle_streams_condition(st, in->source.node).is_input_slow;
+}
+
+/* Returns how many of the stream's records the link has yet to write. */
+static uint64_t count_queued_records(const struct shuffle_outstream *out)
+{
+    uint64_t records = 0;
+
+    for (const struct block *b = out->kept.first; b != NULL; b = b->next_kept) {
+        if (b->owners > 1) {
+            records += b->records;
+        }
+    }
+    return records;
+}
+
+/* True if most of the unacknowledged records wait in the queue of a slow link, and the sink keeps
+ * acknowledging the others. If the sink were the bottleneck, they would wait at its node. */
+static bool sends_slowly(const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    uint64_t queued = count_queued_records(out);
+    uint64_t unacked = out->sent_records - out->acked_records;
+
+    if (out->state != SHUFFLE_OUT_OPEN || queued == 0 || 2 * queued < unacked) {
+        return false;
+    }
+    if (queued < unacked && st->now_ms >= out->progress_ms + FINDING_MS) {
+        return false;
+    }
+    return shuffle_streams_condition(st, out->sink.node).is_output_slow;
+}
+
+uint64_t shuffle_network_review_drain(struct shuffle_streams *st, uint64_t now_ms)
+{
+    uint64_t node = 0;
+
+    st->now_ms = now_ms;
+    for (struct shuffle_instream *in = shuffle_instream_next(st, NULL); in != NULL;
+            in = shuffle_instream_next(st, in)) {
+        if (receives_slowly(st, in)) {
+            node = in->source.node;
+        }
+        in->reviewed_records = in->received_records;
+    }
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            if (sends_slowly(st, s->streams[i])) {
+                node = s->streams[i]->sink.node;
+            }
+        }
+    }
+    return node;
 }
 
 bool shuffle_network_why_late(

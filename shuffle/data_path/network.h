@@ -23,6 +23,11 @@ enum shuffle_path shuffle_network_path_of(
 bool shuffle_network_describe(const struct shuffle_streams *st, enum shuffle_path path,
         uint64_t node, struct shuffle_reason *why);
 
+/* Returns a node whose slow link is the bottleneck of a stream that advances, or 0 if there is no
+ * such node. A draining node calls this once a second. The first call only takes samples, so its
+ * result must be ignored. */
+uint64_t shuffle_network_review_drain(struct shuffle_streams *st, uint64_t now_ms);
+
 /* Describes the connections with the node, and returns true, if they may delay its answer. */
 bool shuffle_network_why_late(
         const struct shuffle_streams *st, uint64_t node, struct shuffle_reason *why);

@@ -43,6 +43,8 @@ struct shuffle_group_peer {
      * A pause of this node does not count. */
     uint64_t silent_ms;
     uint64_t unlinked_ms;
+    /* The frames that had been taken in both directions at the latest review of a drain. */
+    uint64_t reviewed_frames;
 };
 
 struct shuffle_group {

@@ -510,6 +510,40 @@ void shuffle_groups_drain(struct shuffle_groups *all, uint64_t now_ms, uint64_t 
     end_groups(all, SHUFFLE_GROUP_FORMING, shutting_down);
 }
 
+void shuffle_groups_extend_drain(struct shuffle_groups *all, uint64_t until_ms)
+{
+    assert(all->drain_at_ms != 0 && until_ms >= all->drain_at_ms);
+    all->drain_at_ms = until_ms;
+}
+
+/* Frames that are held for the own member show that the member is slower than the link. */
+static bool waits_for_slow_link(const struct shuffle_streams *st, const struct shuffle_channel *ch)
+{
+    struct shuffle_condition link = shuffle_streams_condition(st, ch->node);
+
+    return (link.is_output_slow && ch->out.first != NULL) ||
+           (link.is_input_slow && ch->in.held.head == NULL);
+}
+
+uint64_t shuffle_groups_review_drain(struct shuffle_groups *all)
+{
+    uint64_t node = 0;
+
+    for (struct shuffle_group *g = all->first; g != NULL; g = g->next) {
+        for (uint32_t i = 0; g->peers != NULL && i < g->size; i++) {
+            struct shuffle_group_peer *peer = &g->peers[i];
+            uint64_t frames = peer->channel.in.taken + peer->channel.out.taken;
+
+            if (frames > peer->reviewed_frames &&
+                    waits_for_slow_link(all->streams, &peer->channel)) {
+                node = peer->channel.node;
+            }
+            peer->reviewed_frames = frames;
+        }
+    }
+    return node;
+}
+
 void shuffle_groups_on_restored(struct shuffle_groups *all, uint64_t now_ms)
 {
     all->streams->now_ms = now_ms;

@@ -77,6 +77,12 @@ void shuffle_groups_tick(struct shuffle_groups *all, uint64_t now_ms);
  * once `first` is NULL. */
 void shuffle_groups_drain(struct shuffle_groups *all, uint64_t now_ms, uint64_t until_ms);
 
+/* Moves the deadline of a shutdown to the later time `until_ms`. */
+void shuffle_groups_extend_drain(struct shuffle_groups *all, uint64_t until_ms);
+
+/* Does for the channels of groups what shuffle_network_review_drain does for streams. */
+uint64_t shuffle_groups_review_drain(struct shuffle_groups *all);
+
 /* Fails all groups, because the node has gone back in time. It would otherwise reuse the numbers of
  * frames for other records. */
 void shuffle_groups_on_restored(struct shuffle_groups *all, uint64_t now_ms);

@@ -24,6 +24,9 @@ enum {
     ARRIVING_MS = 1000, /* A piece of a frame counts as recent for this long. */
     /* A finding lasts at least this long, which bridges the pause of a stream at a cut. */
     FINDING_MS = 2500,
+    /* A faster link carries a node's buffers within seconds. If it looks full, the cause may
+     * also be a busy processor. */
+    SLOW_BYTES_PER_MS = 16 << 10,
 };
 
 /* --- the unsent limit --- */
@@ -180,12 +183,39 @@ struct shuffle_condition shuffle_congestion_condition(
     condition.outgoing = find_outgoing_path(pool, remote, now_ms);
     condition.is_arriving = now_ms < remote->traffic.arriving_until_ms;
     condition.is_saturated = now_ms < remote->traffic.saturated_until_ms;
+    condition.is_input_slow = now_ms < remote->traffic.slow_input_until_ms;
+    condition.is_output_slow = now_ms < remote->traffic.slow_output_until_ms;
     if (condition.outgoing == SHUFFLE_PATH_STUCK) {
         condition.answers = SHUFFLE_PATH_STUCK;
     } else if (now_ms < remote->traffic.delayed_until_ms) {
         condition.answers = SHUFFLE_PATH_FULL;
     }
     return condition;
+}
+
+/* True if the link has carried data since its progress was last confirmed, but at a low rate. */
+static bool has_moved_slowly(const struct shuffle_link *link, uint64_t now_ms, uint64_t total_bytes)
+{
+    uint64_t bytes = total_bytes - link->confirmed_bytes;
+
+    return bytes > 0 && bytes < SLOW_BYTES_PER_MS * (now_ms - link->confirmed_ms);
+}
+
+/* Input on an outgoing link shows that the peer receives what this node writes. */
+static void measure_output(const struct shuffle_pool *pool, struct shuffle_link *link)
+{
+    struct shuffle_remote *remote;
+
+    if (pool->now_ms < link->confirmed_ms + CONFIRM_MS) {
+        return;
+    }
+    remote = shuffle_link_remote(pool, link);
+    if (find_outgoing_path(pool, remote, pool->now_ms) == SHUFFLE_PATH_FULL &&
+            has_moved_slowly(link, pool->now_ms, link->count.bytes_out)) {
+        remote->traffic.slow_output_until_ms = pool->now_ms + ARRIVING_MS;
+    }
+    link->confirmed_bytes = link->count.bytes_out;
+    link->confirmed_ms = pool->now_ms;
 }
 
 /* --- contact --- */
@@ -216,12 +246,16 @@ static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *lin
     }
     if (2 * link->delivering_ms >= pool->now_ms - link->confirmed_ms) {
         traffic->saturated_until_ms = pool->now_ms + FINDING_MS;
+        if (has_moved_slowly(link, pool->now_ms, link->count.bytes_in)) {
+            traffic->slow_input_until_ms = pool->now_ms + ARRIVING_MS;
+        }
     }
     if (!shuffle_link_has_output(link)) {
         (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, CONFIRM_TOKEN);
     }
     exercise_outgoing_link(pool, link->peer, is_same_frame);
     link->confirmed_frames = link->count.frames_in;
+    link->confirmed_bytes = link->count.bytes_in;
     link->confirmed_ms = pool->now_ms;
     link->delivering_ms = 0;
 }
@@ -240,7 +274,11 @@ void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link 
 {
     struct shuffle_traffic *traffic;
 
-    if (link->outgoing || link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
+    if (link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
+        return;
+    }
+    if (link->outgoing) {
+        measure_output(pool, link);
         return;
     }
     traffic = &shuffle_link_remote(pool, link)->traffic;

@@ -78,9 +78,11 @@ struct shuffle_link {
     struct shuffle_link_sample sample;
     uint64_t progress_ms; /* when output was last written or queued */
     uint64_t queued_since_ms; /* when the queue was last empty */
-    /* When the latest unsolicited PONG was sent, and how many frames had arrived by then. */
+    /* When progress was last confirmed, and the frames and bytes that the link had carried by then.
+     * An accepted link confirms with an unsolicited PONG. Any input confirms an outgoing link. */
     uint64_t confirmed_ms;
     uint64_t confirmed_frames;
+    uint64_t confirmed_bytes;
     uint64_t delivering_ms; /* The time since then during which a frame was incomplete. */
     uint64_t piece_ms; /* When the latest read ended within a frame, or 0 if it did not. */
     uint64_t asked_ms; /* When the latest step of the handshake or a measuring PING was sent. */

@@ -57,6 +57,9 @@ struct shuffle_traffic {
     uint64_t saturated_until_ms; /* Until then, the remote's link counts as saturated. */
     uint64_t
             slow_frame_until_ms; /* Until then, one frame counts as holding up the remote's link. */
+    /* Until these times, the links from and to the remote count as full at a low rate. */
+    uint64_t slow_input_until_ms;
+    uint64_t slow_output_until_ms;
     uint64_t backlog_until_ms; /* Until then, the latest backlog for the remote counts as recent. */
     bool was_stuck; /* The previous link ended while it was stuck, and no PONG has come since. */
 };

@@ -29,6 +29,10 @@ struct shuffle_condition {
     bool is_arriving;
     /* The node's connection has recently spent most of its time delivering frames. */
     bool is_saturated;
+    /* During the last second, the connection from the node or to the node has moved data, and has
+     * been full although its rate was low. */
+    bool is_input_slow;
+    bool is_output_slow;
     uint64_t timeout_ms; /* How long to wait for an answer from the node. */
     /* The timeout that its own answers justify, which tells a slow node from its neighbours. */
     uint64_t measured_ms;

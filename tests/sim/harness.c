@@ -78,6 +78,7 @@ const struct node_options *harness_settings(
             .streams = shuffle_streams_defaults(),
             .checkpoint = checkpoint_defaults(),
             .is_cluster_new = true,
+            .stop_timeout_ms = 30000,
             .memory_budget_bytes = 128 * 1024 * 1024,
             .keys = getenv("WEFT_KEY") != NULL ? harness_keys() : NULL};
     if (tune != NULL) {

@@ -444,6 +444,11 @@ struct node_life {
     bool has_rejoined; /* The node has returned from `active` to `joining` at least once. */
     /* The node became active without the usual wait (cluster/joining.h). */
     bool has_met_cluster;
+    /* These are valid from the start of the drain. */
+    uint64_t drain_until_ms; /* When the remaining programs fail. */
+    uint64_t drain_review_ms; /* When the node next looks for a slow link. */
+    uint64_t slow_peer; /* The node whose link has last extended the drain, or 0. */
+    bool has_logged_extension;
     uint64_t left_round; /* The gossip round in which the node published `left`. */
     enum node_exit exit;
     int exit_code;

@@ -580,6 +580,24 @@ TEST(stopping_node_fails_a_member_that_does_not_finish)
     close_story(&s);
 }
 
+/* The records need ten seconds to cross the link from node 1 to node 2. */
+TEST(stopping_node_waits_for_a_member_on_a_slow_link)
+{
+    for (uint64_t node = 1; node <= 2; node++) {
+        struct story s;
+
+        open_group(&s);
+        world_set_link(s.w, 1, 2, &(struct world_link){.delay_us = 500, .bytes_per_s = 40000});
+        member_send(s.on[1], 1, 25, 16000);
+        members_stop_node(s.all, node);
+        world_run(s.w, SHUFFLE_DRAIN_MS + SOON_MS);
+        assert_in_range(s.on[2]->peers[0].received.records, 1, 24);
+        finish(&s, SHUFFLE_DRAIN_MS);
+        assert_true(world_within(s.w, world_is_down, node, EXPLAINED_MS));
+        close_story(&s);
+    }
+}
+
 /* Member 1 succeeds and its node is told to stop, while its final mark has not reached node 2. */
 TEST(stopping_node_stays_until_its_final_mark_has_arrived)
 {

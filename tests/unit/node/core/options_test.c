@@ -35,13 +35,14 @@ TEST(settings_reach_their_core)
             "shuffle.peer_timeout=217s", "shuffle.reconnect_min=21ms",
             "shuffle.reconnect_max=219ms", "checkpoint.interval=220s",
             "checkpoint.align_timeout=221ms", "checkpoint.patience=3", "checkpoint.expect=5",
-            "cluster.new=yes"};
+            "cluster.new=yes", "node.stop_timeout=9s"};
     static struct conf conf;
     struct node_options o = options_after(&conf, SETTINGS, COUNT_OF(SETTINGS));
 
     assert_string_equal(o.cluster, "loom");
     assert_true(o.has_seeds);
     assert_true(o.is_cluster_new);
+    assert_int_equal(o.stop_timeout_ms, 9000);
     assert_int_equal(o.gossip.interval_ms, 211);
     assert_int_equal(o.gossip.protocol, GOSSIP_PROTOCOL_V1);
     assert_int_equal(o.gossip.fanout, 4);
