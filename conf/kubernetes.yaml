@@ -58,7 +58,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 45 # The worker finishes its batch, and the node then leaves.
+      # The worker finishes its batch, and the node then leaves within 30 seconds.
+      terminationGracePeriodSeconds: 70
       securityContext:
         runAsNonRoot: true
         runAsUser: 999

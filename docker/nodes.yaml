@@ -8,7 +8,7 @@ x-node: &node
   image: weft
   pull_policy: never # The service `a` builds the image for all three.
   restart: unless-stopped
-  stop_grace_period: 15s # A node leaves within 8 seconds.
+  stop_grace_period: 35s # A node leaves within 30 seconds, even on a slow link.
 
 services:
   # Creates the cluster key and the access token on the first start, and exits.

@@ -7,6 +7,7 @@ secrets:
 services:
   node:
     image: weft
+    stop_grace_period: 35s # A node leaves within 30 seconds, even on a slow link.
     volumes: ["./twenty.ini:/etc/weft/weft.ini:ro"]
     secrets: [weft.key]
     healthcheck:

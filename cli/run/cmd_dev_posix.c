@@ -31,7 +31,7 @@
 
 enum {
     ANSWER_MS = 1000,
-    STOP_MS = 10000, /* A node leaves its cluster within 8 seconds. */
+    STOP_MS = 32000, /* A node leaves its cluster within 30 seconds, even on a slow link. */
     LINE_BYTES = 1024,
     WORD_BYTES = 1024, /* Room for a path that is quoted for the shell. */
 };

@@ -21,6 +21,7 @@ services:
       replicas: ${MEMBERS:-3}
     # When one member is lost, the others fail too. A member that has finished stays stopped.
     restart: on-failure:10
+    stop_grace_period: 35s # A node leaves within 30 seconds after its program has exited.
     depends_on:
       secrets: {condition: service_completed_successfully}
     read_only: true

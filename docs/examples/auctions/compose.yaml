@@ -33,8 +33,8 @@ services:
     deploy:
       replicas: 2
     restart: on-failure # A copy exits with 0 only if the job is complete.
-    # A copy waits up to 20 seconds for a commit, and leaves within 4 more. Its node then needs 8.
-    stop_grace_period: 35s
+    # A copy waits up to 20 seconds for a commit, and leaves within 4 more. Its node may need 30.
+    stop_grace_period: 60s
     depends_on:
       setup: {condition: service_completed_successfully}
     read_only: true

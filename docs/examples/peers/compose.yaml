@@ -25,7 +25,7 @@ services:
     deploy:
       replicas: 3
     restart: unless-stopped
-    stop_grace_period: 15s # A node leaves within 8 seconds after its program has exited.
+    stop_grace_period: 40s # A node leaves within 30 seconds after its program has exited.
     depends_on:
       key: {condition: service_completed_successfully}
     read_only: true

@@ -30,6 +30,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # A node leaves within 30 seconds after its program has exited.
+      terminationGracePeriodSeconds: 40
       securityContext: {runAsNonRoot: true, fsGroup: 999}
       containers:
         - name: peer

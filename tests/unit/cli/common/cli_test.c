@@ -320,7 +320,7 @@ TEST(the_default_timeout_depends_on_the_command)
     assert_int_equal(parse(&line, "weft members"), 0);
     assert_int_equal(cli_timeout_ms(&line.cli), 5000);
     assert_int_equal(parse(&line, "weft leave"), 0);
-    assert_int_equal(cli_timeout_ms(&line.cli), 10000);
+    assert_int_equal(cli_timeout_ms(&line.cli), 32000);
     assert_int_equal(parse(&line, "weft members --wait 2"), 0);
     assert_int_equal(cli_timeout_ms(&line.cli), CLI_NO_TIMEOUT);
     assert_int_equal(parse(&line, "weft send words"), 0);
