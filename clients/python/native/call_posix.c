@@ -102,7 +102,7 @@ static bool visit_siblings(struct native_handle *h, struct native_call *c, uint6
 /* Returns without the lock, and false if a signal handler has raised an exception. */
 static bool sleep_once(struct native_handle *h, const struct native_call *c, uint64_t now_ms)
 {
-    struct weft_peers *p = h->peers;
+    struct handle *p = h->peers;
     bool polls = !c->core.is_queued && p->sharing.leader_events == 0;
     uint64_t until_ms = polls ? c->visit_ms : MIN(c->visit_ms, now_ms + CONDITION_SLICE_MS);
     PyThreadState *thread;

@@ -27,7 +27,7 @@ struct native_call;
 /* The GIL protects all fields but `sleepers`, which the lock protects. */
 struct native_handle {
     PyObject ob_base;
-    struct weft_peers *peers; /* NULL once the handle is closed or inherited. */
+    struct handle *peers; /* NULL once the handle is closed or inherited. */
     bool is_inherited;
     bool was_collecting; /* The garbage collector was enabled when the lock was taken. */
     uintptr_t reader; /* The thread that has last called `note_reader`. */

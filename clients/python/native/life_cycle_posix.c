@@ -30,14 +30,12 @@ PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keyword
     h->note_reader = Py_NewRef(note_reader);
     h->visit_during = Py_NewRef(visit_during);
     h->note_sender = Py_NewRef(note_sender);
-    h->peers = weft_peers_open_with(path, stage, options);
-    if (native_lock(h) != WEFT_OK) {
+    h->peers = handle_open(path, stage, options, process);
+    if (h->peers == NULL) {
         Py_DECREF((PyObject *)h);
         return PyErr_NoMemory();
     }
     (void)pthread_cond_init(&h->sleeper_left, NULL);
-    h->peers->core.sink.progress.process = process;
-    native_unlock(h);
     return (PyObject *)h;
 }
 
@@ -164,7 +162,7 @@ PyObject *native_close(PyObject *self, PyObject *arguments)
         }
         native_calls_wake_all(h);
         native_unlock(h);
-        weft_peers_close(h->peers);
+        handle_close(h->peers);
         (void)pthread_cond_destroy(&h->sleeper_left);
     } else if (h->peers != NULL) {
         handle_abandon(h->peers);

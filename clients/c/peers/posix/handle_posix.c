@@ -22,91 +22,80 @@ enum {
 
 /* --- waking other threads and the event loop --- */
 
-static void set_timer(struct weft_peers *p)
+static void set_timer(struct handle *h)
 {
-    uint64_t due_ms = p->retry_ms;
+    uint64_t due_ms = h->retry_ms;
     struct itimerspec when = {.it_value = {0, 0}};
 
-    if (peer_handle_is_readable(&p->core)) {
+    if (peer_handle_is_readable(&h->core)) {
         due_ms = AT_ONCE_MS;
     }
-    if (due_ms == p->timer_ms) {
+    if (due_ms == h->timer_ms) {
         return;
     }
     if (due_ms != UINT64_MAX) {
         when.it_value = (struct timespec){(time_t)(due_ms / 1000), (long)(due_ms % 1000) * 1000000};
     }
-    (void)timerfd_settime(p->timer_fd, TFD_TIMER_ABSTIME, &when, NULL);
-    p->timer_ms = due_ms;
+    (void)timerfd_settime(h->timer_fd, TFD_TIMER_ABSTIME, &when, NULL);
+    h->timer_ms = due_ms;
 }
 
-static inline void announce_changes(struct weft_peers *p)
+static inline void announce_changes(struct handle *h)
 {
-    if (p->announced_changes != peer_handle_changes(&p->core)) {
-        p->announced_changes = peer_handle_changes(&p->core);
-        p->retry_ms = AT_ONCE_MS;
-        (void)sharing_wake_leader(&p->sharing);
+    if (h->announced_changes != peer_handle_changes(&h->core)) {
+        h->announced_changes = peer_handle_changes(&h->core);
+        h->retry_ms = AT_ONCE_MS;
+        (void)sharing_wake_leader(&h->sharing);
     }
-    if (p->has_loop) {
-        set_timer(p);
-    }
-}
-
-void handle_acknowledge_timer(struct weft_peers *p)
-{
-    if (p->has_loop && p->retry_ms <= client_now_ms()) {
-        p->retry_ms = UINT64_MAX;
+    if (h->has_loop) {
+        set_timer(h);
     }
 }
 
-static bool add_to_loop(const struct weft_peers *p, int fd)
+void handle_acknowledge_timer(struct handle *h)
 {
-    return epoll_ctl(p->loop_fd, EPOLL_CTL_ADD, fd, &(struct epoll_event){.events = EPOLLIN}) == 0;
+    if (h->has_loop && h->retry_ms <= client_now_ms()) {
+        h->retry_ms = UINT64_MAX;
+    }
 }
 
-/* Returns the descriptor for an event loop. The sockets' epoll set is added to `loop_fd` only when
- * the program asks for that descriptor, because nested epoll sets make every wake-up slower. */
-struct weft_poll weft_peers_poll(struct weft_peers *p)
+static bool add_to_loop(const struct handle *h, int fd)
 {
-    if (!handle_lock(p)) {
-        return (struct weft_poll){.fd = -1};
-    }
-    if (!p->has_loop && !add_to_loop(p, p->sockets.fd)) {
+    return epoll_ctl(h->loop_fd, EPOLL_CTL_ADD, fd, &(struct epoll_event){.events = EPOLLIN}) == 0;
+}
+
+/* The sockets' epoll set is added to `loop_fd` only when the program asks for that descriptor,
+ * because nested epoll sets make every wake-up slower. */
+struct weft_poll handle_poll(struct handle *h)
+{
+    if (!h->has_loop && !add_to_loop(h, h->sockets.fd)) {
         peer_sink_fail(
-                &p->core.sink, PEER_NO_MEMORY, "cannot prepare the descriptor for an event loop");
+                &h->core.sink, PEER_NO_MEMORY, "cannot prepare the descriptor for an event loop");
     }
-    p->has_loop = true;
-    (void)handle_unlock(p, WEFT_OK);
-    return (struct weft_poll){p->loop_fd, POLLIN};
+    h->has_loop = true;
+    return (struct weft_poll){h->loop_fd, POLLIN};
 }
 
 /* --- the lock --- */
 
-static bool is_inherited(const struct weft_peers *p)
+static bool is_inherited(const struct handle *h)
 {
-    if (p->is_own_process != NULL) {
-        return !*p->is_own_process;
+    if (h->is_own_process != NULL) {
+        return !*h->is_own_process;
     }
-    return p->sockets.process != getpid();
+    return h->sockets.process != getpid();
 }
 
-bool handle_lock(struct weft_peers *p)
+bool handle_lock(struct handle *h)
 {
-    if (p == NULL) {
-        errno = ENOMEM;
+    if (is_inherited(h)) {
         return false;
     }
-    if (is_inherited(p)) {
-        (void)error_set(&p->error, 0,
-                "this handle belongs to the process that opened it; open it after the fork");
-        errno = EINVAL;
-        return false;
-    }
-    (void)pthread_mutex_lock(&p->mutex);
+    (void)pthread_mutex_lock(&h->mutex);
     return true;
 }
 
-int handle_unlock(struct weft_peers *p, int rc)
+int handle_unlock(struct handle *h, int rc)
 {
     static const int kinds[] = {[-PEER_ABSENT] = ENOENT,
             [-PEER_INVALID] = EINVAL,
@@ -114,9 +103,9 @@ int handle_unlock(struct weft_peers *p, int rc)
             [-PEER_LOSS] = EIO,
             [-PEER_NO_MEMORY] = ENOMEM};
 
-    background_notify(&p->background);
-    announce_changes(p);
-    (void)pthread_mutex_unlock(&p->mutex);
+    background_notify(&h->background);
+    announce_changes(h);
+    (void)pthread_mutex_unlock(&h->mutex);
     if (rc < 0) {
         errno = kinds[-rc];
         return WEFT_ERROR;
@@ -142,24 +131,24 @@ static void wake_call(void *sleeper)
     }
 }
 
-static void sleep_in_queue(struct weft_peers *p, struct sleeper *s, uint64_t until_ms)
+static void sleep_in_queue(struct handle *h, struct sleeper *s, uint64_t until_ms)
 {
     pthread_cond_t condition;
 
     thread_init_condition(&condition);
     s->condition = &condition;
     if (until_ms == UINT64_MAX) {
-        (void)pthread_cond_wait(&condition, &p->mutex);
+        (void)pthread_cond_wait(&condition, &h->mutex);
     } else {
         const struct timespec until = thread_deadline(client_remaining_ms(until_ms));
 
-        (void)pthread_cond_timedwait(&condition, &p->mutex, &until);
+        (void)pthread_cond_timedwait(&condition, &h->mutex, &until);
     }
     s->condition = NULL;
     (void)pthread_cond_destroy(&condition);
 }
 
-static void visit_handle(struct weft_peers *other, const struct peer_call *call, bool is_same_stage)
+static void visit_handle(struct handle *other, const struct peer_call *call, bool is_same_stage)
 {
     if (pthread_mutex_trylock(&other->mutex) != 0) {
         return;
@@ -172,35 +161,35 @@ static void visit_handle(struct weft_peers *other, const struct peer_call *call,
     (void)handle_unlock(other, WEFT_OK);
 }
 
-int handle_begin(struct weft_peers *p, struct peer_call *call, struct sleeper *sleeper)
+int handle_begin(struct handle *h, struct peer_call *call, struct sleeper *sleeper)
 {
-    *sleeper = (struct sleeper){.sharing = &p->sharing};
+    *sleeper = (struct sleeper){.sharing = &h->sharing};
     call->outcome.wake = wake_call;
     call->outcome.sleeper = sleeper;
-    p->core.sources.process_wakeups = siblings_wakeups();
-    return peer_calls_begin(&p->core, call);
+    h->core.sources.process_wakeups = siblings_wakeups();
+    return peer_calls_begin(&h->core, call);
 }
 
-void handle_sleep(struct weft_peers *p, const struct peer_call *call, uint64_t until_ms)
+void handle_sleep(struct handle *h, const struct peer_call *call, uint64_t until_ms)
 {
     struct sleeper *s = call->outcome.sleeper;
 
     until_ms = MIN(until_ms, call->outcome.retry_ms);
-    background_notify(&p->background);
-    announce_changes(p);
+    background_notify(&h->background);
+    announce_changes(h);
     s->is_sleeping = true;
     if (call->is_queued) {
-        sleep_in_queue(p, s, until_ms);
+        sleep_in_queue(h, s, until_ms);
     } else {
-        peer_epoll_wait(&p->sockets, &p->sharing, until_ms);
+        peer_epoll_wait(&h->sockets, &h->sharing, until_ms);
     }
     s->is_sleeping = false;
-    (void)peer_handle_advance(&p->core);
+    (void)peer_handle_advance(&h->core);
 }
 
-int handle_retry(struct weft_peers *p, struct peer_call *call)
+int handle_retry(struct handle *h, struct peer_call *call)
 {
-    int rc = peer_calls_retry(&p->core, call);
+    int rc = peer_calls_retry(&h->core, call);
 
     if (rc == WEFT_OK && call->kind == PEER_CALL_RECEIVE) {
         siblings_note_wakeup();
@@ -208,23 +197,23 @@ int handle_retry(struct weft_peers *p, struct peer_call *call)
     return rc;
 }
 
-int handle_run(struct weft_peers *p, struct peer_call *call)
+int handle_run(struct handle *h, struct peer_call *call)
 {
     struct sleeper sleeper;
     int rc;
 
     call->thread = handle_thread();
-    call->timeout_ms = p->timeout_ms;
-    siblings_note_call(&p->sibling, call->thread, false);
-    rc = handle_begin(p, call, &sleeper);
+    call->timeout_ms = h->front.timeout_ms;
+    siblings_note_call(&h->sibling, call->thread, false);
+    rc = handle_begin(h, call, &sleeper);
     while (rc == PEER_CALL_SLEEPS) {
-        handle_sleep(p, call, siblings_visit(&p->sibling, call, visit_handle));
-        rc = handle_retry(p, call);
+        handle_sleep(h, call, siblings_visit(&h->sibling, call, visit_handle));
+        rc = handle_retry(h, call);
     }
     call->outcome.sleeper = NULL;
     if (rc != WEFT_OK) {
-        p->error = call->outcome.reason;
-        p->retry_ms = MIN(p->retry_ms, call->outcome.retry_ms);
+        h->front.error = call->outcome.reason;
+        h->retry_ms = MIN(h->retry_ms, call->outcome.retry_ms);
     }
     return rc;
 }
@@ -246,97 +235,93 @@ static bool *map_fork_flag(void)
     return flag;
 }
 
-static int prepare_waiting(struct weft_peers *p)
+static int prepare_waiting(struct handle *h)
 {
-    p->sockets.fd = epoll_create1(EPOLL_CLOEXEC);
-    p->loop_fd = epoll_create1(EPOLL_CLOEXEC);
-    p->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
-    if (p->sockets.fd < 0 || p->loop_fd < 0 || p->timer_fd < 0 || !add_to_loop(p, p->timer_fd) ||
-            !sharing_init(&p->sharing, &p->mutex) ||
-            !peer_epoll_add_waker(&p->sockets, &p->sharing)) {
-        return error_set_system(&p->error, PEER_NO_MEMORY, errno, "cannot open the handle");
+    h->sockets.fd = epoll_create1(EPOLL_CLOEXEC);
+    h->loop_fd = epoll_create1(EPOLL_CLOEXEC);
+    h->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+    if (h->sockets.fd < 0 || h->loop_fd < 0 || h->timer_fd < 0 || !add_to_loop(h, h->timer_fd) ||
+            !sharing_init(&h->sharing, &h->mutex) ||
+            !peer_epoll_add_waker(&h->sockets, &h->sharing)) {
+        return error_set_system(&h->front.error, PEER_NO_MEMORY, errno, "cannot open the handle");
     }
     return 0;
 }
 
-static int set_path(struct weft_peers *p, const char *path)
+static int set_path(struct handle *h, const char *path)
 {
     char found[SOCKET_PATH_BYTES];
 
     if (path == NULL) {
-        if (find_socket(found, &p->error) != 0) {
+        if (find_socket(found, &h->front.error) != 0) {
             return PEER_NODE_DOWN;
         }
         path = found;
     }
-    p->sockets.path = strdup(path);
-    if (p->sockets.path == NULL) {
-        return error_set(&p->error, PEER_NO_MEMORY, PEER_NO_MEMORY_TEXT);
+    h->sockets.path = strdup(path);
+    if (h->sockets.path == NULL) {
+        return error_set(&h->front.error, PEER_NO_MEMORY, PEER_NO_MEMORY_TEXT);
     }
     return 0;
 }
 
-struct weft_peers *weft_peers_open_with(const char *path, const char *stage, unsigned options)
+struct handle *handle_open(const char *path, const char *stage, unsigned options, uint64_t process)
 {
-    struct weft_peers *p = calloc(1, sizeof(*p));
+    struct handle *h = calloc(1, sizeof(*h));
     struct peer_io io;
     int rc;
 
-    if (p == NULL) {
+    if (h == NULL) {
         return NULL;
     }
-    p->sockets.process = getpid();
-    p->is_own_process = map_fork_flag();
-    thread_init_recursive_mutex(&p->mutex);
-    p->background.mutex = &p->mutex;
-    p->background.core = &p->core;
-    p->background.on_tended = on_tended;
-    p->background.owner = p;
-    p->timeout_ms = -1;
-    p->retry_ms = UINT64_MAX;
-    p->timer_ms = UINT64_MAX;
-    io = peer_epoll_io(&p->sockets);
-    peer_handle_init(&p->core, &io, stage, options);
-    p->core.sink.progress.process = siblings_process();
-    rc = prepare_waiting(p);
+    h->sockets.process = getpid();
+    h->is_own_process = map_fork_flag();
+    thread_init_recursive_mutex(&h->mutex);
+    h->background.mutex = &h->mutex;
+    h->background.core = &h->core;
+    h->background.on_tended = on_tended;
+    h->background.owner = h;
+    h->front.handle = h;
+    h->front.timeout_ms = -1;
+    h->retry_ms = UINT64_MAX;
+    h->timer_ms = UINT64_MAX;
+    io = peer_epoll_io(&h->sockets);
+    peer_handle_init(&h->core, &io, stage, options);
+    h->core.sink.progress.process = process;
+    rc = prepare_waiting(h);
     if (rc == 0) {
-        rc = set_path(p, path);
+        rc = set_path(h, path);
     }
     if (rc != 0) {
-        peer_sink_fail(&p->core.sink, rc, p->error.text);
+        peer_sink_fail(&h->core.sink, rc, h->front.error.text);
     }
-    if (p->core.sink.failure == 0) {
-        peer_sink_open(&p->core.sink);
+    if (h->core.sink.failure == 0) {
+        peer_sink_open(&h->core.sink);
     }
-    p->error = p->core.sink.reason;
-    if (p->core.sink.failure == 0 && !background_start(&p->background)) {
-        peer_sink_fail(&p->core.sink, PEER_NO_MEMORY, "cannot start the handle's thread");
-        p->error = p->core.sink.reason;
+    h->front.error = h->core.sink.reason;
+    if (h->core.sink.failure == 0 && !background_start(&h->background)) {
+        peer_sink_fail(&h->core.sink, PEER_NO_MEMORY, "cannot start the handle's thread");
+        h->front.error = h->core.sink.reason;
     }
-    p->sibling = (struct sibling){.handle = p,
-            .stage = p->core.sockets.stage,
+    h->sibling = (struct sibling){.handle = h,
+            .stage = h->core.sockets.stage,
             .opener = handle_thread(),
             .owner = handle_thread()};
-    siblings_add(&p->sibling);
-    return p;
-}
-
-struct weft_peers *weft_peers_open(const char *path, const char *stage)
-{
-    return weft_peers_open_with(path, stage, 0);
+    siblings_add(&h->sibling);
+    return h;
 }
 
 /* Sends the handle's final report at process exit. The wait for the lock is limited, so that no
  * other thread can prevent the exit. */
-static void prepare_exit(struct weft_peers *p)
+static void prepare_exit(struct handle *h)
 {
-    if (is_inherited(p)) {
+    if (is_inherited(h)) {
         return;
     }
     for (int waited_ms = 0; waited_ms < EXIT_WAIT_MS; waited_ms++) {
-        if (pthread_mutex_trylock(&p->mutex) == 0) {
-            peer_handle_prepare_exit(&p->core);
-            (void)pthread_mutex_unlock(&p->mutex);
+        if (pthread_mutex_trylock(&h->mutex) == 0) {
+            peer_handle_prepare_exit(&h->core);
+            (void)pthread_mutex_unlock(&h->mutex);
             return;
         }
         (void)poll(NULL, 0, 1);
@@ -348,49 +333,46 @@ __attribute__((destructor)) static void prepare_all_for_exit(void)
     siblings_try_each(prepare_exit);
 }
 
-static void close_descriptors(struct weft_peers *p)
+static void close_descriptors(struct handle *h)
 {
-    sharing_close(&p->sharing, is_inherited(p));
-    descriptor_close(&p->timer_fd);
-    descriptor_close(&p->loop_fd);
-    descriptor_close(&p->sockets.fd);
+    sharing_close(&h->sharing, is_inherited(h));
+    descriptor_close(&h->timer_fd);
+    descriptor_close(&h->loop_fd);
+    descriptor_close(&h->sockets.fd);
 }
 
-static void abandon_socket(struct weft_peers *p, struct peer_socket *s)
+static void abandon_socket(struct handle *h, struct peer_socket *s)
 {
     if (peer_socket_is_open(s)) {
-        p->core.sockets.io.close(&p->sockets, &s->connection);
+        h->core.sockets.io.close(&h->sockets, &s->connection);
     }
 }
 
-void handle_abandon(struct weft_peers *p)
+void handle_abandon(struct handle *h)
 {
-    background_abandon(&p->background);
-    abandon_socket(p, &p->core.sink.socket);
-    for (size_t i = 0; i < p->core.sources.count; i++) {
-        abandon_socket(p, &p->core.sources.items[i]->socket);
+    background_abandon(&h->background);
+    abandon_socket(h, &h->core.sink.socket);
+    for (size_t i = 0; i < h->core.sources.count; i++) {
+        abandon_socket(h, &h->core.sources.items[i]->socket);
     }
-    close_descriptors(p);
+    close_descriptors(h);
 }
 
-void weft_peers_close(struct weft_peers *p)
+void handle_close(struct handle *h)
 {
-    if (p == NULL) {
-        return;
-    }
-    if (is_inherited(p)) {
-        background_abandon(&p->background);
+    if (is_inherited(h)) {
+        background_abandon(&h->background);
     } else {
-        siblings_remove(&p->sibling);
-        background_stop(&p->background);
-        (void)pthread_mutex_destroy(&p->mutex);
-        peer_handle_prepare_close(&p->core);
+        siblings_remove(&h->sibling);
+        background_stop(&h->background);
+        (void)pthread_mutex_destroy(&h->mutex);
+        peer_handle_prepare_close(&h->core);
     }
-    peer_handle_close(&p->core);
-    close_descriptors(p);
-    if (p->is_own_process != NULL) {
-        (void)munmap(p->is_own_process, 1);
+    peer_handle_close(&h->core);
+    close_descriptors(h);
+    if (h->is_own_process != NULL) {
+        (void)munmap(h->is_own_process, 1);
     }
-    free(p->sockets.path);
-    free(p);
+    free(h->sockets.path);
+    free(h);
 }

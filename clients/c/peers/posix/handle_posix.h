@@ -13,7 +13,15 @@
 #include "clients/c/peers/posix/siblings_posix.h"
 #include "clients/c/sharing_posix.h"
 
+/* What the program holds. */
 struct weft_peers {
+    struct handle *handle;
+    int timeout_ms;
+    struct error error;
+};
+
+struct handle {
+    struct weft_peers front;
     /* Points to a flag that the kernel clears in a forked child (MADV_WIPEONFORK), or is NULL if
      * that is not supported. Reading the flag is much cheaper than calling getpid(). */
     bool *is_own_process;
@@ -21,8 +29,6 @@ struct weft_peers {
     struct sharing sharing;
     struct sibling sibling;
     uint64_t announced_changes;
-    int timeout_ms;
-    struct error error;
     struct peer_epoll sockets;
 
     int loop_fd;
@@ -46,27 +52,35 @@ static inline uintptr_t handle_thread(void)
     return (uintptr_t)pthread_self();
 }
 
-/* Takes the lock. Returns false and sets errno if `p` is NULL or the caller is a forked child. */
-bool handle_lock(struct weft_peers *p);
+/* Returns NULL if there is no memory. Any other failure leaves a failed handle. `process` is the
+ * number by which the node recognizes this process. */
+struct handle *handle_open(const char *path, const char *stage, unsigned options, uint64_t process);
+void handle_close(struct handle *h);
+
+/* Takes the lock. Returns false if the caller is a forked child. */
+bool handle_lock(struct handle *h);
 
 /* Wakes the background thread if it has work, and releases the lock. Returns `rc`, except that an
  * enum peer_failure is converted into WEFT_ERROR and errno. */
-int handle_unlock(struct weft_peers *p, int rc);
+int handle_unlock(struct handle *h, int rc);
+
+/* Returns the descriptor for an event loop, which unread messages keep readable from now on. */
+struct weft_poll handle_poll(struct handle *h);
 
 /* Clears `retry_ms` if it has passed, because the event loop is now retrying its calls. */
-void handle_acknowledge_timer(struct weft_peers *p);
+void handle_acknowledge_timer(struct handle *h);
 
 /* Runs a call with the handle's timeout. The lock is released while the call sleeps. If the result
- * is not WEFT_OK, the reason is stored in `p->error`. */
-int handle_run(struct weft_peers *p, struct peer_call *call);
+ * is not WEFT_OK, the reason is stored in `front.error`. */
+int handle_run(struct handle *h, struct peer_call *call);
 
 /* The steps of handle_run, for a caller that has work to do between them. It sets the call's thread
  * and timeout, and may release the lock between a sleep and the retry. A sleep ends by `until_ms`,
  * and then serves the sockets. */
-int handle_begin(struct weft_peers *p, struct peer_call *call, struct sleeper *sleeper);
-void handle_sleep(struct weft_peers *p, const struct peer_call *call, uint64_t until_ms);
-int handle_retry(struct weft_peers *p, struct peer_call *call);
+int handle_begin(struct handle *h, struct peer_call *call, struct sleeper *sleeper);
+void handle_sleep(struct handle *h, const struct peer_call *call, uint64_t until_ms);
+int handle_retry(struct handle *h, struct peer_call *call);
 
 /* Closes a forked child's copies of the descriptors. It frees nothing, because another thread of
  * the parent may have been changing the handle. */
-void handle_abandon(struct weft_peers *p);
+void handle_abandon(struct handle *h);

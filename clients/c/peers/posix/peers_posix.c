@@ -11,6 +11,64 @@ enum {
     NAMED_FAILURES_MAX = 8,
 };
 
+/* Takes the handle's lock. Otherwise sets the error and errno, and returns false. */
+static inline bool enter(struct weft_peers *p)
+{
+    if (p == NULL) {
+        errno = ENOMEM;
+        return false;
+    }
+    if (!handle_lock(p->handle)) {
+        (void)error_set_text(&p->error, 0,
+                "this handle belongs to the process that opened it; open it after the fork");
+        errno = EINVAL;
+        return false;
+    }
+    return true;
+}
+
+static inline int leave(struct weft_peers *p, int rc)
+{
+    return handle_unlock(p->handle, rc);
+}
+
+static int run(struct weft_peers *p, struct peer_call *call)
+{
+    return handle_run(p->handle, call);
+}
+
+/* --- the handle --- */
+
+struct weft_peers *weft_peers_open_with(const char *path, const char *stage, unsigned options)
+{
+    struct handle *h = handle_open(path, stage, options, siblings_process());
+
+    return h == NULL ? NULL : &h->front;
+}
+
+struct weft_peers *weft_peers_open(const char *path, const char *stage)
+{
+    return weft_peers_open_with(path, stage, 0);
+}
+
+void weft_peers_close(struct weft_peers *p)
+{
+    if (p != NULL) {
+        handle_close(p->handle);
+    }
+}
+
+struct weft_poll weft_peers_poll(struct weft_peers *p)
+{
+    struct weft_poll descriptor = {.fd = -1};
+
+    if (enter(p)) {
+        descriptor = handle_poll(p->handle);
+        (void)leave(p, WEFT_OK);
+    }
+    return descriptor;
+}
+
 const char *weft_peers_error(const struct weft_peers *p)
 {
     return p == NULL ? PEER_NO_MEMORY_TEXT : p->error.text;
@@ -19,20 +77,20 @@ const char *weft_peers_error(const struct weft_peers *p)
 void weft_peers_copy_error(struct weft_peers *p, char *text, size_t size)
 {
     int kind = errno;
-    bool is_locked = handle_lock(p);
+    bool is_locked = enter(p);
 
     (void)snprintf(text, size, "%s", weft_peers_error(p));
     if (is_locked) {
-        (void)handle_unlock(p, WEFT_OK);
+        (void)leave(p, WEFT_OK);
     }
     errno = kind;
 }
 
 void weft_peers_set_timeout(struct weft_peers *p, int timeout_ms)
 {
-    if (handle_lock(p)) {
+    if (enter(p)) {
         p->timeout_ms = timeout_ms;
-        (void)handle_unlock(p, WEFT_OK);
+        (void)leave(p, WEFT_OK);
     }
 }
 
@@ -40,7 +98,7 @@ void weft_peers_set_timeout(struct weft_peers *p, int timeout_ms)
 
 static int await_peers(struct weft_peers *p, size_t wanted)
 {
-    return handle_run(p, &(struct peer_call){.kind = PEER_CALL_LIST, .wanted = wanted});
+    return run(p, &(struct peer_call){.kind = PEER_CALL_LIST, .wanted = wanted});
 }
 
 int weft_peers_id(struct weft_peers *p, uint64_t *id)
@@ -48,12 +106,12 @@ int weft_peers_id(struct weft_peers *p, uint64_t *id)
     int rc;
 
     *id = 0;
-    if (!handle_lock(p)) {
+    if (!enter(p)) {
         return WEFT_ERROR;
     }
     rc = await_peers(p, 0);
-    *id = p->core.sink.peers.self;
-    return handle_unlock(p, rc);
+    *id = p->handle->core.sink.peers.self;
+    return leave(p, rc);
 }
 
 int weft_peers_list(
@@ -62,44 +120,44 @@ int weft_peers_list(
     int rc;
 
     *count = 0;
-    if (!handle_lock(p)) {
+    if (!enter(p)) {
         return WEFT_ERROR;
     }
-    peer_handle_catch_up(&p->core);
+    peer_handle_catch_up(&p->handle->core);
     rc = await_peers(p, wanted);
     if (rc == WEFT_OK) {
-        *count = p->core.sink.peers.count;
+        *count = p->handle->core.sink.peers.count;
     }
     for (size_t i = 0; i < MIN(*count, capacity); i++) {
-        nodes[i] = p->core.sink.peers.nodes[i];
+        nodes[i] = p->handle->core.sink.peers.nodes[i];
     }
     if (*count > capacity) {
         rc = error_set(&p->error, PEER_INVALID,
-                "stage %s has %zu peers, but the list has room for only %zu", p->core.sockets.stage,
-                *count, capacity);
+                "stage %s has %zu peers, but the list has room for only %zu",
+                p->handle->core.sockets.stage, *count, capacity);
     }
-    return handle_unlock(p, rc);
+    return leave(p, rc);
 }
 
 int weft_peers_leave(struct weft_peers *p)
 {
     int rc;
 
-    if (!handle_lock(p)) {
+    if (!enter(p)) {
         return WEFT_ERROR;
     }
     rc = await_peers(p, 0);
     if (rc == WEFT_OK) {
-        rc = peer_sink_leave(&p->core.sink, &p->error);
+        rc = peer_sink_leave(&p->handle->core.sink, &p->error);
     }
-    return handle_unlock(p, rc);
+    return leave(p, rc);
 }
 
 /* --- sending --- */
 
 static int run_sends(struct weft_peers *p, struct peer_send *sends, size_t count)
 {
-    return handle_run(
+    return run(
             p, &(struct peer_call){.kind = PEER_CALL_SEND, .sends = sends, .sends_count = count});
 }
 
@@ -108,14 +166,14 @@ int weft_peers_send_to(struct weft_peers *p, uint64_t node, const void *record, 
     const struct bytes body = {size == 0 ? (const void *)"" : record, size};
     struct peer_send send;
 
-    if (!handle_lock(p)) {
+    if (!enter(p)) {
         return WEFT_ERROR;
     }
-    if (peer_handle_append(&p->core, handle_thread(), node, body)) {
-        return handle_unlock(p, WEFT_OK);
+    if (peer_handle_append(&p->handle->core, handle_thread(), node, body)) {
+        return leave(p, WEFT_OK);
     }
     send = (struct peer_send){.node = node, .kind = SHUFFLE_ENVELOPE_RECORD, .content = body};
-    return handle_unlock(p, run_sends(p, &send, 1));
+    return leave(p, run_sends(p, &send, 1));
 }
 
 /* The message in `err` names only one node. If the barrier failed for more than one node, this
@@ -182,7 +240,7 @@ int weft_peers_fan_out_barrier(struct weft_peers *p, const uint64_t *nodes, size
             results[i] = WEFT_ERROR;
         }
     }
-    if (!handle_lock(p)) {
+    if (!enter(p)) {
         return WEFT_ERROR;
     }
     if (barrier != NULL) {
@@ -191,37 +249,36 @@ int weft_peers_fan_out_barrier(struct weft_peers *p, const uint64_t *nodes, size
                         barrier->checkpoint, barrier->epoch, barrier->flags});
         content = writer_bytes(&w);
     }
-    return handle_unlock(p, fan_out(p, nodes, count, content, results));
+    return leave(p, fan_out(p, nodes, count, content, results));
 }
 
 int weft_peers_flush(struct weft_peers *p)
 {
-    if (!handle_lock(p)) {
+    if (!enter(p)) {
         return WEFT_ERROR;
     }
-    return handle_unlock(p, handle_run(p, &(struct peer_call){.kind = PEER_CALL_FLUSH}));
+    return leave(p, run(p, &(struct peer_call){.kind = PEER_CALL_FLUSH}));
 }
 
 /* --- receiving --- */
 
 static void begin_receive(struct weft_peers *p)
 {
-    siblings_note_call(&p->sibling, handle_thread(), true);
-    peer_handle_begin_receive(&p->core, handle_thread());
+    siblings_note_call(&p->handle->sibling, handle_thread(), true);
+    peer_handle_begin_receive(&p->handle->core, handle_thread());
 }
 
 int weft_peers_recv(struct weft_peers *p, struct weft_message *message)
 {
-    if (!handle_lock(p)) {
+    if (!enter(p)) {
         return WEFT_ERROR;
     }
     begin_receive(p);
-    if (peer_handle_pop(&p->core, message)) {
-        return handle_unlock(p, WEFT_OK);
+    if (peer_handle_pop(&p->handle->core, message)) {
+        return leave(p, WEFT_OK);
     }
-    handle_acknowledge_timer(p);
-    return handle_unlock(
-            p, handle_run(p, &(struct peer_call){.kind = PEER_CALL_RECEIVE, .message = message}));
+    handle_acknowledge_timer(p->handle);
+    return leave(p, run(p, &(struct peer_call){.kind = PEER_CALL_RECEIVE, .message = message}));
 }
 
 int weft_peers_drain(
@@ -231,26 +288,26 @@ int weft_peers_drain(
     int rc = WEFT_AGAIN;
 
     *count = 0;
-    if (!handle_lock(p)) {
+    if (!enter(p)) {
         return WEFT_ERROR;
     }
-    handle_acknowledge_timer(p);
+    handle_acknowledge_timer(p->handle);
     begin_receive(p);
-    *count = peer_handle_drain(&p->core, messages, capacity);
-    if (*count == 0 && !peer_inbox_is_ready(&p->core.sink.inbox)) {
-        rc = peer_handle_explain_empty(&p->core, &reason);
+    *count = peer_handle_drain(&p->handle->core, messages, capacity);
+    if (*count == 0 && !peer_inbox_is_ready(&p->handle->core.sink.inbox)) {
+        rc = peer_handle_explain_empty(&p->handle->core, &reason);
     }
     if (rc == WEFT_AGAIN) {
-        return handle_unlock(p, WEFT_OK);
+        return leave(p, WEFT_OK);
     }
     p->error = reason;
-    return handle_unlock(p, rc);
+    return leave(p, rc);
 }
 
 void weft_peers_resume(struct weft_peers *p, uint64_t node)
 {
-    if (handle_lock(p)) {
-        peer_handle_resume(&p->core, node);
-        (void)handle_unlock(p, WEFT_OK);
+    if (enter(p)) {
+        peer_handle_resume(&p->handle->core, node);
+        (void)leave(p, WEFT_OK);
     }
 }

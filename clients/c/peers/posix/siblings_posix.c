@@ -99,7 +99,7 @@ static bool must_visit(
 }
 
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
-        void (*visit)(struct weft_peers *other, const struct peer_call *call, bool is_same_stage))
+        void (*visit)(struct handle *other, const struct peer_call *call, bool is_same_stage))
 {
     static _Thread_local uint64_t due_ms;
     uint64_t next_ms = UINT64_MAX;
@@ -122,7 +122,7 @@ uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
     return next_ms;
 }
 
-void siblings_try_each(void (*visit)(struct weft_peers *handle))
+void siblings_try_each(void (*visit)(struct handle *handle))
 {
     if (pthread_mutex_trylock(&list_mutex) != 0) {
         return;

@@ -11,9 +11,11 @@
 
 #include "clients/c/peers/peer_calls.h"
 
+struct handle;
+
 struct sibling {
     struct sibling *next;
-    struct weft_peers *handle;
+    struct handle *handle;
     const char *stage;
     uintptr_t opener;
     atomic_uintptr_t owner;
@@ -50,7 +52,7 @@ static inline void siblings_note_call(struct sibling *s, uintptr_t thread, bool 
  * next visit is due, or UINT64_MAX if none is needed. The caller holds the lock of `s`, so `visit`
  * must use trylock on the other handle. */
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
-        void (*visit)(struct weft_peers *other, const struct peer_call *call, bool is_same_stage));
+        void (*visit)(struct handle *other, const struct peer_call *call, bool is_same_stage));
 
 /* Calls `visit` for every handle of the process, unless the list is locked. */
-void siblings_try_each(void (*visit)(struct weft_peers *handle));
+void siblings_try_each(void (*visit)(struct handle *handle));
