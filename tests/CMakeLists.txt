@@ -78,7 +78,7 @@ endfunction()
 set(MEDIUM_TESTS cli_send_follow_follow_test clients_exactly_once_files_commit_files_test
     commit_journal_test commit_paxos_test commits_named_sources_test control_limits_test
     files_spool_test monitor_sink_reports_test monitor_source_reports_test node_destinations_test
-    peers_aliases_test peers_streaming_test world_node_test)
+    peers_aliases_test peers_streaming_test peers_tasks_test world_node_test)
 set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
     checkpoint_stories_test commits_idle_members_test commits_intervals_test commits_memory_test
     commits_name_table_test commits_partitions_test commits_links_test commits_progress_test

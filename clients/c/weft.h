@@ -50,9 +50,9 @@
  * Waiting. A function returns WEFT_AGAIN after the object's timeout. Nothing is lost then,
  * and it can be called again. By default there is no timeout.
  *
- * Event loops. With a timeout of 0 no function waits. Call a function until it returns WEFT_AGAIN,
- * then wait for the events that the object's poll function returns, and call it again. The library
- * needs no timers.
+ * Event loops. Peers have tasks for this purpose. For the other objects, set a timeout of 0, so
+ * that no function waits. Call a function until it returns WEFT_AGAIN, then wait for the events
+ * that the object's poll function returns, and call it again. The library needs no timers.
  *
  * Threads. An object is used by one thread at a time, except for peers and shared sources.
  * The library prints nothing, handles no signals, and never raises SIGPIPE. It keeps a global list
@@ -93,7 +93,8 @@ enum weft_result {
     WEFT_ERROR = -1,
     WEFT_OK = 0,
     WEFT_END = 1, /* there is nothing more to read, or the KV entry does not exist */
-    WEFT_AGAIN = 2 /* the timeout has passed */
+    WEFT_AGAIN = 2, /* the timeout has passed */
+    WEFT_PENDING = 3 /* a task must repeat the call later (weft_peers_open_task) */
 };
 
 struct weft_record {
@@ -129,10 +130,10 @@ struct weft_poll {
  *     EINVAL      An argument is invalid, or the call is not possible in this state.
  *     ENOMEM      The process or the local node lacks memory or another resource.
  *
- * Any threads may call these functions at the same time, but only one of them may receive. Sends
- * that wait for the same peer proceed in the order of their calls. Neither a signal nor another
- * call interrupts a call, so a thread that must be able to stop needs a timeout. A signal handler
- * must not make a call. */
+ * Any threads may call these functions at the same time, but only one at a time may receive, and it
+ * need not always be the same one. Sends that wait for the same peer proceed in the order of their
+ * calls. Neither a signal nor another call interrupts a call, so a thread that must be able to stop
+ * needs a timeout. A signal handler must not make a call. */
 struct weft_peers;
 
 /* The program chooses all three numbers, which Weft only delivers. */
@@ -142,6 +143,7 @@ struct weft_barrier {
     uint64_t flags;
 };
 
+/* A later release returns a new kind of message only to a handle that asks for it by an option. */
 enum weft_message_kind {
     WEFT_MESSAGE_RECORD = 1,
     WEFT_MESSAGE_BARRIER,
@@ -169,7 +171,7 @@ struct weft_message {
     enum weft_message_kind kind;
     uint64_t from;
     /* The record, or the reason for LOST or RESET. It is not aligned, so copy a struct out of it
-     * with memcpy. */
+     * with memcpy. The pointer of an empty record is not NULL. */
     struct weft_record record;
     struct weft_barrier barrier; /* Valid only for WEFT_MESSAGE_BARRIER. */
 };
@@ -233,18 +235,20 @@ void weft_peers_resume(struct weft_peers *peers, uint64_t node);
  * and your round. */
 int weft_peers_leave(struct weft_peers *peers);
 
+/* Transmits the records that are being collected now, instead of up to 2 ms later. Does not
+ * wait. */
+void weft_peers_push(struct weft_peers *peers);
+
 /* Waits until all messages that were sent before this call have reached their receivers' handles.
  * Returns WEFT_ERROR if a message since the previous flush may have been lost. Each thread that has
  * sent is told of that loss. The next send to each peer opens a new stream, so do not flush after
- * every record.
- *
- * A call that is repeated after WEFT_AGAIN also waits for the messages that were sent in between.
- * An event loop must therefore stop sending until its flush has ended. */
+ * every record. A call that is made again after WEFT_AGAIN also covers the messages in between. */
 WEFT_MUST_CHECK int weft_peers_flush(struct weft_peers *peers);
 
-/* Frees the handle, which no other thread may be using. Each peer that was sent a message since the
- * last flush receives WEFT_MESSAGE_LOST. The streams to this peer break too, unless the close
- * directly follows a successful flush, and nothing is unread or on its way.
+/* Frees the handle, which no other thread may be using, and closes its descriptor. Each peer that
+ * was sent a message since the last flush receives WEFT_MESSAGE_LOST. The streams to this peer
+ * break too, unless the close directly follows a successful flush, and nothing is unread or on its
+ * way.
  *
  * A program that exits without running C destructors, such as one written in Go, must call this
  * function first. Otherwise its node reports the exit as a crash. */
@@ -258,11 +262,77 @@ void weft_peers_copy_error(struct weft_peers *peers, char *text, size_t size);
 /* Sets the timeout of each call, in milliseconds. -1 means no timeout. */
 void weft_peers_set_timeout(struct weft_peers *peers, int timeout_ms);
 
-/* For event loops. The result is always the same. Whenever the descriptor is readable, first call
- * weft_peers_drain, and then repeat the calls that have returned WEFT_AGAIN. A relay must neither
- * poll nor drain this handle while its next stage has no room, or it will accumulate records
- * without limit. */
+/* For an event loop that calls the handle itself with a timeout of 0. Tasks are the better way. The
+ * result is always the same. Whenever the descriptor is readable, first call weft_peers_drain, and
+ * then repeat the calls that have returned WEFT_AGAIN. */
 struct weft_poll weft_peers_poll(struct weft_peers *peers);
+
+/* --- tasks: peers in an event loop or in coroutines --- */
+
+/* A task stands for a thread, and every function of peers accepts it in place of the handle. Where
+ * a thread would wait, the call returns WEFT_PENDING, and keeps its place in line. Weft calls the
+ * task's wake function when the call should be repeated, with the same arguments:
+ *
+ *     struct weft_peers *task = weft_peers_open_task(peers, schedule_sender, sender);
+ *
+ *     while (has_record(sender)) {
+ *         int rc = weft_peers_send_to(task, sender->node, sender->record, sender->size);
+ *
+ *         if (rc == WEFT_PENDING) {
+ *             return;   (schedule_sender makes the event loop run this code again)
+ *         }
+ *         ...
+ *     }
+ *
+ * A repeated call may be pending again, and repeating it early is harmless. Weft keeps no pointer
+ * to the arguments, so a send takes the record of its last repetition. A task makes one call at a
+ * time: another kind of call that could wait or receive fails with EINVAL, and so does a send to
+ * other nodes. A task that is woken must repeat or cancel its call, because later sends to the same
+ * peer wait for it, and so do later lists or flushes. Those sends may then exceed their timeouts by
+ * a second.
+ *
+ * Each task has its own error text, and its own timeout, which begins as none. Any thread may use
+ * a task, but only one at a time, and threads may use the handle itself meanwhile.
+ *
+ * A task's flush also covers the sends that are pending when it begins, and ends even if other
+ * tasks keep sending. It fails if the handle has had a loss since this task's previous flush,
+ * whichever task has sent the messages. A new task is not told of the losses that some flush has
+ * already reported. */
+
+/* Makes the program's scheduler run a task soon. It is called with the handle's lock, so it must
+ * neither wait nor call Weft. Only weft_peers_serve and the calls of the handle's tasks call it. */
+typedef void weft_wake_function(void *context);
+
+/* Opens a task of the handle, or of the given task's handle. weft_peers_close cancels the task's
+ * call and frees it. If the handle is closed first, the task is not woken, and its calls fail.
+ *
+ * To avoid deadlocks, Weft must know which calls come from the same coroutine. It treats tasks with
+ * the same `context` as one thread, also if they belong to different handles. */
+struct weft_peers *weft_peers_open_task(
+        struct weft_peers *peers, weft_wake_function *wake, void *context);
+
+/* Serves the handle's connections and timers, and wakes the tasks that should repeat their calls.
+ * Call it once to get the descriptor, which is always the same, and then whenever that is readable.
+ * The descriptor also suits edge-triggered epoll. Unread messages do not keep it readable, unless
+ * the program has called weft_peers_poll. */
+struct weft_poll weft_peers_serve(struct weft_peers *peers);
+
+/* Ends the task's pending call, if it has one. That call has received nothing and sent nothing,
+ * except for the barriers whose `results` were WEFT_OK rather than WEFT_PENDING. */
+void weft_peers_cancel(struct weft_peers *task);
+
+enum weft_task_option {
+    /* A record may overtake the waiting records of other tasks with this option, which makes many
+     * busy tasks much faster. It overtakes no barrier, and nothing on a paced stream. */
+    WEFT_TASK_OVERTAKE = 1
+};
+
+/* Sets a task's options, which are a set of enum weft_task_option. */
+int weft_peers_set_task_options(struct weft_peers *task, unsigned options);
+
+/* Identifies the coroutine that makes the task's next calls, in place of `context`, by any number
+ * but 0. This is for a task that moves between coroutines. */
+void weft_peers_set_task_owner(struct weft_peers *task, uintptr_t owner);
 
 /* --- checkpoints and other events of a group, source or sink --- */
 

@@ -3,7 +3,21 @@
 #include "base/macros.h"
 #include "clients/c/peers/peer_flow.h"
 
+enum {
+    GRACE_MS = 1000, /* The most that a task's timeout is extended while its line moves. */
+};
+
 /* --- attempts, which never wait --- */
+
+/* Records that the caller is sending or flushing, and returns its entry. */
+static struct peer_thread *note_sender(struct peer_handle *h, const struct peer_call *call)
+{
+    if (call->task == NULL) {
+        return peer_handle_note_sender(h, call->thread);
+    }
+    peer_handle_note_sending_task(h, call->task);
+    return call->task;
+}
 
 static int try_list(const struct peer_handle *h, size_t wanted, struct error *err)
 {
@@ -58,8 +72,10 @@ static void try_send(struct peer_handle *h, struct peer_send *send)
 
     if (rc == WEFT_OK) {
         peer_sources_send(&h->sources, send);
-    } else {
-        peer_sources_conclude(send, rc, err.text);
+    } else if (rc != WEFT_AGAIN || send->order == PEER_SEND_OF_THREAD) {
+        peer_sources_conclude(&h->sources, send, rc, err.text);
+    } else if (peer_sources_enqueue(&h->sources, send)) {
+        peer_sources_report(send, rc, err.text); /* The handle is still attaching. */
     }
 }
 
@@ -92,15 +108,15 @@ static int try_sends(struct peer_handle *h, struct peer_call *call, bool may_ove
  * status of the handle. */
 static int try_flush(struct peer_handle *h, const struct peer_call *call, struct error *err)
 {
-    int rc = peer_sources_finish(&h->sources, call->last_number, err);
+    int rc = peer_sources_finish(&h->sources, call->last_ticket, call->awaits_lines, err);
 
-    if (call->last_number == 0 && !h->has_reported_end) {
+    if (rc == WEFT_OK && !h->sources.has_connected && !h->has_reported_end) {
         rc = peer_handle_check(h, err);
     }
     if (rc != WEFT_OK) {
         return rc;
     }
-    return peer_handle_end_flush(h, call->thread, err);
+    return peer_handle_end_flush(h, note_sender(h, call), err);
 }
 
 static int attempt(struct peer_handle *h, struct peer_call *call)
@@ -177,7 +193,7 @@ static bool note_receiver(struct peer_handle *h, const struct peer_call *call)
     if (call->kind == PEER_CALL_LIST || call->kind == PEER_CALL_RECEIVE) {
         return has_overlapped;
     }
-    entry = peer_handle_note_sender(h, call->thread);
+    entry = note_sender(h, call);
     entry->has_receiver = (entry->has_receiver || has_overlapped) && h->receiver != call->thread;
     return entry->has_receiver;
 }
@@ -217,9 +233,6 @@ static struct peer_plan make_plan(struct peer_handle *h, struct peer_call *call,
     struct peer_wait wait;
 
     note_blocked(h, now_ms);
-    if (call->blocked_ms == 0) {
-        call->blocked_ms = now_ms;
-    }
     wait = (struct peer_wait){.is_send = call->kind == PEER_CALL_SEND,
             .is_flush = call->kind == PEER_CALL_FLUSH,
             .may_sleep = call->timeout_ms != 0,
@@ -295,10 +308,7 @@ static bool hurry_sends(const struct peer_call *call)
     for (size_t i = 0; i < call->sends_count; i++) {
         struct peer_source *s = call->sends[i].source;
 
-        if (s != NULL && peer_link_is_ahead(&s->link)) {
-            peer_link_hurry(&s->link);
-            was_held = true;
-        }
+        was_held |= s != NULL && peer_source_hurry(s);
     }
     return was_held;
 }
@@ -312,12 +322,12 @@ static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_
     uint64_t loan_ms;
 
     if (plan.ignores_pace && !h->sources.ignores_pace) {
-        h->sources.ignores_pace = true;
+        peer_sources_ignore_pace(&h->sources);
         if (try_sends(h, call, false) == WEFT_OK) {
             return WEFT_OK;
         }
     }
-    if (now_ms >= MIN(call->deadline_ms, MIN(plan.give_up_ms, plan.overdraft_ms)) &&
+    if (now_ms >= MIN(call->hurry_ms, MIN(plan.give_up_ms, plan.overdraft_ms)) &&
             hurry_sends(call) && try_sends(h, call, false) == WEFT_OK) {
         return WEFT_OK;
     }
@@ -334,6 +344,7 @@ static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_
     loan_ms = lend(h, &plan, now_ms);
     *retry_ms = MIN(*retry_ms, loan_ms);
     if (now_ms >= MIN(call->deadline_ms, plan.give_up_ms)) {
+        call->advice = plan.advice;
         return error_prefix(&call->outcome.reason, WEFT_AGAIN, "%s", plan.advice);
     }
     *retry_ms = MIN(*retry_ms, plan.give_up_ms);
@@ -416,6 +427,33 @@ void peer_calls_visit(struct peer_handle *h, const struct peer_call *call)
 
 /* --- steps --- */
 
+/* True if the call leaves deadlock avoidance to the calls before it, so that thousands of tasks can
+ * wait cheaply. The receiver cannot do that, because most rules depend on its being blocked. */
+static bool is_passive(const struct peer_handle *h, const struct peer_call *call)
+{
+    return call->task != NULL && call->is_queued && call->kind != PEER_CALL_RECEIVE &&
+           h->receiver != call->thread;
+}
+
+/* A task cannot perform the sends before its own. It must not time out only because their tasks
+ * have not run yet, as after a stall of the event loop, so its deadline is extended a little. */
+static void allow_for_earlier_sends(struct peer_call *call, uint64_t now_ms)
+{
+    bool may_proceed = false;
+
+    for (size_t i = 0; i < call->sends_count; i++) {
+        const struct peer_source *s = call->sends[i].source;
+
+        may_proceed |= s != NULL && s->line->outcome != &call->outcome && !s->is_blocked;
+    }
+    if (may_proceed && call->overdue_ms == 0) {
+        call->overdue_ms = now_ms;
+    }
+    if (may_proceed && now_ms < call->overdue_ms + GRACE_MS) {
+        call->deadline_ms = now_ms + 1;
+    }
+}
+
 static int decide(struct peer_handle *h, struct peer_call *call)
 {
     int rc = attempt(h, call);
@@ -425,6 +463,21 @@ static int decide(struct peer_handle *h, struct peer_call *call)
         return rc;
     }
     now_ms = peer_handle_now_ms(h);
+    if (call->blocked_ms == 0) {
+        call->blocked_ms = now_ms;
+    }
+    if (now_ms < call->hurry_ms) {
+        call->outcome.retry_ms = MIN(call->outcome.retry_ms, call->hurry_ms);
+    }
+    if (call->task != NULL && now_ms >= call->deadline_ms) {
+        allow_for_earlier_sends(call, now_ms);
+    }
+    if (is_passive(h, call)) {
+        if (now_ms >= call->hurry_ms) {
+            (void)hurry_sends(call);
+        }
+        return now_ms < call->deadline_ms ? PEER_CALL_SLEEPS : WEFT_AGAIN;
+    }
     if (call->kind != PEER_CALL_RECEIVE) {
         h->sink.progress.wait =
                 call->kind == PEER_CALL_LIST ? SHUFFLE_PEER_WAIT_PEERS : SHUFFLE_PEER_WAIT_RECEIVER;
@@ -441,7 +494,7 @@ static int end_call(struct peer_handle *h, struct peer_call *call, int rc)
 {
     for (size_t i = 0; i < call->sends_count; i++) {
         if (call->sends[i].result == WEFT_AGAIN) {
-            peer_sources_conclude(&call->sends[i], WEFT_AGAIN, NULL);
+            peer_sources_conclude(&h->sources, &call->sends[i], WEFT_AGAIN, NULL);
         }
     }
     if (call->kind == PEER_CALL_RECEIVE) {
@@ -459,7 +512,8 @@ static int end_call(struct peer_handle *h, struct peer_call *call, int rc)
 }
 
 /* Runs the call until it ends or must sleep. The buffered output is written before sleeping. If
- * that frees buffer space, the call is retried instead. */
+ * that frees buffer space, the call is retried instead. A passive call does not write, or the
+ * records of busy tasks would be written one by one. */
 static int step(struct peer_handle *h, struct peer_call *call)
 {
     uint64_t changes;
@@ -472,7 +526,9 @@ static int step(struct peer_handle *h, struct peer_call *call)
         if (rc != PEER_CALL_SLEEPS) {
             return end_call(h, call, rc);
         }
-        peer_sources_write(&h->sources);
+        if (!is_passive(h, call)) {
+            peer_sources_write(&h->sources);
+        }
     } while (changes != peer_handle_changes(h));
     call->outcome.retry_ms = MIN(call->outcome.retry_ms, call->deadline_ms);
     return PEER_CALL_SLEEPS;
@@ -484,26 +540,33 @@ int peer_calls_retry(struct peer_handle *h, struct peer_call *call)
     return step(h, call);
 }
 
-int peer_calls_resume(struct peer_handle *h, struct peer_call *call)
-{
-    (void)peer_handle_advance(h);
-    return peer_calls_retry(h, call);
-}
-
 void peer_calls_cancel(struct peer_handle *h, struct peer_call *call)
 {
     (void)end_call(h, call, WEFT_AGAIN);
 }
 
-int peer_calls_begin(struct peer_handle *h, struct peer_call *call)
+/* A thread relaxes the pace at its deadline. A task does so a tenth of its timeout earlier, because
+ * the tasks before it in line need time to run. */
+static void set_times(struct peer_call *call, uint64_t now_ms)
 {
-    int rc;
-
-    call->deadline_ms = UINT64_MAX;
-    if (call->timeout_ms >= 0) {
-        call->deadline_ms = peer_handle_now_ms(h) + (uint64_t)call->timeout_ms;
+    call->deadline_ms = now_ms + (uint64_t)call->timeout_ms;
+    call->hurry_ms = call->deadline_ms;
+    if (call->task != NULL && call->kind == PEER_CALL_SEND) {
+        call->hurry_ms -= (uint64_t)call->timeout_ms / 10;
     }
-    call->last_number = h->sources.last_number;
+}
+
+static void register_call(struct peer_handle *h, struct peer_call *call)
+{
+    call->deadline_ms = UINT64_MAX;
+    call->hurry_ms = UINT64_MAX;
+    if (call->timeout_ms >= 0) {
+        set_times(call, peer_handle_now_ms(h));
+    }
+    if (call->is_hasty) {
+        call->hurry_ms = 0;
+    }
+    call->last_ticket = h->sources.last_ticket;
     call->earlier_receives = h->sink.inbox.receives;
     if (call->kind == PEER_CALL_SEND) {
         h->sources.is_receiver_sending = h->receiver == call->thread;
@@ -518,11 +581,30 @@ int peer_calls_begin(struct peer_handle *h, struct peer_call *call)
         h->other_calls++;
     }
     (void)note_receiver(h, call);
+}
+
+void peer_calls_enqueue(struct peer_handle *h, struct peer_call *call)
+{
+    register_call(h, call);
+    for (size_t i = 0; i < call->sends_count; i++) {
+        (void)peer_sources_enqueue(&h->sources, &call->sends[i]);
+    }
+}
+
+int peer_calls_begin(struct peer_handle *h, struct peer_call *call)
+{
+    int rc;
+
+    register_call(h, call);
     if (call->timeout_ms < 0 || call->timeout_ms > 1) {
         return step(h, call);
     }
     /* With a timeout of 0 or 1 ms, the call may expire before it ever sleeps, so serve the sockets
      * once before giving up. */
     rc = attempt(h, call);
-    return rc == WEFT_AGAIN ? peer_calls_resume(h, call) : end_call(h, call, rc);
+    if (rc != WEFT_AGAIN) {
+        return end_call(h, call, rc);
+    }
+    (void)peer_handle_advance(h);
+    return peer_calls_retry(h, call);
 }

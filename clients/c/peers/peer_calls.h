@@ -1,20 +1,22 @@
-/* The blocking calls of a peer, implemented as resumable steps:
+/* The calls of a peer that may have to wait, implemented as resumable steps. A thread runs them in
+ * this loop, and peer_tasks.h runs them for tasks:
  *
  *     rc = peer_calls_begin(h, &call);
  *     while (rc == PEER_CALL_SLEEPS) {
  *         sleep without the lock;
- *         rc = peer_calls_resume(h, &call);
+ *         peer_handle_advance(h);
+ *         rc = peer_calls_retry(h, &call);
  *     }
  *
- * The caller sleeps until `outcome.retry_ms`, or until `outcome.wake` is called. Unless `is_queued`
- * is set, it must also wake up when a socket is ready or peer_handle_changes() increases. Each step
- * serves all sockets, so messages keep entering the inbox while any call is blocked. */
+ * The thread sleeps until `outcome.retry_ms`, or until `outcome.wake` is called. Unless `is_queued`
+ * is set, it must also wake up when a socket is ready or peer_handle_changes() increases. It serves
+ * all sockets before each step, so messages keep entering the inbox while any call is blocked. */
 #pragma once
 
 #include "clients/c/peers/peer_handle.h"
 
 enum {
-    PEER_CALL_SLEEPS = WEFT_AGAIN + 1,
+    PEER_CALL_SLEEPS = WEFT_PENDING,
     PEER_VISIT_MS = 100,
 };
 
@@ -30,30 +32,40 @@ enum peer_call_kind {
 struct peer_call {
     enum peer_call_kind kind;
     uintptr_t thread;
+    struct peer_thread *task; /* The entry of the calling task, or NULL for a thread. */
     int timeout_ms; /* A negative value means no timeout. */
+    bool is_hasty; /* The call may be cancelled soon, so it acts as if it were about to time out. */
+    bool awaits_lines; /* FLUSH also covers the sends that were waiting when it began. */
     size_t wanted; /* LIST waits for this many peers. */
     struct peer_send *sends;
     size_t sends_count;
     struct weft_message *message;
 
     struct peer_outcome outcome;
-    /* Each pending send of this call is queued behind another send, so the call need not poll. */
+    /* If the call has given up or timed out, this may explain a deadlock, and ends in "; ". It also
+     * begins `outcome.reason`. Otherwise it is NULL. */
+    const char *advice;
+    /* The call cannot end before some other call has, so it need not poll. Each attempt of SEND
+     * sets this, and peer_tasks.c sets it for the other kinds. */
     bool is_queued;
 
     uint64_t deadline_ms;
-    uint64_t last_number; /* FLUSH waits for sources whose `number` is at most this. */
+    uint64_t hurry_ms; /* From this time on, SEND relaxes the pacing limits. */
+    uint64_t overdue_ms; /* When the deadline was first extended for earlier sends, or 0. */
+    uint64_t last_ticket; /* FLUSH covers the sends up to this ticket. */
     uint64_t earlier_receives;
     uint64_t blocked_ms; /* When this call first had to wait, or 0. */
 };
 
 /* These return PEER_CALL_SLEEPS or the call's result. `outcome.reason` explains a failure. */
 int peer_calls_begin(struct peer_handle *h, struct peer_call *call);
-int peer_calls_resume(struct peer_handle *h, struct peer_call *call);
-
-/* Like peer_calls_resume, for a caller that has already called peer_handle_advance. */
 int peer_calls_retry(struct peer_handle *h, struct peer_call *call);
 
-/* Ends a sleeping call as if it had timed out. Another call may have performed its sends. */
+/* Begins a task's SEND by only taking its places in line. peer_calls_retry() continues it. */
+void peer_calls_enqueue(struct peer_handle *h, struct peer_call *call);
+
+/* Ends a sleeping call as if it had timed out. Another call may have performed a thread's
+ * sends. */
 void peer_calls_cancel(struct peer_handle *h, struct peer_call *call);
 
 /* Lets the inbox of `h` take what the senders' existing credit allows, while its thread is blocked

@@ -67,6 +67,16 @@ static void report_end(struct peer_handle *h, bool is_planned)
     }
 }
 
+void peer_handle_note_crash(struct peer_handle *h)
+{
+    h->has_crashed = true;
+}
+
+void peer_handle_note_abort(struct peer_handle *h)
+{
+    h->flushed_bytes = UINT64_MAX;
+}
+
 /* Sends DONE, which reports a clean close, only if nothing was sent or received since the last
  * successful flush. In any other case the peers must see a broken stream, because that is how they
  * detect an abort. */
@@ -212,21 +222,28 @@ struct peer_thread *peer_handle_note_sender(struct peer_handle *h, uintptr_t thr
     return entry;
 }
 
+uint64_t peer_handle_recall_losses(struct peer_handle *h, uintptr_t thread, uint64_t known)
+{
+    struct peer_thread *entry = peer_handle_note_sender(h, thread);
+
+    entry->known_losses = MIN(known, h->reported_losses);
+    return entry->known_losses;
+}
+
 bool peer_handle_append(struct peer_handle *h, uintptr_t thread, uint64_t node, struct bytes record)
 {
     if (thread != h->latest_sender) {
         (void)peer_handle_note_sender(h, thread);
     }
-    return h->sink.failure == 0 && record.data != NULL && record.size < PACKER_ROOM_BYTES &&
-           peer_sources_append(&h->sources, node, record);
+    return peer_handle_may_append(h, record) &&
+           peer_sources_append(&h->sources, node, record, false);
 }
 
-int peer_handle_end_flush(struct peer_handle *h, uintptr_t thread, struct error *err)
+int peer_handle_end_flush(struct peer_handle *h, struct peer_thread *caller, struct error *err)
 {
-    struct peer_thread *entry = peer_handle_note_sender(h, thread);
-    bool has_loss = h->sources.losses > entry->known_losses;
+    bool has_loss = h->sources.losses > caller->known_losses;
 
-    entry->known_losses = UINT64_MAX;
+    caller->known_losses = UINT64_MAX;
     h->latest_sender = 0;
     h->reported_losses = h->sources.losses;
     if (has_loss) {
@@ -294,7 +311,7 @@ void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread)
     h->sources.ignores_pace = false;
     h->visited_bytes = MIN(h->visited_bytes, h->sink.inbox.queued_bytes);
     h->blocked_ms = 0;
-    peer_chunks_release(&h->sink.inbox.chunks);
+    peer_handle_release_messages(h);
     serve_during_backlog(h);
     /* Reading the clock for every message is too expensive, so update the processing time only
      * between senders' turns (peer_inbox.h), or after the sockets have been served. */
@@ -395,6 +412,26 @@ size_t peer_handle_drain(struct peer_handle *h, struct weft_message *messages, s
     count = pop_available(h, messages, capacity);
     h->sink.inbox.was_emptied |= count < capacity;
     return count;
+}
+
+bool peer_handle_drain_next(
+        struct peer_handle *h, const struct weft_message *previous, struct weft_message *message)
+{
+    struct peer_inbox *in = &h->sink.inbox;
+    bool is_last = previous != NULL &&
+                   (!peer_inbox_is_ready(in) ||
+                           (previous->kind != WEFT_MESSAGE_RECORD && peer_inbox_aligns(in)));
+
+    if (!is_last && peer_handle_pop(h, message)) {
+        return true;
+    }
+    in->was_emptied = true;
+    return false;
+}
+
+void peer_handle_release_messages(struct peer_handle *h)
+{
+    peer_chunks_release(&h->sink.inbox.chunks);
 }
 
 bool peer_handle_is_readable(const struct peer_handle *h)

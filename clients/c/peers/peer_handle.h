@@ -1,7 +1,7 @@
 /* The platform-independent part of a peer's handle: its sink and sources, and the calls that never
  * wait. peer_calls.h has the calls that may wait. The caller is responsible for locking.
  *
- * A `thread` is any number except 0 that identifies the calling thread. */
+ * A `thread` is any number except 0 that identifies the calling thread or task. */
 #pragma once
 
 #include "clients/c/peers/peer_sink.h"
@@ -11,6 +11,7 @@ enum {
     PEER_THREADS_MAX = 1024,
 };
 
+/* What a handle knows about a thread or task. */
 struct peer_thread {
     uintptr_t id;
     /* The thread's next flush fails if `sources.losses` exceeds this. The first send after a flush
@@ -65,6 +66,12 @@ struct peer_handle {
 void peer_handle_init(
         struct peer_handle *h, const struct peer_io *io, const char *stage, unsigned options);
 
+/* Declares that the program is failing, so that its end is not reported as planned. */
+void peer_handle_note_crash(struct peer_handle *h);
+
+/* Makes the close break the streams to this peer, even if it follows a flush. */
+void peer_handle_note_abort(struct peer_handle *h);
+
 /* Writes the handle's last frames. A forked child must not call this. */
 void peer_handle_prepare_close(struct peer_handle *h);
 
@@ -107,12 +114,29 @@ int64_t peer_handle_surplus_bytes(const struct peer_handle *h);
 /* Records that the thread is sending or flushing, and returns its entry in `threads`. */
 struct peer_thread *peer_handle_note_sender(struct peer_handle *h, uintptr_t thread);
 
+/* The same for a task, which has an entry of its own. */
+static inline void peer_handle_note_sending_task(
+        const struct peer_handle *h, struct peer_thread *task)
+{
+    task->known_losses = MIN(task->known_losses, h->reported_losses);
+}
+
+/* For a binding that remembers more threads than `threads` can. Makes the thread's next flush
+ * ignore the first `known` losses, as far as any flush has reported them. Returns that number. */
+uint64_t peer_handle_recall_losses(struct peer_handle *h, uintptr_t thread, uint64_t known);
+
+/* True unless the fast path of a send is ruled out for reasons other than the receiver. */
+static inline bool peer_handle_may_append(const struct peer_handle *h, struct bytes record)
+{
+    return h->sink.failure == 0 && record.data != NULL && record.size < PACKER_ROOM_BYTES;
+}
+
 /* The fast path of a send. Returns false if the record must be sent with peer_calls_begin(). */
 bool peer_handle_append(
         struct peer_handle *h, uintptr_t thread, uint64_t node, struct bytes record);
 
 /* Completes a flush after its streams have ended. Returns PEER_LOSS if messages may be lost. */
-int peer_handle_end_flush(struct peer_handle *h, uintptr_t thread, struct error *err);
+int peer_handle_end_flush(struct peer_handle *h, struct peer_thread *caller, struct error *err);
 
 /* --- receiving --- */
 
@@ -129,6 +153,14 @@ int peer_handle_explain_empty(struct peer_handle *h, struct error *err);
 
 /* Removes up to `capacity` messages, and returns their number. */
 size_t peer_handle_drain(struct peer_handle *h, struct weft_message *messages, size_t capacity);
+
+/* For a caller that copies its messages, and so has no capacity. After peer_handle_catch_up(), it
+ * calls this until the result is false. `previous` is the message before, or NULL at first. */
+bool peer_handle_drain_next(
+        struct peer_handle *h, const struct weft_message *previous, struct weft_message *message);
+
+/* Ends the validity of the returned messages before the next receive, which frees their memory. */
+void peer_handle_release_messages(struct peer_handle *h);
 
 /* True if an event loop should make a receive call even if no socket is ready. */
 bool peer_handle_is_readable(const struct peer_handle *h);

@@ -96,11 +96,23 @@ enum peer_link_verdict peer_link_decide(struct peer_link *link, uint64_t now_ms)
 /* Returns the deadline after which a waiting send fails, or UINT64_MAX. */
 uint64_t peer_link_deadline_ms(const struct peer_link *link);
 
+/* True if the stream would have reached a pacing limit after so many more records and bytes. */
+static inline bool peer_link_would_be_ahead(
+        const struct peer_link *link, uint64_t records, uint64_t bytes)
+{
+    return link->pace.sent_bytes + bytes >= link->pace.byte_limit ||
+           link->pace.sent_bytes + bytes >= link->pace.start_limit ||
+           link->pace.sent_records + records >= link->pace.record_limit;
+}
+
 static inline bool peer_link_is_ahead(const struct peer_link *link)
 {
-    return link->pace.sent_bytes >= link->pace.byte_limit ||
-           link->pace.sent_bytes >= link->pace.start_limit ||
-           link->pace.sent_records >= link->pace.record_limit;
+    return peer_link_would_be_ahead(link, 0, 0);
+}
+
+static inline bool peer_link_is_paced(const struct peer_link *link)
+{
+    return link->pace.byte_limit != UINT64_MAX;
 }
 
 /* True if a record must wait at the receiver's pacing limits. */

@@ -17,11 +17,17 @@ enum {
     NOTICES_MAX = 1 << 17,
 };
 
+static void note_alert(struct peer_sink *sink)
+{
+    sink->changes++;
+    sink->alerts++;
+}
+
 void peer_sink_fail(struct peer_sink *sink, int failure, const char *reason)
 {
     if (sink->failure == 0) {
         sink->failure = error_set(&sink->reason, failure, "%s", reason);
-        sink->changes++;
+        note_alert(sink);
     }
 }
 
@@ -269,6 +275,7 @@ int peer_sink_leave(struct peer_sink *sink, struct error *err)
     }
     if (sink->state == PEER_SINK_ATTACHED) {
         sink->state = PEER_SINK_LEAVING;
+        note_alert(sink); /* A sleeping receive may have reached the end. */
         queue_grant(sink, 0);
         peer_sink_write(sink);
     }
@@ -494,6 +501,8 @@ static void handle_input(struct peer_sink *sink)
 
     while (sink->failure == 0 && peer_socket_next(&sink->socket, &frame)) {
         sink->changes++;
+        sink->alerts += frame.tag != SHUFFLE_TAG_DATA && frame.tag != SHUFFLE_TAG_SHARED &&
+                        frame.tag != SHUFFLE_TAG_SENDER;
         on_frame(sink, frame.tag, frame.payload);
     }
     if (sink->failure == 0 && !sink->socket.has_ended) {

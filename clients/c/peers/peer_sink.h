@@ -47,6 +47,7 @@ struct peer_sink {
     bool was_starved; /* At least one receive came up empty after the latest periodic report. */
     bool is_neglected; /* The inbox is full, and its reader is blocked on another handle. */
     uint64_t changes; /* Increases whenever a blocked call should try again. */
+    uint64_t alerts; /* Counts the changes that are more than the arrival of a message. */
 };
 
 /* Connects to the node and sends ATTACH. On error, marks the sink as failed. */

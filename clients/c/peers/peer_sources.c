@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "base/list.h"
 #include "base/macros.h"
 #include "shuffle/wire/reason.h"
 
@@ -20,6 +19,7 @@ enum {
     LAPSE_EXTRA_BYTES = 512 << 10,
     READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
+    WOKEN_TASKS_MAX = 256, /* The most tasks of one line that are woken together. */
     IDLE_MS = 2, /* A record is written at once if its stream has been idle for this long. */
     /* The longest burst of requests that is written without a delay. Without a receiving thread,
      * the limit is 1, because the program's next receive writes the whole burst at once. */
@@ -30,6 +30,8 @@ enum {
     /* How long an unused source remembers that its peer is absent. */
     OUTAGE_MEMORY_MS = 10 * 60 * 1000,
 };
+
+#define IN_LINE_TEXT "earlier sends to that peer are still waiting"
 
 static uint64_t read_clock_ms(const struct peer_sources *pool)
 {
@@ -47,6 +49,26 @@ static bool is_buffer_full(const struct peer_source *s)
 static bool is_at_pace(const struct peer_sources *pool, const struct peer_source *s)
 {
     return peer_link_is_ahead(&s->link) && !pool->ignores_pace;
+}
+
+static void wake(const struct peer_send *send)
+{
+    send->outcome->wake(send->outcome->sleeper);
+}
+
+/* A blocked thread retries after any change, but a task only after a change of its own source. */
+static void wake_first_task(struct peer_source *s)
+{
+    s->is_blocked = false;
+    if (s->line != NULL && s->line->order != PEER_SEND_OF_THREAD) {
+        wake(s->line);
+    }
+}
+
+static void note_change(struct peer_sources *pool, struct peer_source *s)
+{
+    pool->changes++;
+    wake_first_task(s);
 }
 
 /* --- the table --- */
@@ -176,7 +198,7 @@ static void write_with_tail(struct peer_sources *pool, struct peer_source *s, st
     s->unwritten_bytes = 0;
     pool->has_unsent |= peer_socket_unsent_bytes(&s->socket) > 0;
     if (was_blocked && !is_buffer_full(s)) {
-        pool->changes++;
+        note_change(pool, s);
     }
     peer_socket_watch(&s->socket, true);
 }
@@ -221,7 +243,7 @@ static int open_source(struct peer_sources *pool, struct peer_source *s, struct 
     int rc = peer_socket_open(&s->socket, attach, err);
 
     if (rc == WEFT_OK) {
-        s->number = ++pool->last_number;
+        pool->has_connected = true;
         peer_link_open(&s->link, s->used_ms);
         write_source(pool, s);
     }
@@ -235,7 +257,7 @@ static void perform(struct peer_sources *pool, struct peer_source *s, enum peer_
     const char *reason = s->link.reason.text;
     bool is_reported = true;
 
-    pool->changes++;
+    note_change(pool, s);
     switch (event) {
     case PEER_LINK_NO_EVENT:
         return;
@@ -328,12 +350,33 @@ void peer_sources_on_resume(struct peer_sources *pool, uint64_t node)
 
 /* --- sending --- */
 
-bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes record)
+void peer_sources_ignore_pace(struct peer_sources *pool)
 {
-    struct peer_source *s = find(pool, node);
+    pool->ignores_pace = true;
+    for (size_t i = 0; i < pool->count; i++) {
+        wake_first_task(pool->items[i]);
+    }
+}
 
-    if (s == NULL || s->packer.capacity == 0 || s->line != NULL || shuffle_is_envelope(record) ||
-            is_at_pace(pool, s) || peer_area_wants_alone(&s->area, record.size) ||
+bool peer_source_hurry(struct peer_source *s)
+{
+    const struct peer_link_pace before = s->link.pace;
+
+    if (!peer_link_is_ahead(&s->link)) {
+        return false;
+    }
+    peer_link_hurry(&s->link);
+    if (memcmp(&before, &s->link.pace, sizeof(before)) != 0) {
+        wake_first_task(s);
+    }
+    return true;
+}
+
+static inline bool add_to_frame(
+        struct peer_sources *pool, struct peer_source *s, struct bytes record)
+{
+    if (s->packer.capacity == 0 || shuffle_is_envelope(record) || is_at_pace(pool, s) ||
+            peer_area_wants_alone(&s->area, record.size) ||
             s->packer.records + 1 == s->burst.awaited_record ||
             !packer_add_whole(&s->packer, record)) {
         return false;
@@ -342,6 +385,24 @@ bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes 
     s->link.pace.sent_bytes += SHUFFLE_WHOLE_HEAD_BYTES + record.size;
     pool->accepted_bytes += SHUFFLE_WHOLE_HEAD_BYTES + record.size;
     return true;
+}
+
+/* A paced stream keeps the strict order, or the task that happens to run would take all of each
+ * small allowance. */
+static bool can_be_overtaken(const struct peer_source *s)
+{
+    return s->ordered_sends == 0 && !peer_link_is_paced(&s->link);
+}
+
+bool peer_sources_append(
+        struct peer_sources *pool, uint64_t node, struct bytes record, bool may_overtake)
+{
+    struct peer_source *s = find(pool, node);
+
+    if (s == NULL || (s->line != NULL && !(may_overtake && can_be_overtaken(s)))) {
+        return false;
+    }
+    return add_to_frame(pool, s, record);
 }
 
 static size_t envelope_bytes(enum shuffle_envelope_kind kind, struct bytes content)
@@ -435,10 +496,9 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
     return true;
 }
 
-static int send_in_stream(
-        struct peer_sources *pool, const struct peer_send *send, struct error *err)
+static int send_in_stream(struct peer_sources *pool, struct peer_source *s,
+        const struct peer_send *send, struct error *err)
 {
-    struct peer_source *s = send->source;
     size_t size_max = s->link.record_max - SHUFFLE_WHOLE_HEAD_BYTES -
                       envelope_bytes(send->kind, send->content);
     const struct bytes gap = bytes_text("an earlier stream from that node has broken");
@@ -457,6 +517,9 @@ static int send_in_stream(
     }
     if (is_buffer_full(s) && !send->may_overdraw) {
         return error_set(err, WEFT_AGAIN, "%s", s->link.reason.text);
+    }
+    if (s->packer.records == 0) {
+        s->first_ticket = send->ticket;
     }
     if (s->link.owes_lost && pack(pool, s, SHUFFLE_ENVELOPE_LOST, gap)) {
         peer_link_announce_loss(&s->link);
@@ -497,16 +560,22 @@ static int failure_of(const struct peer_link *link)
     return PEER_ABSENT;
 }
 
-static int try_send(struct peer_sources *pool, const struct peer_send *send, struct error *err)
+/* Tries to perform the first send in line. */
+static int try_send(struct peer_sources *pool, struct peer_source *s, struct error *err)
 {
-    struct peer_source *s = send->source;
+    const struct peer_send *send = s->line;
     uint64_t *retry_ms = &send->outcome->retry_ms;
     int rc = WEFT_OK;
 
+    /* Busy tasks may never empty their line, and each record would get a frame of its own. */
+    if (send->order != PEER_SEND_OF_THREAD && send->kind == SHUFFLE_ENVELOPE_RECORD &&
+            add_to_frame(pool, s, send->content)) {
+        return WEFT_OK;
+    }
     prepare_to_send(pool, s);
     switch (peer_link_decide(&s->link, s->used_ms)) {
     case PEER_LINK_MAY_SEND:
-        return send_in_stream(pool, send, err);
+        return send_in_stream(pool, s, send, err);
     case PEER_LINK_MUST_FAIL:
         return error_set(err, failure_of(&s->link), "%s", s->link.reason.text);
     case PEER_LINK_MUST_OPEN:
@@ -525,7 +594,7 @@ static int try_send(struct peer_sources *pool, const struct peer_send *send, str
 
 /* --- the queue of waiting sends --- */
 
-static void report(struct peer_send *send, int result, const char *reason)
+void peer_sources_report(struct peer_send *send, int result, const char *reason)
 {
     struct peer_outcome *outcome = send->outcome;
 
@@ -540,55 +609,121 @@ static void report(struct peer_send *send, int result, const char *reason)
     }
 }
 
-void peer_sources_conclude(struct peer_send *send, int result, const char *reason)
+static void join_line(struct peer_source *s, struct peer_send *send)
+{
+    send->source = s;
+    send->previous = s->last_in_line;
+    send->next = NULL;
+    if (s->line == NULL) {
+        s->line = send;
+    } else {
+        s->last_in_line->next = send;
+    }
+    s->last_in_line = send;
+    s->ordered_sends += send->order != PEER_SEND_OVERTAKING;
+}
+
+static void leave_line(struct peer_source *s, struct peer_send *send)
+{
+    if (send->previous == NULL) {
+        s->line = send->next;
+        s->is_blocked = false;
+    } else {
+        send->previous->next = send->next;
+    }
+    if (send->next == NULL) {
+        s->last_in_line = send->previous;
+    } else {
+        send->next->previous = send->previous;
+    }
+    s->ordered_sends -= send->order != PEER_SEND_OVERTAKING;
+    send->source = NULL;
+}
+
+/* Wakes the tasks at the front of the line for which there is probably room. An event loop runs
+ * them in this order within one pass. Waking each only after its predecessor would take a pass for
+ * every record, and new sends could arrive faster than that for ever. */
+static void wake_tasks_with_room(struct peer_source *s)
+{
+    const struct peer_send *send = s->line;
+    size_t bytes = 0;
+
+    for (size_t records = 0; records < WOKEN_TASKS_MAX && bytes < QUEUE_BYTES; records++) {
+        if (send == NULL || send->order != PEER_SEND_OF_TASK ||
+                peer_link_would_be_ahead(&s->link, records, bytes)) {
+            return;
+        }
+        wake(send);
+        s->woken_ticket = send->ticket;
+        bytes += SHUFFLE_WHOLE_HEAD_BYTES + send->content.size;
+        send = send->next;
+    }
+}
+
+void peer_sources_conclude(
+        struct peer_sources *pool, struct peer_send *send, int result, const char *reason)
 {
     struct peer_source *s = send->source;
 
-    report(send, result, reason);
+    peer_sources_report(send, result, reason);
     if (s == NULL) {
         return;
     }
     if (s->line == send && send->next != NULL) {
-        send->next->outcome->wake(send->next->outcome->sleeper);
+        wake(send->next);
     }
-    LIST_UNLINK(peer_send, &s->line, send, next);
-    send->source = NULL;
-    send->outcome->wake(send->outcome->sleeper);
+    leave_line(s, send);
+    wake(send);
+    if (result == WEFT_OK && s->line != NULL && s->line->ticket > s->woken_ticket &&
+            !is_buffer_full(s)) {
+        wake_tasks_with_room(s);
+    }
+    if (send->ticket <= pool->awaited_ticket) {
+        pool->changes++;
+    }
 }
 
-static void join_line(struct peer_source *s, struct peer_send *send)
+bool peer_sources_enqueue(struct peer_sources *pool, struct peer_send *send)
 {
-    struct peer_send **end = &s->line;
+    struct error err;
+    struct peer_source *s;
 
-    while (*end != NULL) {
-        end = &(*end)->next;
+    if (send->source != NULL) {
+        return true;
     }
-    *end = send;
-    send->source = s;
+    s = find_or_add(pool, send->node, &err);
+    if (s == NULL) {
+        peer_sources_report(send, PEER_NO_MEMORY, err.text);
+        return false;
+    }
+    send->ticket = ++pool->last_ticket;
+    join_line(s, send);
+    return true;
 }
 
 void peer_sources_send(struct peer_sources *pool, struct peer_send *send)
 {
+    const char *obstacle = IN_LINE_TEXT;
     struct error err;
-    struct peer_source *s = find_or_add(pool, send->node, &err);
+    struct peer_source *s;
 
-    if (s == NULL) {
-        report(send, PEER_NO_MEMORY, err.text);
+    if (!peer_sources_enqueue(pool, send)) {
         return;
     }
-    if (send->source == NULL) {
-        join_line(s, send);
-    }
-    while (s->line != NULL) {
-        int rc = s->line->only_waits ? WEFT_OK : try_send(pool, s->line, &err);
+    s = send->source;
+    while (s->line != NULL && (s->line == send || s->line->order == PEER_SEND_OF_THREAD)) {
+        int rc = try_send(pool, s, &err);
 
         if (rc == WEFT_AGAIN) {
+            obstacle = err.text;
+            s->is_blocked = true;
+            s->woken_ticket = 0;
             break;
         }
-        peer_sources_conclude(s->line, rc, rc == WEFT_OK ? NULL : err.text);
+        peer_sources_conclude(pool, s->line, rc, rc == WEFT_OK ? NULL : err.text);
     }
     if (send->source != NULL) {
-        report(send, WEFT_AGAIN, err.text);
+        peer_sources_report(send, WEFT_AGAIN, obstacle);
     }
 }
 
@@ -609,14 +744,20 @@ bool peer_sources_are_flushed(const struct peer_sources *pool)
     return true;
 }
 
-int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct error *err)
+int peer_sources_finish(
+        struct peer_sources *pool, uint64_t last_ticket, bool awaits_lines, struct error *err)
 {
     int rc = WEFT_OK;
 
     for (size_t i = 0; i < pool->count; i++) {
         struct peer_source *s = pool->items[i];
 
-        if (peer_source_is_flushed(s) || s->number > last_number) {
+        if (awaits_lines && s->line != NULL && s->line->ticket <= last_ticket) {
+            pool->awaited_ticket = MAX(pool->awaited_ticket, last_ticket);
+            rc = error_set(err, WEFT_AGAIN, "waiting for node %" PRIu64 ": " IN_LINE_TEXT, s->node);
+            continue;
+        }
+        if (peer_source_is_flushed(s) || s->first_ticket > last_ticket) {
             continue;
         }
         if (s->link.state == PEER_LINK_RUNNING) {

@@ -5,7 +5,12 @@
  *
  * Each source has a FIFO queue of waiting sends, called its *line*. When a thread finds room in the
  * buffer, it performs all queued sends that fit, and wakes their callers. If each thread performed
- * only its own send, every record would cost a context switch, and the queue would never drain. */
+ * only its own send, every record would cost a context switch, and the queue would never drain.
+ *
+ * The send of a task (peer_tasks.h) can still be cancelled, so only that task may perform it. Two
+ * other means drain a line of tasks. Either as many of them as have room are woken together, or
+ * records may *overtake* the line by joining the open frame. Nobody starves then, because only the
+ * first in line can open the next frame. */
 #pragma once
 
 #include "clients/c/packer.h"
@@ -28,17 +33,26 @@ struct peer_outcome {
     uint64_t retry_ms; /* The call must try again at this time even without an event. */
 };
 
+/* Who may perform a waiting send, and who may pass it. */
+enum peer_send_order {
+    PEER_SEND_OF_THREAD, /* Any call may perform it. */
+    PEER_SEND_OF_TASK,
+    PEER_SEND_OVERTAKING, /* A task's record, which other records of this kind may pass. */
+};
+
 /* One message for one peer. The caller sets the fields before `outcome`, and zeroes the others. */
 struct peer_send {
     uint64_t node;
     enum shuffle_envelope_kind kind;
     struct bytes content;
-    bool only_waits; /* It sends nothing, and succeeds when the earlier sends have ended. */
+    enum peer_send_order order;
     struct error *reason; /* Receives why this send waits or has failed. It may be NULL. */
     struct peer_outcome *outcome;
     bool may_overdraw; /* The send may exceed the limit of its buffer. */
     int result;
+    uint64_t ticket; /* The pool numbers the sends as they join their lines. */
     struct peer_source *source; /* The source on which this send is queued, or NULL. */
+    struct peer_send *previous;
     struct peer_send *next;
 };
 
@@ -60,7 +74,11 @@ struct peer_source {
     size_t unwritten_bytes; /* The size of the frames that were closed since the latest write. */
     struct peer_burst burst;
     struct peer_send *line;
-    uint64_t number; /* The sequence number of this source's connection within the pool. */
+    struct peer_send *last_in_line;
+    bool is_blocked; /* The first send in line has had to wait, and nothing has changed since. */
+    size_t ordered_sends; /* The number of sends in line that no record may overtake. */
+    uint64_t woken_ticket; /* The tasks in line up to this ticket have been woken together. */
+    uint64_t first_ticket; /* The ticket of the stream's first message. */
     uint64_t used_ms; /* When a send last went through peer_sources_send(). */
     uint64_t written_ms; /* When messages were last written. */
     /* Incremented for each barrier sent to the peer, and decremented when the program resumes that
@@ -76,7 +94,9 @@ struct peer_sources {
     const struct peer_sockets *sockets;
     struct peer_inbox *inbox; /* The inbox in which RESET notices are queued. */
     size_t count;
-    uint64_t last_number;
+    bool has_connected; /* Some source has been opened. */
+    uint64_t last_ticket;
+    uint64_t awaited_ticket; /* A flush waits for the sends in line up to this ticket. */
     uint64_t accepted_bytes; /* The total size of the messages whose sends have succeeded. */
     uint64_t written_bytes;
     uint64_t polled_ms; /* The last time that all sources were checked for input. */
@@ -104,15 +124,30 @@ void peer_sources_close(struct peer_sources *pool);
 
 /* The fast path: adds a record to the peer's open frame. Returns false if the record needs
  * peer_sources_send() instead. */
-bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes record);
+bool peer_sources_append(
+        struct peer_sources *pool, uint64_t node, struct bytes record, bool may_overtake);
 
-/* Adds the send to its source's queue, unless it is already there. Then performs as many of the
- * queued sends as possible. While `send->result` is WEFT_AGAIN, call this again whenever `changes`
- * increases. */
+/* Adds the send to its source's line, unless it is already there. Returns false if the send has
+ * failed instead. */
+bool peer_sources_enqueue(struct peer_sources *pool, struct peer_send *send);
+
+/* Enqueues the send, and then performs as many of the queued sends as possible. While
+ * `send->result` is WEFT_AGAIN, a thread calls this again whenever `changes` increases, and a task
+ * whenever it is woken. */
 void peer_sources_send(struct peer_sources *pool, struct peer_send *send);
 
-/* Ends a send with this result, and removes it from its source's queue. `reason` may be NULL. */
-void peer_sources_conclude(struct peer_send *send, int result, const char *reason);
+/* Stores the result of a send, or why it has to wait. `reason` may be NULL. */
+void peer_sources_report(struct peer_send *send, int result, const char *reason);
+
+/* Ends a send with this result, and removes it from its source's line. */
+void peer_sources_conclude(
+        struct peer_sources *pool, struct peer_send *send, int result, const char *reason);
+
+/* Ignores all pacing limits until the program's next receive. */
+void peer_sources_ignore_pace(struct peer_sources *pool);
+
+/* Applies peer_link_hurry() if the source has reached its pace, and otherwise returns false. */
+bool peer_source_hurry(struct peer_source *s);
 
 /* Writes as much of all buffers as their sockets accept. */
 void peer_sources_write(struct peer_sources *pool);
@@ -128,9 +163,11 @@ bool peer_sources_is_backed_up(const struct peer_sources *pool, uint64_t node);
 
 size_t peer_sources_unsent_bytes(const struct peer_sources *pool);
 
-/* Ends the non-empty streams whose `number` is at most `last_number`. Returns WEFT_AGAIN while any
- * of them is still in flight. */
-int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct error *err);
+/* Ends the streams that contain a message with a ticket of at most `last_ticket`. Returns
+ * WEFT_AGAIN while any of them is still in flight. With `awaits_lines`, it first waits for such
+ * messages that are still in line. */
+int peer_sources_finish(
+        struct peer_sources *pool, uint64_t last_ticket, bool awaits_lines, struct error *err);
 
 /* Closes and frees the unused sources for nodes that are not in `peers`. */
 void peer_sources_sweep(struct peer_sources *pool, const struct peer_list *peers);

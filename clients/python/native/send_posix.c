@@ -163,40 +163,6 @@ PyObject *native_fan_out(PyObject *self, PyObject *arguments)
     return run_sends(h, c);
 }
 
-/* Unlike a flush in C, one in Python covers the sends in which other threads are blocked. This
- * waits for them, and shortens the flush's timeout. Their failures are not the flush's concern. */
-static int await_blocked_sends(struct native_handle *h, struct peer_call *flush)
-{
-    const struct peer_sources *pool = &h->peers->core.sources;
-    struct native_call *c;
-    size_t count = 0;
-    int rc;
-
-    for (size_t i = 0; i < pool->count; i++) {
-        count += pool->items[i]->line != NULL;
-    }
-    if (count == 0) {
-        return WEFT_OK;
-    }
-    c = native_call_new(PEER_CALL_SEND, count, flush->timeout_ms);
-    if (c == NULL) {
-        return PEER_NO_MEMORY;
-    }
-    for (size_t i = 0; i < pool->count; i++) {
-        if (pool->items[i]->line != NULL) {
-            c->sends[--count] = (struct peer_send){
-                    .node = pool->items[i]->node, .content = bytes_text(""), .only_waits = true};
-        }
-    }
-    rc = native_call_run(h, c);
-    flush->timeout_ms = client_remaining_ms(c->core.deadline_ms);
-    if (rc == WEFT_AGAIN) {
-        (void)error_set_text(&flush->outcome.reason, 0, "earlier sends are still waiting");
-    }
-    free(c);
-    return rc == WEFT_AGAIN || !native_has_lock(rc) ? rc : WEFT_OK;
-}
-
 /* Describes the peers that have had a loss after the first `known` losses. */
 static PyObject *list_losses(const struct peer_sources *pool, uint64_t known)
 {
@@ -229,10 +195,8 @@ PyObject *native_flush(PyObject *self, PyObject *arguments)
     thread = peer_handle_note_sender(&h->peers->core, c->core.thread);
     known = MIN(known, h->peers->core.reported_losses);
     thread->known_losses = known;
-    rc = await_blocked_sends(h, &c->core);
-    if (rc == WEFT_OK) {
-        rc = native_call_run(h, c);
-    }
+    c->core.awaits_lines = true;
+    rc = native_call_run(h, c);
     h->sender = 0;
     if (rc == PEER_LOSS) {
         return native_call_finish(h, c, rc, list_losses(&h->peers->core.sources, known));

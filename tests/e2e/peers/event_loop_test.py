@@ -1,34 +1,58 @@
-"""The event loop in C that the reference of peers shows."""
+"""Event loops in C: the example on libuv, and a loop that calls the handle with a timeout of 0."""
 
 import pathlib
+import subprocess
 
-from support import ROOT
-from support.c_programs import compile_sources
+from support import BUILD
+from support.c_programs import build
 from support.cluster import LIMIT_S, ClusterTest, wait_until
 from support.peers import Handles, records
 
-PROGRAM = """
-#include <poll.h>
-#include <stdio.h>
-#include <weft.h>
-%s
-int main(int argc, char **argv)
-{
-    struct weft_peers *peers = weft_peers_open(NULL, argv[argc - 1]);
+POLLING = r"""
+    #include <poll.h>
+    #include <stdio.h>
+    #include <weft.h>
 
-    setvbuf(stdout, NULL, _IONBF, 0);
-    serve(peers, 1);
-    weft_peers_close(peers);
-    return 0;
-}
+    int main(int argc, char **argv)
+    {
+        struct weft_peers *peers = weft_peers_open(NULL, argv[argc - 1]);
+        struct weft_poll handle = weft_peers_poll(peers);
+        struct pollfd fd = {.fd = handle.fd, .events = handle.events};
+        struct weft_message messages[64];
+        size_t count;
+        int sent = WEFT_AGAIN;
+
+        setvbuf(stdout, NULL, _IONBF, 0);
+        weft_peers_set_timeout(peers, 0);
+        while (weft_peers_drain(peers, messages, 64, &count) == WEFT_OK) {
+            for (size_t i = 0; i < count; i++) {
+                if (messages[i].kind == WEFT_MESSAGE_RECORD) {
+                    fwrite(messages[i].record.data, 1, messages[i].record.size, stdout);
+                }
+            }
+            if (sent == WEFT_AGAIN) {
+                sent = weft_peers_send_to(peers, 1, "hello\n", 6);
+            }
+            poll(&fd, 1, -1);
+        }
+        weft_peers_close(peers);
+        return sent;
+    }
 """
 
 
-class Manual(ClusterTest, Handles):
+class Libuv(ClusterTest):
+    def test_example_shuffles_all_numbers(self):
+        copies = [self.start_process([f"{BUILD}/tests/tasks"], {"WEFT_NODE_SOCKET": node.socket},
+                                     stdout=subprocess.PIPE) for node in self.cluster.start(3)]
+        counts = [int(copy.communicate(timeout=2 * LIMIT_S)[0].split()[1]) for copy in copies]
+        self.assertEqual([copy.returncode for copy in copies], [0, 0, 0])
+        self.assertEqual((sum(counts), {count % 3 for count in counts}), (3_000_000, {0}))
+
+
+class Polling(ClusterTest, Handles):
     def test_loop_greets_once_and_prints_records_until_its_node_stops(self):
-        page = pathlib.Path(ROOT, "docs/reference/peers.md").read_text(encoding="utf-8")
-        code = page.split("# In an event loop")[1].split("```c")[1].split("```")[0]
-        program = compile_sources(self.path("loop"), self.path("loop.c", PROGRAM % code))
+        program = build(self.path("loop"), POLLING)
         nodes = self.cluster.start(2)
         peers = self.open(nodes[0])
         output = pathlib.Path(self.path("output"))

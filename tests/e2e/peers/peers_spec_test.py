@@ -7,7 +7,7 @@ from support import BUILD
 from support.cluster import LIMIT_S, SharedClusterTest
 
 
-class PeersInC(SharedClusterTest):
+class Files(SharedClusterTest):
     usual_seconds = 25
 
     def run_file(self, name):
@@ -15,6 +15,8 @@ class PeersInC(SharedClusterTest):
         subprocess.run([os.path.join(BUILD, "tests/peers_c"), name], env={**os.environ, **sockets},
                        check=True, timeout=10 * LIMIT_S)
 
+
+class PeersInC(Files):
     def test_calls(self):
         self.run_file("calls")
 
@@ -23,3 +25,10 @@ class PeersInC(SharedClusterTest):
 
     def test_options(self):
         self.run_file("options")
+
+
+class TasksInC(Files):
+    slots = 3
+
+    def test_tasks(self):
+        self.run_file("tasks")

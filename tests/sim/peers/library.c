@@ -198,7 +198,7 @@ static void pin_range(void *owner, size_t offset, size_t size)
 
 /* --- calls --- */
 
-/* A program has one thread, so no other call can be sleeping. */
+/* A program has one thread, so no other call of a thread can be sleeping. */
 static void wake_nobody(void *sleeper)
 {
     (void)sleeper;
@@ -272,17 +272,23 @@ int library_begin(struct library *l, const struct peer_call *call)
     return note_result(l, peer_calls_begin(&l->handle, &l->call));
 }
 
-int library_continue(struct library *l)
+bool library_has_ready_socket(struct library *l)
 {
     uint64_t key;
 
+    return poll_sockets(l, &key, 1) > 0;
+}
+
+int library_continue(struct library *l)
+{
     if (l->sibling != NULL && read_clock_ms(l) >= l->visit_ms) {
         l->visit_ms = read_clock_ms(l) + PEER_VISIT_MS;
         peer_calls_visit(&l->sibling->handle, &l->call);
     }
-    if (poll_sockets(l, &key, 1) == 0 && l->changes == peer_handle_changes(&l->handle) &&
+    if (!library_has_ready_socket(l) && l->changes == peer_handle_changes(&l->handle) &&
             read_clock_ms(l) < l->call.outcome.retry_ms) {
         return PEER_CALL_SLEEPS;
     }
-    return note_result(l, peer_calls_resume(&l->handle, &l->call));
+    (void)peer_handle_advance(&l->handle);
+    return note_result(l, peer_calls_retry(&l->handle, &l->call));
 }

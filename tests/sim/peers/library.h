@@ -37,6 +37,8 @@ void library_close(struct library *l, bool is_crash);
 /* Does the work of the background threads of the handle and its sibling. */
 void library_tend(struct library *l);
 
+bool library_has_ready_socket(struct library *l);
+
 /* These return PEER_CALL_SLEEPS or the result of the call. */
 int library_begin(struct library *l, const struct peer_call *call);
 int library_continue(struct library *l);

@@ -17,27 +17,36 @@
 
 enum {
     AT_ONCE_MS = 1, /* An expiry time in the past. 0 cannot be used, as it disarms the timer. */
+    TIMER_EXPIRED = 0, /* The value of `timer_ms` that makes set_timer() reset the timerfd. */
+    SERVE_READS = 16,
     EXIT_WAIT_MS = 50,
 };
 
 /* --- waking other threads and the event loop --- */
 
-static void set_timer(struct handle *h)
+static void arm_timer(struct handle *h, uint64_t due_ms)
 {
-    uint64_t due_ms = h->retry_ms;
     struct itimerspec when = {.it_value = {0, 0}};
 
-    if (peer_handle_is_readable(&h->core)) {
-        due_ms = AT_ONCE_MS;
-    }
-    if (due_ms == h->timer_ms) {
-        return;
-    }
     if (due_ms != UINT64_MAX) {
         when.it_value = (struct timespec){(time_t)(due_ms / 1000), (long)(due_ms % 1000) * 1000000};
     }
     (void)timerfd_settime(h->timer_fd, TFD_TIMER_ABSTIME, &when, NULL);
     h->timer_ms = due_ms;
+}
+
+/* Setting the timer takes a system call, so one that is too early for the tasks is left alone. */
+static void set_timer(struct handle *h)
+{
+    uint64_t due_ms = MAX(peer_tasks_deadline_ms(&h->tasks), AT_ONCE_MS);
+
+    if (h->is_polled) {
+        due_ms = peer_handle_is_readable(&h->core) ? AT_ONCE_MS : MIN(due_ms, h->retry_ms);
+    }
+    if (due_ms < h->timer_ms || h->timer_ms == TIMER_EXPIRED ||
+            (h->is_polled && due_ms != h->timer_ms)) {
+        arm_timer(h, due_ms);
+    }
 }
 
 static inline void announce_changes(struct handle *h)
@@ -46,6 +55,7 @@ static inline void announce_changes(struct handle *h)
         h->announced_changes = peer_handle_changes(&h->core);
         h->retry_ms = AT_ONCE_MS;
         (void)sharing_wake_leader(&h->sharing);
+        peer_tasks_review(&h->tasks);
     }
     if (h->has_loop) {
         set_timer(h);
@@ -54,7 +64,7 @@ static inline void announce_changes(struct handle *h)
 
 void handle_acknowledge_timer(struct handle *h)
 {
-    if (h->has_loop && h->retry_ms <= client_now_ms()) {
+    if (h->is_polled && h->retry_ms <= client_now_ms()) {
         h->retry_ms = UINT64_MAX;
     }
 }
@@ -66,7 +76,7 @@ static bool add_to_loop(const struct handle *h, int fd)
 
 /* The sockets' epoll set is added to `loop_fd` only when the program asks for that descriptor,
  * because nested epoll sets make every wake-up slower. */
-struct weft_poll handle_poll(struct handle *h)
+static struct weft_poll prepare_loop(struct handle *h)
 {
     if (!h->has_loop && !add_to_loop(h, h->sockets.fd)) {
         peer_sink_fail(
@@ -74,6 +84,40 @@ struct weft_poll handle_poll(struct handle *h)
     }
     h->has_loop = true;
     return (struct weft_poll){h->loop_fd, POLLIN};
+}
+
+struct weft_poll handle_poll(struct handle *h)
+{
+    h->is_polled = true;
+    return prepare_loop(h);
+}
+
+/* Reads the sockets until none is ready. If that takes too long, the timer causes a new edge. */
+static void serve_until_empty(struct handle *h)
+{
+    for (int i = 1; i < SERVE_READS; i++) {
+        if (!peer_handle_advance(&h->core)) {
+            return;
+        }
+    }
+    arm_timer(h, AT_ONCE_MS);
+}
+
+struct weft_poll handle_serve(struct handle *h, bool may_be_edge_triggered)
+{
+    struct weft_poll descriptor = prepare_loop(h);
+    bool has_read = peer_handle_advance(&h->core);
+    uint64_t now_ms = h->core.served_ms;
+
+    if (h->timer_ms <= now_ms) {
+        h->timer_ms = TIMER_EXPIRED;
+    }
+    if (has_read && may_be_edge_triggered) {
+        serve_until_empty(h);
+    }
+    peer_tasks_review(&h->tasks);
+    peer_tasks_expire(&h->tasks, now_ms);
+    return descriptor;
 }
 
 /* --- the lock --- */
@@ -161,6 +205,11 @@ static void visit_handle(struct handle *other, const struct peer_call *call, boo
     (void)handle_unlock(other, WEFT_OK);
 }
 
+uint64_t handle_visit_siblings(struct handle *h, const struct peer_call *call, uint64_t *due_ms)
+{
+    return siblings_visit(&h->sibling, call, due_ms, visit_handle);
+}
+
 int handle_begin(struct handle *h, struct peer_call *call, struct sleeper *sleeper)
 {
     *sleeper = (struct sleeper){.sharing = &h->sharing};
@@ -199,6 +248,7 @@ int handle_retry(struct handle *h, struct peer_call *call)
 
 int handle_run(struct handle *h, struct peer_call *call)
 {
+    static _Thread_local uint64_t visit_ms;
     struct sleeper sleeper;
     int rc;
 
@@ -207,13 +257,27 @@ int handle_run(struct handle *h, struct peer_call *call)
     siblings_note_call(&h->sibling, call->thread, false);
     rc = handle_begin(h, call, &sleeper);
     while (rc == PEER_CALL_SLEEPS) {
-        handle_sleep(h, call, siblings_visit(&h->sibling, call, visit_handle));
+        handle_sleep(h, call, handle_visit_siblings(h, call, &visit_ms));
         rc = handle_retry(h, call);
     }
     call->outcome.sleeper = NULL;
     if (rc != WEFT_OK) {
         h->front.error = call->outcome.reason;
         h->retry_ms = MIN(h->retry_ms, call->outcome.retry_ms);
+    }
+    return rc;
+}
+
+int handle_run_task(
+        struct handle *h, struct peer_task *t, const struct peer_call *request, struct error *err)
+{
+    bool has_slept = peer_task_is_pending(t);
+    int rc;
+
+    h->core.sources.process_wakeups = siblings_wakeups();
+    rc = peer_task_run(t, request, err);
+    if (rc == WEFT_OK && has_slept && request->kind == PEER_CALL_RECEIVE) {
+        siblings_note_wakeup();
     }
     return rc;
 }
@@ -281,12 +345,14 @@ struct handle *handle_open(const char *path, const char *stage, unsigned options
     h->background.core = &h->core;
     h->background.on_tended = on_tended;
     h->background.owner = h;
+    h->users = 1;
     h->front.handle = h;
     h->front.timeout_ms = -1;
     h->retry_ms = UINT64_MAX;
     h->timer_ms = UINT64_MAX;
     io = peer_epoll_io(&h->sockets);
     peer_handle_init(&h->core, &io, stage, options);
+    peer_tasks_init(&h->tasks, &h->core);
     h->core.sink.progress.process = process;
     rc = prepare_waiting(h);
     if (rc == 0) {
@@ -358,6 +424,21 @@ void handle_abandon(struct handle *h)
     close_descriptors(h);
 }
 
+void handle_release(struct handle *h)
+{
+    if (--h->users > 0) {
+        return;
+    }
+    if (!is_inherited(h)) {
+        (void)pthread_mutex_destroy(&h->mutex);
+    }
+    if (h->is_own_process != NULL) {
+        (void)munmap(h->is_own_process, 1);
+    }
+    free(h->sockets.path);
+    free(h);
+}
+
 void handle_close(struct handle *h)
 {
     if (is_inherited(h)) {
@@ -365,14 +446,11 @@ void handle_close(struct handle *h)
     } else {
         siblings_remove(&h->sibling);
         background_stop(&h->background);
-        (void)pthread_mutex_destroy(&h->mutex);
         peer_handle_prepare_close(&h->core);
     }
+    peer_tasks_close(&h->tasks);
     peer_handle_close(&h->core);
     close_descriptors(h);
-    if (h->is_own_process != NULL) {
-        (void)munmap(h->is_own_process, 1);
-    }
-    free(h->sockets.path);
-    free(h);
+    h->is_closed = true;
+    handle_release(h);
 }

@@ -3,25 +3,30 @@
  * All connections are in one epoll set. One sleeping thread, the *leader*, polls this set on behalf
  * of the others (sharing_posix.h). Any thread may read the sockets, and so consume an event that
  * the leader is waiting for. A thread that changes the handle's state therefore wakes the leader
- * before it unlocks. If the program has an event loop, a timerfd wakes the loop for such changes.
- * The loop polls `loop_fd`, a second epoll set that contains the timerfd and the first set. */
+ * before it unlocks. If the program has an event loop, a timerfd wakes the loop for such changes,
+ * and for the tasks' timers. The loop polls `loop_fd`, a second epoll set that contains the timerfd
+ * and the first set. */
 #pragma once
 
-#include "clients/c/peers/peer_calls.h"
+#include "clients/c/peers/peer_tasks.h"
 #include "clients/c/peers/posix/background_posix.h"
 #include "clients/c/peers/posix/peer_epoll_posix.h"
 #include "clients/c/peers/posix/siblings_posix.h"
 #include "clients/c/sharing_posix.h"
 
-/* What the program holds. */
+/* What the program holds: the handle itself, or one of its tasks (task_posix.h). */
 struct weft_peers {
     struct handle *handle;
+    struct task *task; /* NULL for the handle itself. */
     int timeout_ms;
     struct error error;
 };
 
 struct handle {
     struct weft_peers front;
+    /* Counts the program's open objects. A closed handle is freed together with its last task. */
+    atomic_size_t users;
+    bool is_closed;
     /* Points to a flag that the kernel clears in a forked child (MADV_WIPEONFORK), or is NULL if
      * that is not supported. Reading the flag is much cheaper than calling getpid(). */
     bool *is_own_process;
@@ -34,9 +39,11 @@ struct handle {
     int loop_fd;
     int timer_fd;
     bool has_loop; /* The program has asked for `loop_fd`. */
+    bool is_polled; /* It has done so with weft_peers_poll, and repeats calls without tasks. */
     uint64_t retry_ms; /* When the loop should repeat the calls that have returned WEFT_AGAIN. */
     uint64_t timer_ms; /* When the timer expires, or UINT64_MAX. */
 
+    struct peer_tasks tasks;
     struct peer_handle core;
     struct background background;
 };
@@ -57,6 +64,9 @@ static inline uintptr_t handle_thread(void)
 struct handle *handle_open(const char *path, const char *stage, unsigned options, uint64_t process);
 void handle_close(struct handle *h);
 
+/* Subtracts one of the `users`, and frees the handle after the last. */
+void handle_release(struct handle *h);
+
 /* Takes the lock. Returns false if the caller is a forked child. */
 bool handle_lock(struct handle *h);
 
@@ -66,6 +76,13 @@ int handle_unlock(struct handle *h, int rc);
 
 /* Returns the descriptor for an event loop, which unread messages keep readable from now on. */
 struct weft_poll handle_poll(struct handle *h);
+
+/* Returns the same descriptor, for tasks. Serves the sockets and timers, and so makes the tasks
+ * ready that should repeat their calls. The caller then takes those tasks, because any that are
+ * ready when the lock is released make the descriptor readable again.
+ *
+ * Each socket is read only once, unless the event loop may be edge-triggered. */
+struct weft_poll handle_serve(struct handle *h, bool may_be_edge_triggered);
 
 /* Clears `retry_ms` if it has passed, because the event loop is now retrying its calls. */
 void handle_acknowledge_timer(struct handle *h);
@@ -80,6 +97,14 @@ int handle_run(struct handle *h, struct peer_call *call);
 int handle_begin(struct handle *h, struct peer_call *call, struct sleeper *sleeper);
 void handle_sleep(struct handle *h, const struct peer_call *call, uint64_t until_ms);
 int handle_retry(struct handle *h, struct peer_call *call);
+
+/* Works like peer_task_run. */
+int handle_run_task(
+        struct handle *h, struct peer_task *t, const struct peer_call *request, struct error *err);
+
+/* Serves the other handles of the thread or task whose call is blocked (siblings_posix.h). Returns
+ * when to do so again. Each thread or task has a `due_ms` of its own, which begins as 0. */
+uint64_t handle_visit_siblings(struct handle *h, const struct peer_call *call, uint64_t *due_ms);
 
 /* Closes a forked child's copies of the descriptors. It frees nothing, because another thread of
  * the parent may have been changing the handle. */

@@ -5,11 +5,18 @@
 #include <stdlib.h>
 
 #include "base/macros.h"
-#include "clients/c/peers/posix/handle_posix.h"
+#include "clients/c/peers/posix/task_posix.h"
 
 enum {
     NAMED_FAILURES_MAX = 8,
 };
+
+static bool refuse(struct weft_peers *p, const char *reason)
+{
+    (void)error_set_text(&p->error, 0, reason);
+    errno = EINVAL;
+    return false;
+}
 
 /* Takes the handle's lock. Otherwise sets the error and errno, and returns false. */
 static inline bool enter(struct weft_peers *p)
@@ -18,22 +25,37 @@ static inline bool enter(struct weft_peers *p)
         errno = ENOMEM;
         return false;
     }
+    if (p->task != NULL && p->task->wake == NULL) {
+        return refuse(p, "this task was opened without a wake function");
+    }
+    if (p->task != NULL && p->handle->is_closed) {
+        return refuse(p, "the handle of this task has been closed");
+    }
     if (!handle_lock(p->handle)) {
-        (void)error_set_text(&p->error, 0,
-                "this handle belongs to the process that opened it; open it after the fork");
-        errno = EINVAL;
-        return false;
+        return refuse(
+                p, "this handle belongs to the process that opened it; open it after the fork");
     }
     return true;
 }
 
 static inline int leave(struct weft_peers *p, int rc)
 {
+    if (p->task != NULL) {
+        task_wake_others(p->handle);
+    }
     return handle_unlock(p->handle, rc);
+}
+
+static bool is_pending(const struct weft_peers *p)
+{
+    return p->task != NULL && peer_task_is_pending(&p->task->core);
 }
 
 static int run(struct weft_peers *p, struct peer_call *call)
 {
+    if (p->task != NULL) {
+        return task_run(p->task, call);
+    }
     return handle_run(p->handle, call);
 }
 
@@ -53,7 +75,9 @@ struct weft_peers *weft_peers_open(const char *path, const char *stage)
 
 void weft_peers_close(struct weft_peers *p)
 {
-    if (p != NULL) {
+    if (p != NULL && p->task != NULL) {
+        task_close(p->task);
+    } else if (p != NULL) {
         handle_close(p->handle);
     }
 }
@@ -92,6 +116,61 @@ void weft_peers_set_timeout(struct weft_peers *p, int timeout_ms)
         p->timeout_ms = timeout_ms;
         (void)leave(p, WEFT_OK);
     }
+}
+
+/* --- tasks --- */
+
+struct weft_peers *weft_peers_open_task(
+        struct weft_peers *p, weft_wake_function *wake, void *context)
+{
+    struct task *t = p == NULL ? NULL : task_open(p->handle, wake, context);
+
+    return t == NULL ? NULL : &t->front;
+}
+
+int weft_peers_set_task_options(struct weft_peers *p, unsigned options)
+{
+    if (!enter(p)) {
+        return WEFT_ERROR;
+    }
+    if (p->task == NULL) {
+        return leave(p, error_set(&p->error, PEER_INVALID, "this is a handle, and not a task"));
+    }
+    if ((options & ~(unsigned)WEFT_TASK_OVERTAKE) != 0) {
+        return leave(
+                p, error_set(&p->error, PEER_INVALID,
+                           "the options are %u, but only WEFT_TASK_OVERTAKE is known", options));
+    }
+    p->task->core.may_overtake = options != 0;
+    return leave(p, WEFT_OK);
+}
+
+/* Only the task's own calls read its id, so this needs no lock. */
+void weft_peers_set_task_owner(struct weft_peers *p, uintptr_t owner)
+{
+    if (p != NULL && p->task != NULL && owner != 0) {
+        peer_task_rename(&p->task->core, owner);
+    }
+}
+
+void weft_peers_cancel(struct weft_peers *p)
+{
+    if (p != NULL && p->task != NULL && enter(p)) {
+        peer_task_cancel(&p->task->core);
+        (void)leave(p, WEFT_OK);
+    }
+}
+
+struct weft_poll weft_peers_serve(struct weft_peers *p)
+{
+    struct weft_poll descriptor = {.fd = -1};
+
+    if (enter(p)) {
+        descriptor = handle_serve(p->handle, true);
+        task_wake_all(p->handle);
+        (void)leave(p, WEFT_OK);
+    }
+    return descriptor;
 }
 
 /* --- membership --- */
@@ -161,6 +240,14 @@ static int run_sends(struct weft_peers *p, struct peer_send *sends, size_t count
             p, &(struct peer_call){.kind = PEER_CALL_SEND, .sends = sends, .sends_count = count});
 }
 
+static inline bool append(struct weft_peers *p, uint64_t node, struct bytes record)
+{
+    if (p->task != NULL) {
+        return peer_task_append(&p->task->core, node, record);
+    }
+    return peer_handle_append(&p->handle->core, handle_thread(), node, record);
+}
+
 int weft_peers_send_to(struct weft_peers *p, uint64_t node, const void *record, size_t size)
 {
     const struct bytes body = {size == 0 ? (const void *)"" : record, size};
@@ -169,7 +256,7 @@ int weft_peers_send_to(struct weft_peers *p, uint64_t node, const void *record, 
     if (!enter(p)) {
         return WEFT_ERROR;
     }
-    if (peer_handle_append(&p->handle->core, handle_thread(), node, body)) {
+    if (append(p, node, body)) {
         return leave(p, WEFT_OK);
     }
     send = (struct peer_send){.node = node, .kind = SHUFFLE_ENVELOPE_RECORD, .content = body};
@@ -218,7 +305,9 @@ static int fan_out(struct weft_peers *p, const uint64_t *nodes, size_t count, st
                 .node = nodes[i], .kind = SHUFFLE_ENVELOPE_BARRIER, .content = barrier};
     }
     rc = run_sends(p, sends, count);
-    name_missed_nodes(sends, count, &p->error);
+    if (rc != WEFT_PENDING) {
+        name_missed_nodes(sends, count, &p->error);
+    }
     if (results != NULL) {
         for (size_t i = 0; i < count; i++) {
             results[i] = MAX(sends[i].result, WEFT_ERROR);
@@ -260,12 +349,22 @@ int weft_peers_flush(struct weft_peers *p)
     return leave(p, run(p, &(struct peer_call){.kind = PEER_CALL_FLUSH}));
 }
 
+void weft_peers_push(struct weft_peers *p)
+{
+    if (enter(p)) {
+        peer_sources_write(&p->handle->core.sources);
+        (void)leave(p, WEFT_OK);
+    }
+}
+
 /* --- receiving --- */
 
 static void begin_receive(struct weft_peers *p)
 {
-    siblings_note_call(&p->handle->sibling, handle_thread(), true);
-    peer_handle_begin_receive(&p->handle->core, handle_thread());
+    uintptr_t caller = p->task == NULL ? handle_thread() : p->task->core.caller.id;
+
+    siblings_note_call(&p->handle->sibling, caller, true);
+    peer_handle_begin_receive(&p->handle->core, caller);
 }
 
 int weft_peers_recv(struct weft_peers *p, struct weft_message *message)
@@ -273,9 +372,12 @@ int weft_peers_recv(struct weft_peers *p, struct weft_message *message)
     if (!enter(p)) {
         return WEFT_ERROR;
     }
-    begin_receive(p);
-    if (peer_handle_pop(&p->handle->core, message)) {
-        return leave(p, WEFT_OK);
+    /* A repeated receive does not begin again, or pacing would count its wait as work. */
+    if (!is_pending(p)) {
+        begin_receive(p);
+        if (peer_handle_pop(&p->handle->core, message)) {
+            return leave(p, WEFT_OK);
+        }
     }
     handle_acknowledge_timer(p->handle);
     return leave(p, run(p, &(struct peer_call){.kind = PEER_CALL_RECEIVE, .message = message}));
@@ -290,6 +392,9 @@ int weft_peers_drain(
     *count = 0;
     if (!enter(p)) {
         return WEFT_ERROR;
+    }
+    if (is_pending(p)) {
+        return leave(p, error_set_text(&p->error, PEER_INVALID, PEER_TASK_BUSY_TEXT));
     }
     handle_acknowledge_timer(p->handle);
     begin_receive(p);

@@ -92,30 +92,31 @@ static bool must_visit(
         const struct sibling *s, const struct sibling *other, const struct peer_call *call)
 {
     if (strcmp(s->stage, other->stage) != 0) {
-        return other->owner == call->thread || (!other->is_read && other->owner == s->opener);
+        bool may_have_moved = call->task == NULL ? other->owner == s->opener : !call->is_queued;
+
+        return other->owner == call->thread || (!other->is_read && may_have_moved);
     }
     return other != s && other->owner == call->thread && call->kind == PEER_CALL_FLUSH &&
            (call->timeout_ms < 0 || call->timeout_ms > SHORT_FLUSH_MS);
 }
 
-uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
+uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call, uint64_t *due_ms,
         void (*visit)(struct handle *other, const struct peer_call *call, bool is_same_stage))
 {
-    static _Thread_local uint64_t due_ms;
     uint64_t next_ms = UINT64_MAX;
 
     if (list_length < 2) {
         return UINT64_MAX;
     }
-    if (client_now_ms() < due_ms) {
-        return due_ms;
+    if (client_now_ms() < *due_ms) {
+        return *due_ms;
     }
-    due_ms = client_now_ms() + PEER_VISIT_MS;
+    *due_ms = client_now_ms() + PEER_VISIT_MS;
     (void)pthread_mutex_lock(&list_mutex);
     for (const struct sibling *other = list; other != NULL; other = other->next) {
         if (must_visit(s, other, call)) {
             visit(other->handle, call, strcmp(s->stage, other->stage) == 0);
-            next_ms = due_ms;
+            next_ms = *due_ms;
         }
     }
     (void)pthread_mutex_unlock(&list_mutex);

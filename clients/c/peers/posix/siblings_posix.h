@@ -4,7 +4,10 @@
  * A handle's *owner* is the thread that last received from it. Until the first receive, the owner
  * is the thread that last made any call on it. Thread A may open several handles and pass them to
  * thread B, which may block on one before it has used the rest. B's blocked call therefore also
- * serves the handles that A still owns, provided that they have never been read. */
+ * serves the handles that A still owns, provided that they have never been read.
+ *
+ * A task counts as a thread. Handles are opened by threads and not by tasks, so a task that is
+ * first in line serves all handles that have never been read. */
 #pragma once
 
 #include <stdatomic.h>
@@ -50,8 +53,8 @@ static inline void siblings_note_call(struct sibling *s, uintptr_t thread, bool 
 /* Calls `visit` for this thread's other handles, at most once per PEER_VISIT_MS. Handles in the
  * same stage as `s` are skipped, unless the call is a flush with a long timeout. Returns when the
  * next visit is due, or UINT64_MAX if none is needed. The caller holds the lock of `s`, so `visit`
- * must use trylock on the other handle. */
-uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
+ * must use trylock on the other handle. `due_ms` belongs to the calling thread or task. */
+uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call, uint64_t *due_ms,
         void (*visit)(struct handle *other, const struct peer_call *call, bool is_same_stage));
 
 /* Calls `visit` for every handle of the process, unless the list is locked. */

@@ -103,6 +103,13 @@ static inline int run(struct peer_call next)
     return fake_call(&h, &call);
 }
 
+/* Continues a sleeping call, as its thread does after a sleep. */
+static inline int resume(struct peer_call *sleeping)
+{
+    (void)peer_handle_advance(&h);
+    return peer_calls_retry(&h, sleeping);
+}
+
 static inline int receive(void)
 {
     static struct weft_message message;
@@ -157,7 +164,7 @@ static inline uint64_t await_giving_up(void)
     do {
         assert_in_range(call.outcome.retry_ms, node.now_ms + 1, began_ms + 75000);
         node.now_ms = call.outcome.retry_ms;
-        rc = peer_calls_resume(&h, &call);
+        rc = resume(&call);
     } while (rc == PEER_CALL_SLEEPS);
     assert_int_equal(rc, WEFT_AGAIN);
     return node.now_ms - began_ms;

@@ -46,11 +46,11 @@ static uint64_t await_loan(uint64_t from)
     uint64_t began_ms = node.now_ms;
 
     deliver(from, LARGE);
-    assert_int_equal(peer_calls_resume(&h, &call), PEER_CALL_SLEEPS);
+    assert_int_equal(resume(&call), PEER_CALL_SLEEPS);
     while (!has_all_credit(from)) {
         assert_in_range(call.outcome.retry_ms, node.now_ms + 1, began_ms + LIMIT_MS);
         node.now_ms = call.outcome.retry_ms;
-        assert_int_equal(peer_calls_resume(&h, &call), PEER_CALL_SLEEPS);
+        assert_int_equal(resume(&call), PEER_CALL_SLEEPS);
     }
     return node.now_ms - began_ms;
 }
@@ -129,7 +129,7 @@ HANDLE_TEST(stalled_relay_without_options_lends_its_inbox_and_gives_up_after_75_
         assert_int_equal(await_loan(UPSTREAM), 0);
     }
     fill_inbox(UPSTREAM);
-    assert_int_equal(peer_calls_resume(&h, &call), PEER_CALL_SLEEPS);
+    assert_int_equal(resume(&call), PEER_CALL_SLEEPS);
     assert_int_equal(1000 + await_giving_up(), 75000);
     assert_false(has_all_credit(UPSTREAM));
 }
@@ -199,12 +199,12 @@ HANDLE_TEST(pace_lapses_two_seconds_after_its_renewal_and_adds_512_kib)
     begin_waiting_send();
     node.now_ms += 1999;
     set_pace(1);
-    assert_int_equal(peer_calls_resume(&h, &call), PEER_CALL_SLEEPS);
+    assert_int_equal(resume(&call), PEER_CALL_SLEEPS);
     node.now_ms += 1999;
-    assert_int_equal(peer_calls_resume(&h, &call), PEER_CALL_SLEEPS);
+    assert_int_equal(resume(&call), PEER_CALL_SLEEPS);
     assert_int_equal(call.outcome.retry_ms, node.now_ms + 1);
     node.now_ms++;
-    assert_int_equal(peer_calls_resume(&h, &call), WEFT_OK);
+    assert_int_equal(resume(&call), WEFT_OK);
     start_stream(UPSTREAM);
     assert_int_equal(fill_buffer(DOWNSTREAM), fill_buffer(UPSTREAM) + 512);
 }
@@ -214,7 +214,7 @@ HANDLE_TEST(thread_that_holds_back_a_sender_ignores_the_pace_until_it_receives)
     reach_pace();
     begin_waiting_send();
     deliver(UPSTREAM, LARGE);
-    assert_int_equal(peer_calls_resume(&h, &call), WEFT_OK);
+    assert_int_equal(resume(&call), WEFT_OK);
     expect(WEFT_MESSAGE_RECORD, UPSTREAM, LARGE);
     begin_waiting_send();
 }
@@ -226,7 +226,7 @@ HANDLE_TEST(relay_keeps_the_pace_unless_its_receiver_also_sends_to_it)
     deliver(UPSTREAM, LARGE);
     begin_waiting_send();
     deliver(DOWNSTREAM, BYTES("reply"));
-    assert_int_equal(peer_calls_resume(&h, &call), WEFT_OK);
+    assert_int_equal(resume(&call), WEFT_OK);
 }
 
 TEST(relay_ignores_the_pace_if_it_has_added_as_much_as_waits_for_it)

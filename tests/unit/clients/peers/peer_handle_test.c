@@ -194,8 +194,8 @@ HANDLE_TEST(sends_that_wait_proceed_in_the_order_of_their_calls)
     assert_int_equal(fake_call(&h, &later), PEER_CALL_SLEEPS);
     assert_true(later.is_queued);
     node.connections[2].is_full = false;
-    assert_int_equal(peer_calls_resume(&h, &later), WEFT_OK);
-    assert_int_equal(peer_calls_resume(&h, &call), WEFT_OK);
+    assert_int_equal(resume(&later), WEFT_OK);
+    assert_int_equal(resume(&call), WEFT_OK);
     written = fake_pipe_take(&node.connections[2].to_node, SIZE_MAX);
     assert_int_equal(written.data[written.size - 1], 'b');
 }
