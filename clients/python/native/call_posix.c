@@ -80,6 +80,10 @@ struct native_call *native_call_lock(
  * returns false if an exception is set. */
 static bool visit_siblings(struct native_handle *h, struct native_call *c, uint64_t now_ms)
 {
+    static const char *const kind_names[] = {[PEER_CALL_LIST] = "list",
+            [PEER_CALL_SEND] = "send",
+            [PEER_CALL_FLUSH] = "flush",
+            [PEER_CALL_RECEIVE] = "receive"};
     const struct peer_call *core = &c->core;
     double halfway_s = INFINITY;
     PyObject *delay;
@@ -89,7 +93,7 @@ static bool visit_siblings(struct native_handle *h, struct native_call *c, uint6
         halfway_s = ((double)core->deadline_ms - (double)now_ms - core->timeout_ms / 2.0) / 1000;
     }
     native_unlock(h);
-    delay = PyObject_CallFunction(h->visit_during, "id", (int)core->kind, halfway_s);
+    delay = PyObject_CallFunction(h->visit_during, "sd", kind_names[core->kind], halfway_s);
     if (delay == NULL) {
         return false;
     }
@@ -176,7 +180,7 @@ PyObject *native_call_finish(
         finish_timeout(c);
     }
     if (rc != WEFT_OK) {
-        (void)native_raise(h, rc, c->core.outcome.reason.text, value);
+        (void)native_raise(h, rc, c->core.outcome.reason.text, value, c->core.advice);
         Py_CLEAR(value);
     }
     free(c);

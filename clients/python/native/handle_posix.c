@@ -17,7 +17,7 @@ bool native_lock_or_raise(struct native_handle *h)
     int rc = native_lock(h);
 
     if (rc != WEFT_OK) {
-        (void)native_raise(h, rc, "", NULL);
+        (void)native_raise(h, rc, "", NULL, NULL);
     }
     return rc == WEFT_OK;
 }
@@ -30,20 +30,29 @@ void native_unlock(struct native_handle *h)
     (void)handle_unlock(h->peers, WEFT_OK);
 }
 
-PyObject *native_raise(struct native_handle *h, int rc, const char *text, PyObject *details)
+PyObject *native_raise(
+        struct native_handle *h, int rc, const char *text, PyObject *details, const char *advice)
 {
     PyObject *error;
 
     if (PyErr_Occurred() != NULL) {
         return NULL;
     }
-    error = PyObject_CallFunction(
-            h->explain, "OiyO", (PyObject *)h, rc, text, details != NULL ? details : Py_None);
+    error = PyObject_CallFunction(h->explain, "OiyOs", (PyObject *)h, rc, text,
+            details != NULL ? details : Py_None, advice != NULL ? advice : "");
     if (error != NULL) {
         PyErr_SetObject((PyObject *)Py_TYPE(error), error);
         Py_DECREF(error);
     }
     return NULL;
+}
+
+PyObject *native_require_memory(const struct native_handle *h, PyObject *value)
+{
+    if (value == NULL) {
+        peer_sink_fail(&h->peers->core.sink, PEER_NO_MEMORY, PEER_NO_MEMORY_TEXT);
+    }
+    return value;
 }
 
 void native_append(PyObject **list, PyObject *item)

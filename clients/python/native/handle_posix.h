@@ -1,6 +1,6 @@
-/* The extension weft._native exposes the C library's peer handles to Python. Its only caller is
- * weft/_peers/extension.py, which validates unusual arguments and turns results into exceptions.
- * _native.pyi documents the interface.
+/* The extension weft._native exposes the C library's peer handles and tasks to Python. Its only
+ * callers are extension.py and aio_extension.py in weft/_peers, which validate unusual arguments
+ * and turn results into exceptions. _native.pyi documents the interface.
  *
  * Two rules keep the handle's lock and the GIL from deadlocking, and make signals harmless:
  *
@@ -36,10 +36,11 @@ struct native_handle {
     size_t sleepers; /* The number of threads that use `peers` without the GIL. */
     pthread_cond_t sleeper_left;
 
-    /* The Python objects that the constructor was given. */
+    PyObject *kinds[WEFT_MESSAGE_LEFT + 1]; /* The name of each kind of message. */
+
+    /* The Python objects that the constructor was given. Only threads need the last three. */
     PyObject *message_type;
     PyObject *barrier_type;
-    PyObject *kinds;
     PyObject *explain;
     PyObject *note_reader;
     PyObject *visit_during;
@@ -59,9 +60,13 @@ int native_lock(struct native_handle *h);
 bool native_lock_or_raise(struct native_handle *h);
 void native_unlock(struct native_handle *h);
 
-/* Raises the exception for a result, unless one is set, and returns NULL. `details` may be NULL.
- * The caller must not hold the lock. */
-PyObject *native_raise(struct native_handle *h, int rc, const char *text, PyObject *details);
+/* Raises the exception for a result, unless one is set, and returns NULL. `details` and `advice`
+ * may be NULL. The caller must not hold the lock. */
+PyObject *native_raise(
+        struct native_handle *h, int rc, const char *text, PyObject *details, const char *advice);
+
+/* Returns `value`. If it is NULL, a message has been lost, so the handle fails. */
+PyObject *native_require_memory(const struct native_handle *h, PyObject *value);
 
 /* Moves `item` into the list. If either is NULL, or memory runs out, the list becomes NULL. */
 void native_append(PyObject **list, PyObject *item);

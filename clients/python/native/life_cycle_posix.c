@@ -1,11 +1,13 @@
 /* Opening a handle, asking for its state, and the ways in which it ends. */
 #include "clients/python/native/methods_posix.h"
 
+#include "base/macros.h"
 #include "clients/python/native/call_posix.h"
+#include "clients/python/native/values_posix.h"
 
 PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
 {
-    PyObject *message_type, *barrier_type, *kinds;
+    PyObject *message_type, *barrier_type;
     PyObject *explain, *note_reader, *visit_during, *note_sender;
     const char *path;
     const char *stage;
@@ -14,9 +16,9 @@ PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keyword
     struct native_handle *h;
 
     (void)keywords;
-    if (!PyArg_ParseTuple(arguments, "ysIKO!O!O!OOOO", &path, &stage, &options, &process,
-                &PyType_Type, &message_type, &PyType_Type, &barrier_type, &PyTuple_Type, &kinds,
-                &explain, &note_reader, &visit_during, &note_sender)) {
+    if (!PyArg_ParseTuple(arguments, "ysIKO!O!OOOO", &path, &stage, &options, &process,
+                &PyType_Type, &message_type, &PyType_Type, &barrier_type, &explain, &note_reader,
+                &visit_during, &note_sender)) {
         return NULL;
     }
     h = (struct native_handle *)PyType_GenericAlloc(type, 0);
@@ -25,12 +27,13 @@ PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keyword
     }
     h->message_type = Py_NewRef(message_type);
     h->barrier_type = Py_NewRef(barrier_type);
-    h->kinds = Py_NewRef(kinds);
     h->explain = Py_NewRef(explain);
     h->note_reader = Py_NewRef(note_reader);
     h->visit_during = Py_NewRef(visit_during);
     h->note_sender = Py_NewRef(note_sender);
-    h->peers = handle_open(path, stage, options, process);
+    if (native_name_kinds(h)) {
+        h->peers = handle_open(path, stage, options, process);
+    }
     if (h->peers == NULL) {
         Py_DECREF((PyObject *)h);
         return PyErr_NoMemory();
@@ -47,25 +50,17 @@ void native_free(PyObject *self)
     struct native_handle *h = (struct native_handle *)self;
     PyObject *type = (PyObject *)Py_TYPE(self);
 
+    for (size_t i = 0; i < COUNT_OF(h->kinds); i++) {
+        Py_XDECREF(h->kinds[i]);
+    }
     Py_DECREF(h->message_type);
     Py_DECREF(h->barrier_type);
-    Py_DECREF(h->kinds);
     Py_DECREF(h->explain);
     Py_DECREF(h->note_reader);
     Py_DECREF(h->visit_during);
     Py_DECREF(h->note_sender);
     PyObject_Free(self);
     Py_DECREF(type);
-}
-
-static PyObject *describe_peers(const struct peer_list *peers)
-{
-    PyObject *ids = PyList_New(0);
-
-    for (size_t i = 0; i < peers->count; i++) {
-        native_append(&ids, PyLong_FromUnsignedLongLong(peers->nodes[i]));
-    }
-    return Py_BuildValue("KN", (unsigned long long)peers->self, ids);
 }
 
 PyObject *native_list(PyObject *self, PyObject *arguments)
@@ -87,7 +82,7 @@ PyObject *native_list(PyObject *self, PyObject *arguments)
     peer_handle_catch_up(&h->peers->core);
     rc = native_call_run(h, c);
     return native_call_finish(
-            h, c, rc, rc == WEFT_OK ? describe_peers(&h->peers->core.sink.peers) : NULL);
+            h, c, rc, rc == WEFT_OK ? native_peers(&h->peers->core.sink.peers) : NULL);
 }
 
 PyObject *native_status(PyObject *self, PyObject *nothing)
@@ -101,11 +96,11 @@ PyObject *native_status(PyObject *self, PyObject *nothing)
         return PyTuple_New(0);
     }
     sink = &h->peers->core.sink;
-    status = Py_BuildValue("NNNyK", PyBool_FromLong(true),
+    status = Py_BuildValue("NNNyKK", PyBool_FromLong(true),
             PyBool_FromLong(sink->state == PEER_SINK_LEAVING),
             PyBool_FromLong(peer_sink_is_node_stopping(sink)),
             sink->failure == 0 ? "" : sink->reason.text,
-            (unsigned long long)sink->inbox.received_records);
+            (unsigned long long)sink->inbox.received_records, (unsigned long long)sink->peers.self);
     native_unlock(h);
     return status;
 }
@@ -120,12 +115,11 @@ PyObject *native_leave(PyObject *self, PyObject *nothing)
     if (rc == WEFT_OK) {
         if (h->peers->core.sink.failure == 0) {
             rc = peer_sink_leave(&h->peers->core.sink, &reason);
-            h->peers->core.sink.changes++; /* A sleeping receive may have reached the end. */
         }
         native_unlock(h);
     }
     if (rc != WEFT_OK && rc != NATIVE_CLOSED) {
-        return native_raise(h, rc, reason.text, NULL);
+        return native_raise(h, rc, reason.text, NULL, NULL);
     }
     Py_RETURN_NONE;
 }
@@ -139,7 +133,9 @@ PyObject *native_prepare_exit(PyObject *self, PyObject *arguments)
         return NULL;
     }
     if (native_lock(h) == WEFT_OK) {
-        h->peers->core.has_crashed = has_crashed != 0;
+        if (has_crashed) {
+            peer_handle_note_crash(&h->peers->core);
+        }
         peer_handle_prepare_exit(&h->peers->core);
         native_unlock(h);
     }
@@ -156,9 +152,11 @@ PyObject *native_close(PyObject *self, PyObject *arguments)
         return NULL;
     }
     if (native_lock(h) == WEFT_OK) {
-        h->peers->core.has_crashed |= has_crashed != 0;
+        if (has_crashed) {
+            peer_handle_note_crash(&h->peers->core);
+        }
         if (is_aborted) {
-            h->peers->core.flushed_bytes = UINT64_MAX;
+            peer_handle_note_abort(&h->peers->core);
         }
         native_calls_wake_all(h);
         native_unlock(h);

@@ -1,7 +1,13 @@
 /* The definition of the module. It has no state, so each interpreter can import it. */
 #include "clients/python/native/methods_posix.h"
 
+#include "base/macros.h"
+
 #pragma GCC diagnostic ignored "-Wpedantic" /* Python's slots store functions as `void *`. */
+
+enum {
+    INTERFACE = 2, /* Raise this here and in choice.py whenever _native.pyi changes. */
+};
 
 #define FAST(function) (PyCFunction)(void (*)(void))(function), METH_FASTCALL
 
@@ -19,6 +25,8 @@ static PyMethodDef handle_methods[] = {
         {"unflushed", native_unflushed, METH_NOARGS, NULL},
         {"resume", native_resume, METH_O, NULL},
         {"visit", native_visit, METH_VARARGS, NULL},
+        {"serve", native_serve, METH_O, NULL},
+        {"push", native_push, METH_NOARGS, NULL},
         {NULL, NULL, 0, NULL},
 };
 
@@ -38,17 +46,65 @@ static PyType_Spec handle_spec = {
         .slots = handle_slots,
 };
 
-static int add_handle_type(PyObject *module)
+static PyMethodDef task_methods[] = {
+        {"cancel", native_task_cancel, METH_NOARGS, NULL},
+        {"list", native_task_list, METH_VARARGS, NULL},
+        {"append", FAST(native_task_append), NULL},
+        {"send", native_task_send, METH_VARARGS, NULL},
+        {"fan_out", native_task_fan_out, METH_VARARGS, NULL},
+        {"flush", native_task_flush, METH_O, NULL},
+        {NULL, NULL, 0, NULL},
+};
+
+static PyType_Slot task_slots[] = {
+        {Py_tp_new, native_task_open},
+        {Py_tp_dealloc, native_task_free},
+        {Py_tp_methods, task_methods},
+        {Py_mp_subscript, native_task_receive},
+        {Py_tp_iter, native_task_drain},
+        {0, NULL},
+};
+
+static PyType_Spec task_spec = {
+        .name = "weft._native.Task",
+        .basicsize = sizeof(struct native_task),
+        .flags = Py_TPFLAGS_DEFAULT,
+        .slots = task_slots,
+};
+
+static int add_type(PyObject *module, const char *name, PyType_Spec *spec)
 {
-    PyObject *type = PyType_FromSpec(&handle_spec);
-    int rc = PyModule_AddObjectRef(module, "Handle", type);
+    PyObject *type = PyType_FromSpec(spec);
+    int rc = PyModule_AddObjectRef(module, name, type);
 
     Py_XDECREF(type);
     return rc;
 }
 
+static int fill_module(PyObject *module)
+{
+    static const struct {
+        const char *name;
+        long value;
+    } constants[] = {{"INTERFACE", INTERFACE}, {"ALIGN", WEFT_PEERS_ALIGN},
+            {"WATCH", WEFT_PEERS_WATCH}, {"PACE", WEFT_PEERS_PACE}, {"END", WEFT_END},
+            {"AGAIN", WEFT_AGAIN}, {"ABSENT", PEER_ABSENT}, {"INVALID", PEER_INVALID},
+            {"NODE_DOWN", PEER_NODE_DOWN}, {"LOSS", PEER_LOSS}, {"CLOSED", NATIVE_CLOSED},
+            {"INHERITED", NATIVE_INHERITED}};
+
+    for (size_t i = 0; i < COUNT_OF(constants); i++) {
+        if (PyModule_AddIntConstant(module, constants[i].name, constants[i].value) != 0) {
+            return -1;
+        }
+    }
+    if (add_type(module, "Handle", &handle_spec) != 0) {
+        return -1;
+    }
+    return add_type(module, "Task", &task_spec);
+}
+
 static PyMethodDef functions[] = {{"owner", FAST(native_owner), NULL}, {NULL, NULL, 0, NULL}};
-static PyModuleDef_Slot steps[] = {{Py_mod_exec, add_handle_type}, {0, NULL}};
+static PyModuleDef_Slot steps[] = {{Py_mod_exec, fill_module}, {0, NULL}};
 static PyModuleDef definition = {
         PyModuleDef_HEAD_INIT, .m_name = "weft._native", .m_methods = functions, .m_slots = steps};
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */

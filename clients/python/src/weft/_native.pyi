@@ -11,25 +11,41 @@ from ._peer_messages import Barrier, Message
 # For each peer that a failure concerns: its id, a result of the C library, and the reason.
 _Results = builtins.list[tuple[int, int, bytes]]
 
+INTERFACE: int
+
+# The options of a handle, and the results of calls.
+ALIGN: int
+WATCH: int
+PACE: int
+END: int
+AGAIN: int
+ABSENT: int
+INVALID: int
+NODE_DOWN: int
+LOSS: int
+CLOSED: int
+INHERITED: int
+
 def owner(nodes: object, key: object, /) -> int:
     """Returns 0 unless `nodes` is a list or tuple of valid ids, and the key is bytes or a str."""
 
 @final
 class Handle:
     def __new__(cls, path: bytes, stage: str, options: int, process: int, message: type[Message],
-                barrier: type[Barrier], kinds: tuple[Optional[str], ...],
-                explain: Callable[[Handle, int, bytes, Optional[_Results]], Exception],
-                note_reader: Callable[[], None], visit_during: Callable[[int, float], float],
-                note_sender: Callable[[int], None], /) -> Handle:
-        """`kinds` has the names of enum weft_message_kind. A call that fails raises the exception
-        that `explain` returns for its result, its reason and the results of its peers. The last
-        three arguments are methods of extension.py's `_ThreadSibling` and `_Losses`."""
+                barrier: type[Barrier],
+                explain: Callable[[Handle, int, bytes, Optional[_Results], str], Exception],
+                note_reader: Optional[Callable[[], None]],
+                visit_during: Optional[Callable[[str, float], float]],
+                note_sender: Optional[Callable[[int], None]], /) -> Handle:
+        """A call that fails raises the exception that `explain` returns for its result, its reason,
+        the results of its peers, and its advice about a deadlock. The last three arguments are
+        methods of extension.py's `_ThreadSibling` and `_Losses`, which tasks do not need."""
 
     def list(self, wait: int, timeout: Optional[float], /) -> tuple[int, builtins.list[int]]:
         """Returns the id of the local node, and the ids of the peers."""
 
     def status(self) -> tuple[Any, ...]:
-        """Returns the fields of extension.py's `_Status`, or none if the handle is not usable."""
+        """Returns the fields of extension.py's `Status`, or none if the handle is not usable."""
 
     def append(self, node: object, record: object, /) -> bool:
         """Adds the record to the open frame. Returns False if it has to be sent with `send`."""
@@ -47,8 +63,33 @@ class Handle:
     def __iter__(self) -> Iterator[Message]: ...
     def resume(self, node: int, /) -> None: ...
     def visit(self, may_lend: bool, may_forward: bool, halfway_s: float, /) -> None: ...
+    def serve(self, woken: builtins.list[int], /) -> int:
+        """Serves the sockets and timers, and appends the ids of the tasks that should repeat their
+        calls to `woken`. Returns a descriptor. Call this again whenever that is readable."""
+
+    def push(self) -> None: ...
     def leave(self) -> None: ...
     def prepare_exit(self, has_crashed: bool, /) -> None: ...
     def close(self, has_crashed: bool = False, is_aborted: bool = False, /) -> None:
         """After `is_aborted`, the peers see a broken stream even if everything was flushed. In a
         forked child, this closes only the child's descriptors."""
+
+@final
+class Task:
+    """A call that has to wait returns None, and must be repeated or cancelled. With
+    `only_enqueues`, a send only takes its place in line, and is repeated without being woken."""
+
+    def __new__(cls, handle: Handle, id: int, woken: builtins.list[int], /) -> Task:
+        """The calls of this task may append the ids of other tasks to `woken`."""
+
+    def cancel(self) -> None: ...
+    def list(self, wait: int, timeout: Optional[float],
+             /) -> Optional[tuple[int, builtins.list[int]]]: ...
+    def append(self, node: object, record: object, /) -> bool: ...
+    def send(self, node: int, record: Buffer, timeout: Optional[float], is_hasty: bool,
+             only_enqueues: bool = False, /) -> Optional[bool]: ...
+    def fan_out(self, nodes: tuple[int, ...], barrier: Barrier, timeout: Optional[float],
+                is_hasty: bool, only_enqueues: bool = False, /) -> Optional[bool]: ...
+    def flush(self, timeout: Optional[float], /) -> Optional[bool]: ...
+    def __getitem__(self, timeout: Optional[float], /) -> Optional[Message]: ...
+    def __iter__(self) -> Iterator[Message]: ...

@@ -19,6 +19,7 @@ connect when you enter `async with`, or on their first call.
 - A `Producer` can be created before an event loop runs, and several loops may share it.
 - Tasks may share a source or a sink, but not `Batches`.
 - Open peers with `async with`. Sends to one peer keep the order in which their tasks began them.
+  A task that never has to wait still lets the others run every few milliseconds.
 - A source's `committed`, `position` and `skip` raise `WeftError` until it connects.
 - `send_many()` accepts an asynchronous iterable, and the argument `after` of `batches()` may be a
   coroutine function.
@@ -30,9 +31,7 @@ from __future__ import annotations
 
 import asyncio
 import builtins
-import contextlib
 import inspect
-import itertools
 import math
 import os
 import sys
@@ -62,124 +61,47 @@ from ._peer_messages import (
     EndOfMessagesError,
     Message,
     NodeId,
-    encode_barrier,
-    encode_record,
     node_id,
     node_ids,
+    to_barrier,
+    to_u64,
 )
-from ._peers import waits as _peer_waits
-from ._peers.choice import any_owner, quick_owner
+from ._peers.choice import ENGINE, any_owner, quick_owner
+from ._peers.engine import AioEngine, Limit
 from ._peers.protocol import PeerCore
-from ._peers.siblings import owner_for_task
-from ._peers.steps import PeerSteps
-from ._protocol import KeyOf, Mark, Outcome, Record, SendTimeoutError, WeftError
+from ._protocol import KeyOf, Mark, Outcome, Record, WeftError
 from ._protocol.streams import SinkStream, SourceStream
 from ._protocol.wire import owner_fields
 from ._streams import steps as _steps
 from ._streams.blocking import deadline_of
-from ._streams.link import BoundToProcess, Link, socket_path
+from ._streams.link import BoundToProcess, socket_path
+from ._streams.looping import (
+    AioSendTimeoutError,
+    AioTimeoutError,
+    run,
+    setter_for_threads,
+    wait_for_event,
+)
 from ._streams.producer import Call, SenderPerProcess
 from ._streams.steps import Steps
 from ._streams.unfinished import Unfinished
 
-_Result = TypeVar("_Result")
-
-if sys.version_info >= (3, 11):
-    _TimeoutError = TimeoutError
-    _SendTimeoutError = SendTimeoutError
+_PeersEngine: Callable[[object, str, PeerCore], AioEngine]
+if ENGINE == "extension":
+    from ._peers.aio_extension import AioExtensionEngine as _PeersEngine
 else:
-    class _TimeoutError(TimeoutError, asyncio.TimeoutError):
-        """These two classes are unrelated before Python 3.11, and programs catch either one."""
+    from ._peers.aio_pure import AioPureEngine as _PeersEngine
 
-    class _SendTimeoutError(SendTimeoutError, _TimeoutError):
-        """A `SendTimeoutError` that is also an `asyncio.TimeoutError`."""
+_Result = TypeVar("_Result")
 
 
 async def connect(path: Union[str, os.PathLike[str], None] = None, timeout: float = 30.0,
                   wait: float = 10.0) -> Node:
     """The asyncio version of [`weft.connect`](#weftconnect)."""
     node = Node(socket_path(path), timeout)
-    await _run(_steps.wait_for_node(node.path, min(wait, timeout)), deadline_of(timeout),
+    await run(_steps.wait_for_node(node.path, min(wait, timeout)), deadline_of(timeout),
                lambda: f"the node at {node.path} is not responding")
     return node
-
-
-# --- waiting ---
-
-async def _run(steps: Steps[_Result], deadline: float, message: Callable[[], str]) -> _Result:
-    loop = asyncio.get_running_loop()
-    try:
-        while True:
-            link = next(steps)
-            left = deadline - time.monotonic()
-            if left <= 0:
-                raise _TimeoutError(message())
-            if link is None:
-                await asyncio.sleep(min(left, _steps.PAUSE_S))
-            else:
-                await _wait(loop, link, left)
-    except StopIteration as end:
-        result: _Result = end.value
-        return result
-    finally:
-        steps.close()
-
-
-async def _wait(loop: asyncio.AbstractEventLoop, link: Link, seconds: float) -> None:
-    """Waits until the link is ready, for at most `seconds`. Several tasks may wait for one link,
-    and each change wakes all of them."""
-    future = loop.create_future()
-
-    def waiter() -> None:
-        if not future.done():
-            future.set_result(None)
-
-    def stop_waiting() -> None:
-        if timer is not None:
-            timer.cancel()
-        if link.waiters == {waiter} and not link.is_inherited:
-            loop.remove_reader(link.fileno())
-            loop.remove_writer(link.fileno())
-        link.stop_waiting(waiter)
-
-    timer = None if seconds == math.inf else loop.call_later(seconds, waiter)
-    try:
-        link.waiters.add(waiter)
-        if not link.is_closed:
-            loop.add_reader(link.fileno(), link.wake)
-            if link.can_send:
-                loop.add_writer(link.fileno(), link.wake)
-            elif loop.remove_writer(link.fileno()):
-                # The output has been sent. Waiting tasks must learn that once, but would never
-                # stop waking each other if the writer stayed registered.
-                link.wake()
-            await future
-        stop_waiting()  # Unlike a `finally` clause, this is repeated if a signal interrupts it.
-    except BaseException:
-        stop_waiting()
-        raise
-
-
-async def _wait_for_event(event: asyncio.Event, seconds: float) -> None:
-    """Waits for at most `seconds`. Before Python 3.12, asyncio.wait_for would ignore a cancellation
-    that coincides with the event."""
-    timer = asyncio.get_running_loop().call_later(seconds, event.set)
-    try:
-        await event.wait()
-    finally:
-        timer.cancel()
-
-
-def _setter_for_threads(event: asyncio.Event) -> Callable[[], None]:
-    """Returns a function with which another thread can set the event."""
-    loop = asyncio.get_running_loop()
-
-    def notify() -> None:
-        # This event loop may be closed, and the program may resume in another loop.
-        with contextlib.suppress(RuntimeError):
-            loop.call_soon_threadsafe(event.set)
-
-    return notify
 
 
 # --- requests ---
@@ -194,7 +116,7 @@ class Node:
 
     async def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
         """The asyncio version of [`weft.Node.call`](#weftnodecall)."""
-        return await _run(_steps.call(self.path, command, fields),
+        return await run(_steps.call(self.path, command, fields),
                           deadline_of(self.timeout if timeout is None else timeout),
                           lambda: f"the node did not answer {command} in time")
 
@@ -326,7 +248,7 @@ class Changes:
             except BaseException as error:
                 self._steps.interrupt(error)
                 raise
-            await _run(self._steps.fill(), deadline_of(self.timeout),
+            await run(self._steps.fill(), deadline_of(self.timeout),
                        lambda: "no KV entry changed")
 
     async def aclose(self) -> None:
@@ -345,7 +267,7 @@ class Changes:
 async def _read(steps: _steps.SourceSteps) -> None:
     """Handles marks and failures while the program does something else."""
     try:
-        await _run(steps.read(), math.inf, str)
+        await run(steps.read(), math.inf, str)
     except WeftError:
         pass  # The program's next call reports the error.
     except Exception as error:  # It comes from a callback or from a signal handler.
@@ -369,12 +291,12 @@ class Producer:
         """The asyncio version of [`weft.Producer.send`](#weftproducersend). The record of a
         cancelled call may still be committed."""
         done = asyncio.Event()
-        sender, call = self._sender.get(), Call(record, key, _setter_for_threads(done))
+        sender, call = self._sender.get(), Call(record, key, setter_for_threads(done))
         deadline = deadline_of(self.timeout if timeout is None else timeout)
         try:
             sender.submit(call)
-            await _wait_for_event(done, deadline - time.monotonic())
-            sender.conclude(call, _SendTimeoutError)
+            await wait_for_event(done, deadline - time.monotonic())
+            sender.conclude(call, AioSendTimeoutError)
         finally:
             sender.withdraw(call)
 
@@ -382,7 +304,7 @@ class Producer:
         """The asyncio version of [`weft.Producer.close`](#weftproducerclose)."""
         self._sender.close()
         await asyncio.to_thread(self._sender.get().join,
-                                self.timeout if timeout is None else timeout, _TimeoutError)
+                                self.timeout if timeout is None else timeout, AioTimeoutError)
 
 
 class Source(BoundToProcess):
@@ -441,7 +363,7 @@ class Source(BoundToProcess):
 
     async def _do(self, steps: Optional[Steps[None]], deadline: float) -> None:
         if steps is not None:
-            await _run(steps, deadline, self._timeout_message)
+            await run(steps, deadline, self._timeout_message)
 
     async def _attach(self, deadline: float = math.inf) -> None:
         if self._reading is None:
@@ -561,11 +483,11 @@ class Source(BoundToProcess):
                     return
                 left = deadline - time.monotonic()
                 if left <= 0:
-                    raise _TimeoutError(self._steps.commit_timeout_message(count))
+                    raise AioTimeoutError(self._steps.commit_timeout_message(count))
                 if self._reading is None or self._reading.done():  # Its event loop has ended.
                     self._reading = asyncio.create_task(_read(self._steps))
                 changed.clear()
-                await _wait_for_event(changed, left)
+                await wait_for_event(changed, left)
         finally:
             self._steps.commit_waiters.discard(notify)
 
@@ -622,7 +544,7 @@ class Sink(BoundToProcess):
         return self._steps.stream.sender
 
     async def _do(self, steps: Steps[_Result]) -> _Result:
-        return await _run(steps, deadline_of(self.timeout),
+        return await run(steps, deadline_of(self.timeout),
                           lambda: f"timed out: {self._steps.waits_for}")
 
     async def _fill(self) -> bool:
@@ -682,67 +604,28 @@ class _RecordLists(AsyncIterator[list[bytes]]):
 class Peers:
     """The asyncio version of [`weft.Peers`](#weftpeers). The tasks of one loop may share it."""
 
-    engine = "pure"
+    engine = ENGINE
 
     def __init__(self, path: str, core: PeerCore, timeout: Optional[float],
                  open_timeout: float) -> None:
         self.timeout = timeout
-        self._path, self._open_timeout = path, open_timeout
-        self._steps = PeerSteps(self, path, core)
-        self._sleeping: set[asyncio.Event] = set()
-        self._callers: weakref.WeakKeyDictionary[object, _peer_waits.Caller]
-        self._callers = weakref.WeakKeyDictionary()
+        self._open_timeout = open_timeout
+        self._engine: AioEngine = _PeersEngine(self, path, core)
 
-    def _caller(self) -> _peer_waits.Caller:
-        task = asyncio.current_task()
-        return self._callers.get(task) or self._callers.setdefault(
-            task, _peer_waits.Caller(owner_for_task(task)))
-
-    def _call(self, kind: _peer_waits.Kind, timeout: Optional[float]) -> _peer_waits.Call:
-        call = _peer_waits.Call(kind, self._caller(), self.timeout if timeout is None else timeout)
-        if timeout is None:
-            # An enclosing asyncio.wait_for() may end the call at any moment, so the call must
-            # behave as if it were about to time out.
-            call.hurry_at = call.halfway_at = 0
-        return call
-
-    async def _run(self, call: _peer_waits.Call, waits: _peer_waits.Waits) -> None:
-        loop, steps, changed = asyncio.get_running_loop(), self._steps, asyncio.Event()
-        thread, set_from_thread = threading.get_ident(), _setter_for_threads(changed)
-        call.wake = lambda: changed.set() if threading.get_ident() == thread else set_from_thread()
-        call.waits = waits
-        call.timeout_error = _SendTimeoutError if call.kind == "send" else _TimeoutError
-        try:
-            if call.kind != "receive":
-                steps.begin(call)
-                await asyncio.sleep(0)  # Let other tasks run after each frame.
-            while (seconds := steps.step(call)) is not None:
-                if not self._sleeping:
-                    loop.add_reader(steps.descriptor, steps.serve)
-                self._sleeping.add(changed)
-                await _wait_for_event(changed, seconds)
-                changed.clear()
-        except BaseException:
-            steps.cancel(call)
-            raise
-        finally:
-            if self._sleeping == {changed} and not steps.is_inherited:
-                loop.remove_reader(steps.descriptor)
-            self._sleeping.discard(changed)
+    def _limit(self, timeout: Optional[float]) -> Limit:
+        return (self.timeout, True) if timeout is None else (timeout, False)
 
     @property
     def id(self) -> int:
         """The asyncio version of [`weft.Peers.id`](#weftpeers). Use it inside `async with`."""
-        if self._steps.core.id == 0:
-            raise WeftError("`id` is not known before the handle is attached: use `async with`")
-        return self._steps.core.id
+        if node := self._engine.id:
+            return node
+        raise WeftError("`id` is not known before the handle is attached: use `async with`")
 
     async def list(self, wait: SupportsIndex = 0,
                    timeout: Optional[float] = None) -> builtins.list[int]:
         """The asyncio version of [`weft.Peers.list`](#weftpeerslist)."""
-        found: builtins.list[int] = []
-        await self._run(self._call("list", timeout), self._steps.await_peers(wait, found))
-        return found
+        return await self._engine.list(to_u64("wait", wait), self._limit(timeout))
 
     @staticmethod
     def owner(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
@@ -751,56 +634,42 @@ class Peers:
 
     async def send_to(self, node: NodeId, record: object, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Peers.send_to`](#weftpeerssend_to)."""
-        to, body = node_id(node), encode_record(record)
-        if not self._steps.append(self._caller(), to, body):
-            call = self._call("send", timeout)
-            await self._run(call, self._steps.send(call, [to], body))
+        if not self._engine.append(node, record):
+            await self._engine.send(node_id(node), record, self._limit(timeout))
 
     async def fan_out_barrier(self, nodes: Iterable[NodeId], checkpoint: SupportsIndex,
                               epoch: SupportsIndex = 0, flags: SupportsIndex = 0,
                               timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Peers.fan_out_barrier`](#weftpeersfan_out_barrier)."""
-        call, body = self._call("send", timeout), encode_barrier(checkpoint, epoch, flags)
-        await self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))
-
-    async def _fill(self, timeout: Optional[float]) -> None:
-        await asyncio.sleep(0)  # Let other tasks run after each turn of a sender.
-        if not self._steps.fill(self._caller()):
-            await self._run(self._call("receive", timeout), self._steps.receive())
+        barrier = to_barrier(checkpoint, epoch, flags)
+        await self._engine.fan_out(node_ids(nodes), barrier, self._limit(timeout))
 
     async def recv(self, timeout: Optional[float] = None) -> Message:
         """The asyncio version of [`weft.Peers.recv`](#weftpeersrecv)."""
-        if time.monotonic() >= self._steps.fresh_until:
-            await self._fill(timeout)
-        while True:
-            for message in self._steps.inbox.rest:
-                return message
-            await self._fill(timeout)
+        return await self._engine.recv(self._limit(timeout))
 
     async def drain(self) -> builtins.list[Message]:
         """The asyncio version of [`weft.Peers.drain`](#weftpeersdrain)."""
         await asyncio.sleep(0)  # A loop that only drains must let other tasks run.
-        count = self._steps.drain(self._caller())
-        return [*itertools.islice(self._steps.inbox.rest, count)]
+        return [*self._engine.drain()]
 
     async def resume(self, node: Optional[NodeId] = None) -> None:
         """The asyncio version of [`weft.Peers.resume`](#weftpeersresume)."""
-        self._steps.resume(0 if node is None else node_id(node, 0))
+        self._engine.resume(0 if node is None else node_id(node, 0))
 
     async def leave(self) -> None:
         """The asyncio version of [`weft.Peers.leave`](#weftpeersleave)."""
-        if not self._steps.is_closed:
-            await self._run(self._call("list", None), self._steps.open())
-        self._steps.leave()
+        if not self._engine.is_closed:
+            await self._engine.attach(self._limit(None))
+            self._engine.leave()
 
     async def flush(self, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Peers.flush`](#weftpeersflush)."""
-        call = self._call("flush", timeout)
-        await self._run(call, self._steps.flush(call))
+        await self._engine.flush(self._limit(timeout))
 
     async def close(self) -> None:
         """The asyncio version of [`weft.Peers.close`](#weftpeersclose)."""
-        self._steps.close()
+        self._engine.close()
 
     def __aiter__(self) -> Peers:
         return self
@@ -809,29 +678,26 @@ class Peers:
         try:
             return await self.recv()
         except WeftError as error:
-            if self._steps.is_closed or isinstance(error, EndOfMessagesError):
+            if self._engine.is_closed or isinstance(error, EndOfMessagesError):
                 raise StopAsyncIteration from None
             raise
 
     async def __aenter__(self) -> Peers:
         try:
-            await _run(_steps.wait_for_restart(self._path), deadline_of(self._open_timeout),
-                       lambda: _steps.STILL_STOPPING)
-            await self._run(self._call("list", self._open_timeout), self._steps.open())
+            await self._engine.attach(self._limit(self._open_timeout))
         except BaseException:
-            self._steps.close()
+            self._engine.close()
             raise
         return self
 
     async def __aexit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
         try:
             if error is not None:
-                self._steps.abort(error)
-            elif not (self._steps.is_closed or self._steps.is_inherited):
-                self._callers.clear()  # A loss that any task has handled is no error.
+                self._engine.abort(error)
+            elif self._engine.prepare_last_flush():
                 await self.flush()
         finally:
-            self._steps.close()
+            self._engine.close()
 
 
 # --- batches ---
@@ -851,12 +717,12 @@ class Batches:
         of any earlier call, and an optional function is skipped if a later call has begun."""
         self._calls = call = self._calls + 1
 
-        def run() -> None:
+        def perform() -> None:
             with self._in_thread:
                 if call == self._calls or not is_optional:
                     function()
 
-        await asyncio.get_running_loop().run_in_executor(None, run)
+        await asyncio.get_running_loop().run_in_executor(None, perform)
 
     @property
     def lost(self) -> list[str]:
@@ -870,7 +736,7 @@ class Batches:
         self._reader.check()
         deadline = deadline_of(self.timeout)
         changed = asyncio.Event()
-        self._reader.shared.on_change = _setter_for_threads(changed)
+        self._reader.shared.on_change = setter_for_threads(changed)
         await self._run_in_thread(self._reader.remove_previous, is_optional=True)
         while True:
             changed.clear()
@@ -884,8 +750,8 @@ class Batches:
                 raise StopAsyncIteration
             left = deadline - time.monotonic()
             if left <= 0:
-                raise _TimeoutError(self._reader.timeout_message())
-            await _wait_for_event(changed, left)
+                raise AioTimeoutError(self._reader.timeout_message())
+            await wait_for_event(changed, left)
 
     async def close(self) -> None:
         """The asyncio version of [`weft.Batches.close`](#weftbatchesclose)."""

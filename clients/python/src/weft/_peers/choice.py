@@ -14,6 +14,8 @@ from .pure import PureEngine
 
 # A node takes every variable that begins with WEFT_ for one of its settings.
 _VARIABLE = "PYWEFT_ENGINE"
+# An editable installation keeps its old extension after an update (native/module_posix.c).
+_INTERFACE = 2
 _HOW_TO_BUILD = (
     "To build it, install a C compiler and the headers of Python and xxHash (on Debian: `sudo "
     "apt-get install gcc libc6-dev python3-dev libxxhash-dev`). Then run `pip install "
@@ -29,11 +31,13 @@ def _load_extension() -> Optional[str]:
         return "it needs CPython 3.11 or later, with the interpreter lock."
     try:
         # `from .. import _native` would blame a circular import for a missing module.
-        importlib.import_module(".._native", __package__)
+        native = importlib.import_module(".._native", __package__)
     except ModuleNotFoundError:
         return f"it is not installed. {_HOW_TO_BUILD}"
     except ImportError as error:
         return f"{error}. {_HOW_TO_BUILD}"
+    if getattr(native, "INTERFACE", 1) != _INTERFACE:
+        return f"it belongs to another release of the library. {_HOW_TO_BUILD}"
     return None
 
 

@@ -64,6 +64,10 @@ class Sibling:
     def remove(self) -> None:
         _visits.pop(self, None)
 
+    @staticmethod
+    def has_others() -> bool:
+        return len(_visits) > 1
+
     def note_call(self, owner: Owner) -> None:
         if self.opener is _NOBODY:
             self.opener = owner
@@ -74,7 +78,7 @@ class Sibling:
         """Serves the sockets of the owner's other handles. Handles in the same stage are skipped,
         unless the call is a flush with a long timeout. Returns when the blocked call should wake
         up to serve them again."""
-        if len(_visits) < 2:
+        if not self.has_others():
             return math.inf
         if now < owner.visit_at:
             return owner.visit_at
