@@ -449,7 +449,9 @@ class PeerSteps(BoundToProcess):
             return None
         if not stream.has_receiver:
             return Wait(stream.waits_for, min(stream.deadline, now + UNUSED_S / 2))
-        keeps_pace = not (stream.is_ending or is_barrier or self._waits.ignores_pace)
+        # Deferred records already count towards the pace, but cannot leave before this one.
+        keeps_pace = not (stream.is_ending or is_barrier or self._waits.ignores_pace
+                          or stream.has_deferred)
         if keeps_pace and stream.awaits_pace(now):
             return Wait(stream.waits_for, stream.lapse_at)
         if stream.is_ending or (stream.is_full and not call.may_overdraw):
