@@ -58,6 +58,9 @@ MESH = r"""
             struct weft_message m;
 
             assert(weft_peers_recv(peers, &m) == WEFT_OK);
+            if (m.kind == WEFT_MESSAGE_RESET) {
+                continue; /* That peer has closed during the flush, which has found no loss. */
+            }
             if (received[m.from] == RECORDS) {
                 assert(m.kind == WEFT_MESSAGE_BARRIER && m.barrier.checkpoint == 7);
                 barriers++;
