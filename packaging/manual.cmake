@@ -57,11 +57,13 @@ endfunction()
 set(pages "")
 install_files(FILE README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE clients/*/README.md
     conf/weft.ini conf/[abc].ini conf/sim-*.ini conf/alerts.yml conf/grafana.json
-    conf/kubernetes.yaml docs/examples/*.c docs/examples/*.py docs/examples/peers/config/weft.ini)
+    conf/kubernetes.yaml docs/examples/*.c docs/examples/*.py docs/examples/*/config/weft.ini
+    docs/examples/counters/*.py docs/examples/counters/requirements.txt)
 foreach(folder docs docs/* docs/*/*)
     install_files(FILE ${folder}/*.md ${folder}/*.png ${folder}/*.svg)
 endforeach()
-foreach(folder docs/examples/auctions docs/examples/groupby docs/examples/peers)
+foreach(folder docs/examples/auctions docs/examples/counters docs/examples/groupby
+        docs/examples/peers)
     install_files(FILE ${folder}/*.[ch] ${folder}/*.yaml ${folder}/Dockerfile)
 endforeach()
 install_files(PROGRAM docs/examples/auctions/generate docs/examples/peers/update)
