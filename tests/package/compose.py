@@ -7,6 +7,7 @@ copy of the source tree without docker/secret, as a user with a fresh clone woul
 
 import collections
 import concurrent.futures
+import http.client
 import json
 import os
 import re
@@ -16,6 +17,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import unittest
 import urllib.error
@@ -538,12 +540,90 @@ class Auctions(Project):
         print(f"each of {len(results)} results was published once")
 
 
+class Counters(Project):
+    directory = "docs/examples/counters"
+
+    def call(self, address: str, method: str, key: str, number: int = 0) -> dict:
+        """Repeats a request until it succeeds, and returns the answer."""
+        request = urllib.request.Request(f"http://{address}/counters/{key}", method=method,
+                                         headers={"Idempotency-Key": str(number)})
+        answer = {}
+
+        def succeeds() -> bool:
+            try:
+                with urllib.request.urlopen(request, timeout=TIMEOUT) as response:
+                    answer.update(json.load(response))
+            except urllib.error.HTTPError as error:
+                self.assertEqual(error.code, 503)
+            except (OSError, http.client.HTTPException) as error:
+                raise Failed(error) from None
+            return bool(answer)
+
+        wait_until(f"{address} answers for {key}", succeeds)
+        return answer
+
+    def address(self, service: str) -> str:
+        return run("docker", "port", self.container(service), "8000").strip()
+
+    def log(self, service: str) -> str:
+        return run("sh", "-c", f"docker logs {self.container(service)} 2>&1")
+
+    def add_until(self, stopping: threading.Event, address: str, key: str) -> tuple[int, int]:
+        """Returns the key's total and its owner."""
+        total = 0
+        while True:
+            total += 1
+            answer = self.call(address, "POST", key, total)
+            self.assertEqual(answer["total"], total)
+            if stopping.wait(0.02):
+                return total, answer["owner"]
+
+    def await_health(self) -> None:
+        wait_until("all copies are healthy", lambda: all(
+            self.inspect(service, ".State.Health.Status") == "healthy" for service in NODES))
+
+    def test_totals_are_exact_through_restarts(self) -> None:
+        self.variables.update(PORT_A="", PORT_B="", PORT_C="")
+        self.compose("up", "--build", "--detach")
+        self.await_health()
+        keys, stopping = [f"key-{number}" for number in range(8)], threading.Event()
+        with concurrent.futures.ThreadPoolExecutor(len(keys)) as pool:
+            clients = [pool.submit(self.add_until, stopping, self.address("a"), key)
+                       for key in keys]
+            try:
+                wait_until("the clients are adding", lambda: all(
+                    self.call(self.address("a"), "GET", key)["total"] for key in keys))
+                self.compose("restart", "b")
+                self.assertIn("node 2 has stopped cleanly", self.log("b"))
+                run("docker", "rm", "--force", self.container("c"))
+                self.compose("up", "--detach", "--no-deps", "c")
+                self.await_health()
+            finally:
+                stopping.set()
+        totals, owners = zip(*(client.result() for client in clients), strict=True)
+        self.assertEqual(set(owners), {1, 2, 3})
+        self.assertRegex(self.log("a"), "node 3: (lost|reset)")
+        self.assertNotRegex(self.log("a"), "node 2: (lost|reset)")
+
+        for service in NODES:
+            address = self.address(service)
+            self.assertEqual(tuple(self.call(address, "GET", key)["total"] for key in keys), totals)
+            self.assertIn("runs on the extension engine", self.log(service))
+            info = json.loads(self.execute(service, "weft", "info", "-o", "json"))
+            ciphers = {peer["cipher"] for peer in info["shuffle"]["peers"]}
+            self.assertIn(ciphers, ({"aegis128l"}, {"chacha20poly1305"}))
+        self.compose("stop")
+        self.assertEqual([self.inspect(service, ".State.ExitCode") for service in NODES], ["0"] * 3)
+        print(f"each of {sum(totals)} additions was counted once, with the cipher {ciphers.pop()}")
+
+
 # These tests start each Compose file, run the script `update`, and check what depends on how
 # Compose reads the files. How nodes and programs react to failures does not depend on Compose.
 SMOKE_TESTS = [
     "Stack.smoke_test_totals_are_exact",
     "Peers.test_update_replaces_programs_that_hang",
     "Auctions.smoke_test_copies_publish_results",
+    "Counters.test_totals_are_exact_through_restarts",
     "Stack.test_nodes_use_the_settings_file",
     "Stack.test_existing_key_and_token_are_used",
     "Stack.test_each_image_is_built_by_one_service",
