@@ -278,6 +278,7 @@ need_for_bench() {
     if [[ " $* " == *" peers "* || ! " $*" =~ \ [a-z] ]]; then
         need gnuplot-nox
         need_from_pip pyzmq
+        need_from_pip asyncio
         need_aegis
     fi
     if [[ " $* " == *" group "* || ! " $*" =~ \ [a-z] ]]; then

@@ -6,7 +6,8 @@
 All systems run peers/mesh.c or peers/mesh.py on loopback, in turns. libweft and the directory
 python must be beside the program. The groups are the kinds of connection, and ZeroMQ uses CURVE
 where Weft encrypts. The group "eight" is an unencrypted mesh of eight peers, and all other groups
-have three. The group "unencrypted" also draws its rates in peers.svg, beside the program.
+have three. The group "unencrypted" also draws its rates in peers.svg, beside the program. The
+group "service" runs peers/service.py instead, on weft.aio and on zmq.asyncio.
 """
 
 import contextlib
@@ -14,6 +15,7 @@ import functools
 import os
 import pathlib
 import secrets
+import signal
 import subprocess
 import sys
 import time
@@ -26,7 +28,7 @@ SOURCES = pathlib.Path(__file__).resolve().parent / "peers"
 ROOT = SOURCES.parents[2]
 TIMEOUT_S = 60
 CIPHERS = {"unencrypted": "none", "ChaCha": "chacha20poly1305", "AEGIS": "aegis128l",
-           "delayed": "none", "eight": "none"}
+           "delayed": "none", "eight": "none", "service": "none"}
 # With these thresholds, glibc keeps the pages of ZeroMQ's large messages.
 TUNED = {"MALLOC_MMAP_THRESHOLD_": str(32 << 20), "MALLOC_TRIM_THRESHOLD_": str(1 << 30),
          "MALLOC_TOP_PAD_": str(64 << 20)}
@@ -59,6 +61,19 @@ WORD_COUNT = Load("Python", "word count", 8, 10_000, 9)
 LOADS_OF_EIGHT = [Load("C", "64 KiB", 64 << 10, 64, 6), Load("C", "1 MiB", 1 << 20, 4, 6)]
 
 
+class ServiceLoad(NamedTuple):
+    name: str
+    clients: int = 96
+    padding_bytes: int = 0  # So many are added to each message between the copies.
+    front: str = "asyncio"  # What serves HTTP.
+
+
+SERVICE_LOADS = [
+    ServiceLoad("96 clients"), ServiceLoad("3 clients", clients=3),
+    ServiceLoad("16 KiB", padding_bytes=16 << 10), ServiceLoad("FastAPI", front="fastapi"),
+]
+
+
 def start(stack, command, **options):
     process = stack.enter_context(subprocess.Popen(list(map(str, command)), **options))
     stack.callback(process.kill)
@@ -72,13 +87,10 @@ class Mesh:
         self.stack, self.folder, self.group = stack, pathlib.Path(cluster.dir), group
         self.size = 8 if group == "eight" else 3
         self.chart = Chart()
-        self.compile("delay", "delay.c")
-        if group == "unencrypted":
-            self.compile("tcp", "mesh.c", "over_tcp.c")
-        self.compile("zeromq", "mesh.c", "over_zeromq.c", "-lzmq")
-        self.compile("peers", "mesh.c", "over_peers.c", f"-L{library}", "-lweft",
-                     f"-Wl,-rpath,{library}")
-        self.env = {**os.environ, "PYTHONPATH": f"{library}/python:{ROOT}/build/pyzmq"}
+        if group != "service":
+            self.compile_programs(library)
+        self.env = {**os.environ,
+                    "PYTHONPATH": f"{library}/python:{ROOT}/build/pyzmq:{ROOT}/build/asyncio"}
         self.env.pop("RECEIVING_THREAD", None)
         settings, self.nodes = {"gossip.interval": "500ms", **self.encryption()}, []
         for n in range(1, self.size + 1):
@@ -86,6 +98,14 @@ class Mesh:
             addresses = {f"shuffle.{name}": f"127.0.0.1:{port}"
                          for name, port in zip(("bind", "advertise"), self.ports())}
             self.nodes.append(cluster.node(n, **settings, **addresses).start())
+
+    def compile_programs(self, library):
+        self.compile("delay", "delay.c")
+        if self.group == "unencrypted":
+            self.compile("tcp", "mesh.c", "over_tcp.c")
+        self.compile("zeromq", "mesh.c", "over_zeromq.c", "-lzmq")
+        self.compile("peers", "mesh.c", "over_peers.c", f"-L{library}", "-lweft",
+                     f"-Wl,-rpath,{library}")
 
     def compile(self, name, *arguments):
         subprocess.run(["cc", "-O2", "-flto", "-pthread", f"-I{ROOT}", f"-DPROGRAMS={self.size}",
@@ -190,21 +210,71 @@ class Mesh:
             rows.tell(f"peers, {self.group}, node when {name}", most_kib / 1024, "MiB")
 
 
+class ServiceMesh(Mesh):
+    """The mesh of the group "service"."""
+
+    def measure(self, system, load):
+        """Returns the figures of peers/service_clients.py."""
+        name, tuning = SYSTEMS[system]
+        env = {**self.env, **tuning, "STAGE": secrets.token_hex(8)}
+        ports = [self.ports()[0] for _ in self.nodes]
+        with contextlib.ExitStack() as stack:
+            copies = [
+                start(stack, [sys.executable, SOURCES / "service.py", name, load.front, node.number,
+                              load.padding_bytes], stdout=subprocess.PIPE, text=True,
+                      env={**env, "WEFT_NODE_SOCKET": node.socket, "HTTP_PORT": port})
+                for node, port in zip(self.nodes, ports)]
+            processes = copies + [node.process for node in self.nodes if name == "peers"]
+            figures = subprocess.check_output(
+                [sys.executable, SOURCES / "service_clients.py", str(load.clients), ",".join(ports),
+                 ",".join(str(process.pid) for process in processes)], timeout=TIMEOUT_S)
+            # All copies are frozen first, so that none reports the death of another.
+            for number in signal.SIGSTOP, signal.SIGKILL:
+                for copy in copies:
+                    copy.send_signal(number)
+            engines, *snapshots = zip(*(copy.stdout.read().splitlines() for copy in copies))
+        assert set(engines) == {tuning.get("PYWEFT_ENGINE", name)}, f"{system} has run on {engines}"
+        self.check_snapshots(system, snapshots)
+        return tuple(map(float, figures.split()))
+
+    @staticmethod
+    def check_snapshots(system, snapshots):
+        """In a consistent snapshot, the copies have applied all requests that they have asked."""
+        asked = ()
+        for lines in snapshots:
+            asked, applied = zip(*(map(int, line.split()) for line in lines))
+            assert sum(asked) == sum(applied), f"{system} has applied {applied} of {asked} requests"
+        assert any(asked), f"{system} has taken no snapshot under load"
+
+    def compare(self, load, turns):
+        systems = "Weft", "pure engine", "ZeroMQ"
+        results = [[self.measure(system, load) for system in systems] for _ in range(turns)]
+        extension, pure, zeromq = (tuple(zip(*column)) for column in zip(*results))
+        name = f"asyncio service, {load.name}"
+        figures = (name, "req/s"), (f"{name}, p99", "ms"), (f"{name}, processor", "us")
+        for (row, unit), values, baselines in zip(figures, extension, zeromq):
+            rows.compare(row, unit, "zmq.asyncio", values, baselines)
+        rows.compare(f"{name}, pure engine", "req/s", "zmq.asyncio", pure[0], zeromq[0])
+
+
 def loads_of(group):
-    if group == "unencrypted":
-        return [*LOADS, *LOADS_OF_CHART, WORD_COUNT]
+    if group == "service":
+        return SERVICE_LOADS
     if group == "eight":
         return LOADS_OF_EIGHT
     if group == "delayed":
         return [load for load in LOADS if load.language == "C" and load.record_bytes >= 64 << 10]
-    return [load for load in LOADS if load.records > 0]
+    loads = [load for load in LOADS if load.records > 0]
+    if group == "unencrypted":
+        loads = [*LOADS, *LOADS_OF_CHART, WORD_COUNT]
+    return sorted(loads, key=lambda load: load.language)
 
 
 def bench(arguments, group, cluster):
     build = pathlib.Path(arguments.weft).resolve().parent
     with contextlib.ExitStack() as stack:
-        mesh = Mesh(stack, cluster, build, group)
-        for load in sorted(loads_of(group), key=lambda load: load.language):
+        mesh = (ServiceMesh if group == "service" else Mesh)(stack, cluster, build, group)
+        for load in loads_of(group):
             mesh.compare(load, arguments.rounds)
         mesh.check_nodes()
     if group == "unencrypted":
