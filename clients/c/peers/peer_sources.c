@@ -219,6 +219,12 @@ void peer_sources_write(struct peer_sources *pool)
     }
 }
 
+void peer_sources_push_regularly(struct peer_sources *pool)
+{
+    pool->is_pushed = true;
+    peer_sources_write(pool);
+}
+
 static void send_end(struct peer_sources *pool, struct peer_source *s)
 {
     close_frame(s);
@@ -429,11 +435,12 @@ static void begin_burst(struct peer_burst *burst, uint64_t prompts, uint64_t fir
  * record may be the last one, and is written. Once they are steady, only the last one is.
  *
  * Whatever is expected, the first record may be a single request. It is therefore written too,
- * unless its thread is the receiver, whose next receive writes the buffer. */
+ * unless the program will soon write the buffer itself, with a push or with its next receive. */
 static bool is_awaited(const struct peer_sources *pool, struct peer_source *s)
 {
     uint64_t prompts = pool->inbox->taken_records + pool->process_wakeups;
-    bool may_be_single = s->burst.prompts != prompts && !pool->is_receiver_sending;
+    bool will_write = pool->is_receiver_sending || pool->is_pushed;
+    bool may_be_single = s->burst.prompts != prompts && !will_write;
     uint64_t last_record;
 
     if (s->burst.prompts != prompts) {
@@ -442,7 +449,7 @@ static bool is_awaited(const struct peer_sources *pool, struct peer_source *s)
     if (pool->inbox->queued_frames > 0) {
         return false;
     }
-    if (s->burst.expected_records > (pool->is_receiver_sending ? 1 : BURST_RECORDS_MAX)) {
+    if (s->burst.expected_records > (will_write ? 1 : BURST_RECORDS_MAX)) {
         return may_be_single;
     }
     last_record = s->burst.first_record + s->burst.expected_records;

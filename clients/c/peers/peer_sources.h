@@ -105,6 +105,7 @@ struct peer_sources {
      * program may send a request on one handle and receive the reply on another. */
     uint64_t process_wakeups;
     bool is_receiver_sending; /* The latest send came from the thread that received last. */
+    bool is_pushed; /* The program writes the buffers whenever it has nothing more to send. */
     bool ignores_pace; /* Pacing limits are ignored until the program's next receive. */
     bool may_share; /* The node supports shared memory. */
     bool has_unsent; /* A source may have bytes in its buffer. */
@@ -151,6 +152,10 @@ bool peer_source_hurry(struct peer_source *s);
 
 /* Writes as much of all buffers as their sockets accept. */
 void peer_sources_write(struct peer_sources *pool);
+
+/* The same, with the promise to do so after every burst, so that fewer records are written
+ * alone. */
+void peer_sources_push_regularly(struct peer_sources *pool);
 
 /* Serves the socket of one peer's source after a poll has reported it as ready. */
 void peer_sources_advance(struct peer_sources *pool, uint64_t node);

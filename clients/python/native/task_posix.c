@@ -46,7 +46,7 @@ PyObject *native_push(PyObject *self, PyObject *nothing)
 
     (void)nothing;
     if (native_lock(h) == WEFT_OK) {
-        peer_sources_write(&h->peers->core.sources);
+        peer_sources_push_regularly(&h->peers->core.sources);
         native_unlock(h);
     }
     Py_RETURN_NONE;
@@ -194,7 +194,7 @@ static PyObject *run_sends(struct native_task *t, struct peer_call *request, PyO
         rc = handle_run_task(t->handle->peers, &t->core, request, &reason);
     }
     if (rc == WEFT_OK || rc == WEFT_PENDING) {
-        return finish(t, rc, &reason, Py_NewRef(Py_True));
+        return finish(t, rc, &reason, PyBool_FromLong(t->handle->peers->core.sources.has_unsent));
     }
     return finish(t, rc, &reason, native_send_results(request));
 }

@@ -77,7 +77,8 @@ class Handle:
 @final
 class Task:
     """A call that has to wait returns None, and must be repeated or cancelled. With
-    `only_enqueues`, a send only takes its place in line, and is repeated without being woken."""
+    `only_enqueues`, a send only takes its place in line, and is repeated without being woken. A
+    send that succeeds returns whether the buffers may need a push."""
 
     def __new__(cls, handle: Handle, id: int, woken: builtins.list[int], /) -> Task:
         """The calls of this task may append the ids of other tasks to `woken`."""

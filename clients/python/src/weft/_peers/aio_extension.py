@@ -1,7 +1,7 @@
 """The asyncio engine that runs on the C library's tasks (clients/python/native/task_posix.c).
 
 Each asyncio task gets a task of the library. A pending call awaits a future, which is resolved when
-the library lists that task as woken. The event loop watches the handle only while calls wait.
+the library lists that task as woken. The event loop stops watching the handle if no call waits.
 
 Most calls end without waiting, so two things are tied to the passes of the event loop instead. The
 records that one pass has sent are written together at the start of the next. And a task that has
@@ -14,7 +14,7 @@ import builtins
 import itertools
 import math
 import weakref
-from asyncio import current_task
+from asyncio import current_task, get_running_loop
 from collections import deque
 from threading import get_ident
 from time import monotonic
@@ -159,10 +159,18 @@ class AioExtensionEngine(ExtensionHandle):
         caller = self._latest = self._callers.get(id(task)) or self._add_caller(task)
         if caller.last_pass != self._pass:
             caller.last_pass, caller.turn_ends_at = self._pass, monotonic() + TURN_S
-        if (loop := task.get_loop()) is not self._loop_in_pass:  # type: ignore[union-attr]
+        self._await_end_of_pass()
+        return caller
+
+    def _begin_turn(self, caller: _Caller) -> None:
+        """Follows a pause of the caller. Unlike `_caller`, it does not await the end of the pass,
+        which would cost a receiving task another pass for each message."""
+        self._latest, caller.turn_ends_at = caller, monotonic() + TURN_S
+
+    def _await_end_of_pass(self) -> None:
+        if (loop := get_running_loop()) is not self._loop_in_pass:
             loop.call_soon(self._end_pass)
             self._loop_in_pass = loop
-        return caller
 
     def _add_caller(self, task: object) -> _Caller:
         caller, callers, address = _Caller(), self._callers, id(task)
@@ -181,17 +189,14 @@ class AioExtensionEngine(ExtensionHandle):
         self._latest = self._loop_in_pass = None
         self._pass += 1
         self._handle.push()
-        self._stop_watching_if_idle()
 
-    async def _let_others_run(self) -> None:
+    async def _let_others_run(self, caller: _Caller) -> None:
         await asyncio.sleep(0)
-        self._caller()
+        self._begin_turn(caller)
 
     # --- waiting ---
 
-    def _serve(self, _peers: object) -> None:
-        """The event loop holds the program's object, so that the garbage collector cannot close a
-        descriptor that is still watched."""
+    def _serve(self) -> None:
         self._handle.serve(self._woken)
         self._wake()
         self._stop_watching_if_idle()
@@ -216,13 +221,13 @@ class AioExtensionEngine(ExtensionHandle):
 
     async def _sleep(self, caller: _Caller, kind: str, halfway_at: float) -> None:
         """Waits until the caller should repeat its pending call."""
-        loop, timer = asyncio.get_running_loop(), None
+        loop, timer = get_running_loop(), None
         waiter = loop.create_future()
         try:
             if self._waiters.setdefault(caller.id, waiter) is None or self.is_closed:
                 return
             if loop not in self._watching:
-                loop.add_reader(self._descriptor, self._serve, self._peers())
+                loop.add_reader(self._descriptor, self._serve)
             self._watching[loop] = get_ident()
             if self._woken:
                 self._wake()
@@ -236,7 +241,7 @@ class AioExtensionEngine(ExtensionHandle):
             self._waiters.pop(caller.id, None)
             if timer is not None:
                 timer.cancel()
-        self._caller()
+        self._begin_turn(caller)
 
     def _cancel(self, caller: _Caller) -> None:
         caller.task.cancel()
@@ -253,7 +258,7 @@ class AioExtensionEngine(ExtensionHandle):
             if monotonic() >= caller.turn_ends_at:
                 if kind == "send":
                     call(*arguments, True)  # Later sends must not overtake this one meanwhile.
-                await self._let_others_run()
+                await self._let_others_run(caller)
             while (result := call(*arguments)) is None:
                 await self._sleep(caller, kind, halfway_at)
             return result
@@ -288,13 +293,16 @@ class AioExtensionEngine(ExtensionHandle):
         if not self._is_open:
             limit = await self._open(limit)
         caller = self._caller()
-        await self._run(caller, "send", limit, caller.task.send, node, record, *limit)
+        if await self._run(caller, "send", limit, caller.task.send, node, record, *limit):
+            self._await_end_of_pass()
 
     def _send_at_once(self, node: int, view: memoryview, limit: Limit) -> bool:
         if not self._is_open or monotonic() >= (caller := self._caller()).turn_ends_at:
             return False
         try:
-            return caller.task.send(node, view, *limit) is not None
+            if needs_push := caller.task.send(node, view, *limit):
+                self._await_end_of_pass()
+            return needs_push is not None
         finally:
             caller.task.cancel()
             self._wake()
@@ -325,7 +333,7 @@ class AioExtensionEngine(ExtensionHandle):
             limit = await self._open(limit)
         caller = self._reader()
         if monotonic() >= caller.turn_ends_at:
-            await self._let_others_run()
+            await self._let_others_run(caller)
         if (message := caller.task[limit[0]]) is not None:
             return message
         halfway_at = _halfway_at(limit)
