@@ -164,7 +164,10 @@ enum weft_peers_option {
     /* Senders get only about 0.4 seconds of this program's work ahead, instead of a few MiB each,
      * so that barriers and a leave stay quick under back-pressure. If your batches each take a
      * fixed time, the limit is at least three times that time. */
-    WEFT_PEERS_PACE = 4
+    WEFT_PEERS_PACE = 4,
+    /* Senders take turns, and a peer that closes its handle cleanly causes no RESET. Each of the
+     * other options includes this one. */
+    WEFT_PEERS_FAIR = 8
 };
 
 struct weft_message {
@@ -180,8 +183,7 @@ struct weft_message {
  * wait. */
 struct weft_peers *weft_peers_open(const char *path, const char *stage);
 
-/* Works like weft_peers_open, with a set of enum weft_peers_option. With any option, senders take
- * turns. */
+/* Works like weft_peers_open, with a set of enum weft_peers_option. */
 struct weft_peers *weft_peers_open_with(const char *path, const char *stage, unsigned options);
 
 /* Stores the id of the local node in `id`. */
@@ -258,6 +260,10 @@ void weft_peers_close(struct weft_peers *peers);
  * program with several threads copies the reason instead, and gets the latest one of any thread. */
 const char *weft_peers_error(const struct weft_peers *peers);
 void weft_peers_copy_error(struct weft_peers *peers, char *text, size_t size);
+
+/* Returns the reason for the calling thread's own last WEFT_ERROR or WEFT_AGAIN, from any handle or
+ * task. Like errno, it belongs to the thread, and is valid until the thread's next call. */
+const char *weft_peers_thread_error(void);
 
 /* Sets the timeout of each call, in milliseconds. -1 means no timeout. */
 void weft_peers_set_timeout(struct weft_peers *peers, int timeout_ms);

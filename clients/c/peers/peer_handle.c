@@ -10,6 +10,7 @@ enum {
     SWEEP_INTERVAL_MS = 1000,
     REPORT_INTERVAL_MS = 1000,
     LONG_TURN_MS = 1000, /* After this much work, pacing limits are renewed even within a turn. */
+    KNOWN_OPTIONS = WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH | WEFT_PEERS_PACE | WEFT_PEERS_FAIR,
 };
 
 /* --- life cycle --- */
@@ -24,10 +25,10 @@ static int check_arguments(const char *stage, unsigned options, struct error *er
     if (strcmp(stage, "laminar") == 0) {
         return error_set(err, PEER_INVALID, "the stage laminar is reserved; choose another name");
     }
-    if ((options & ~(unsigned)(WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH | WEFT_PEERS_PACE)) != 0) {
+    if ((options & ~(unsigned)KNOWN_OPTIONS) != 0) {
         return error_set(err, PEER_INVALID,
-                "the options are %u, but only WEFT_PEERS_ALIGN, WEFT_PEERS_WATCH and "
-                "WEFT_PEERS_PACE are known",
+                "the options are %u, but only WEFT_PEERS_ALIGN, WEFT_PEERS_WATCH, "
+                "WEFT_PEERS_PACE and WEFT_PEERS_FAIR are known",
                 options);
     }
     return WEFT_OK;

@@ -11,9 +11,17 @@ enum {
     NAMED_FAILURES_MAX = 8,
 };
 
+static struct error *thread_error(void)
+{
+    static _Thread_local struct error error;
+
+    return &error;
+}
+
 static bool refuse(struct weft_peers *p, const char *reason)
 {
     (void)error_set_text(&p->error, 0, reason);
+    (void)error_set_text(thread_error(), 0, reason);
     errno = EINVAL;
     return false;
 }
@@ -22,6 +30,7 @@ static bool refuse(struct weft_peers *p, const char *reason)
 static inline bool enter(struct weft_peers *p)
 {
     if (p == NULL) {
+        (void)error_set_text(thread_error(), 0, PEER_NO_MEMORY_TEXT);
         errno = ENOMEM;
         return false;
     }
@@ -40,6 +49,9 @@ static inline bool enter(struct weft_peers *p)
 
 static inline int leave(struct weft_peers *p, int rc)
 {
+    if (rc < 0 || rc == WEFT_AGAIN) {
+        (void)error_set_text(thread_error(), 0, p->error.text);
+    }
     if (p->task != NULL) {
         task_wake_others(p->handle);
     }
@@ -108,6 +120,11 @@ void weft_peers_copy_error(struct weft_peers *p, char *text, size_t size)
         (void)leave(p, WEFT_OK);
     }
     errno = kind;
+}
+
+const char *weft_peers_thread_error(void)
+{
+    return thread_error()->text;
 }
 
 void weft_peers_set_timeout(struct weft_peers *p, int timeout_ms)
