@@ -1,0 +1,180 @@
+//! The interface for threads, whose calls block.
+
+use std::ffi::CString;
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::peers::{finished, Handle, Inbox};
+use crate::request::Request;
+use crate::{Barrier, Entry, Message, Options};
+
+/// The node beside which this program runs. It opens peers, and gives access to the KV store.
+///
+/// Each request uses a connection of its own, and fails after ten seconds without an answer.
+#[derive(Clone, Debug, Default)]
+pub struct Node {
+    socket: Option<PathBuf>,
+}
+
+impl Node {
+    /// Finds the node's socket as the `weft` command does: from `$WEFT_NODE_SOCKET`, from the file
+    /// `$WEFT_CONFIG`, or at the default path. This does not connect yet.
+    pub fn new() -> Node {
+        Node::default()
+    }
+
+    /// Uses the node whose socket has this path. This does not connect yet.
+    pub fn at(socket: impl Into<PathBuf>) -> Node {
+        Node { socket: Some(socket.into()) }
+    }
+
+    /// Makes this program the node's peer in `stage`, whose name has the characters `A-Za-z0-9._-`.
+    ///
+    /// This fails if the node is not running, or if the stage already has a reader on it. The peer
+    /// is closed when its receiver and all its senders have been dropped.
+    pub fn open(&self, stage: &str, options: Options) -> io::Result<(Sender, Receiver)> {
+        let (handle, inbox) = Handle::open(self.path()?.as_deref(), stage, options)?;
+        let id = finished(handle.caller().id())?;
+        let sender = Sender { handle: handle.clone(), id };
+        Ok((sender, Receiver { handle, inbox }))
+    }
+
+    /// Returns the value of a KV entry of the node `owner`, where 0 stands for the local node.
+    /// Other nodes' changes take a moment to arrive.
+    pub fn get(&self, owner: u64, key: &str) -> io::Result<Option<String>> {
+        self.request()?.get(owner, key)
+    }
+
+    /// Returns the KV entries of all live nodes whose keys begin with `prefix`.
+    pub fn list(&self, prefix: &str) -> io::Result<Vec<Entry>> {
+        self.request()?.list(prefix)
+    }
+
+    /// Sets a KV entry of the local node, which every node can then read.
+    pub fn set(&self, key: &str, value: &str) -> io::Result<()> {
+        self.request()?.set(key, value)
+    }
+
+    /// Deletes a KV entry of the local node.
+    pub fn delete(&self, key: &str) -> io::Result<()> {
+        self.request()?.delete(key)
+    }
+
+    /// Makes the local node try this address of `node` first, until the local node stops. This is
+    /// rarely needed, because nodes find each other in the KV entry `shuffle:addr`.
+    pub fn register_peer(&self, node: u64, address: SocketAddr) -> io::Result<()> {
+        self.request()?.register_peer(node, address)
+    }
+
+    pub(crate) fn path(&self) -> io::Result<Option<CString>> {
+        match &self.socket {
+            Some(path) => Ok(Some(CString::new(path.as_os_str().as_bytes())?)),
+            None => Ok(None),
+        }
+    }
+
+    fn request(&self) -> io::Result<Request> {
+        Ok(Request::new(self.path()?.as_deref()))
+    }
+}
+
+/// The half of a peer that does everything but receive. Threads can share it or clone it.
+#[derive(Clone, Debug)]
+pub struct Sender {
+    handle: Arc<Handle>,
+    id: u64,
+}
+
+impl Sender {
+    /// Returns the id of the local node, which is this peer's address.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Waits until the stage has at least `wait` peers, including this one, and returns the ids of
+    /// all its peers in ascending order.
+    pub fn list(&self, wait: usize) -> io::Result<Vec<u64>> {
+        finished(self.handle.caller().list(wait))
+    }
+
+    /// Sends a copy of a record of up to 16 MiB to a peer, which may be this one.
+    ///
+    /// Success means that the record is buffered, and will be transmitted within 2 ms. After an
+    /// error, nothing was sent. The call waits while that peer is too far behind. It waits three
+    /// seconds for an absent peer, and then fails with [`NotFound`](io::ErrorKind::NotFound).
+    #[inline]
+    pub fn send_to(&self, node: u64, record: &[u8]) -> io::Result<()> {
+        finished(self.handle.caller().send_to(node, record))
+    }
+
+    /// Sends a barrier to each node in `unsent`, after the records that were sent to that node.
+    ///
+    /// **Each node is removed from `unsent` when its barrier has been sent**, so pass a copy of
+    /// your list. After an error, `unsent` contains the nodes that still lack the barrier.
+    pub fn fan_out_barrier(&self, unsent: &mut Vec<u64>, barrier: Barrier) -> io::Result<()> {
+        let nodes = unsent.clone();
+        finished(self.handle.caller().fan_out_barrier(&nodes, barrier, unsent))
+    }
+
+    /// Transmits the buffered records now, instead of up to 2 ms later. This does not wait.
+    pub fn push(&self) {
+        self.handle.caller().push();
+    }
+
+    /// Waits until all messages that were sent before this call have reached their peers.
+    ///
+    /// This fails with [`ConnectionReset`](io::ErrorKind::ConnectionReset) if a message may have
+    /// been lost. Each *thread* that has sent is told of a loss once, whichever clone it uses. The
+    /// next send to each peer opens a new stream, so do not flush after every record.
+    pub fn flush(&self) -> io::Result<()> {
+        finished(self.handle.caller().flush())
+    }
+
+    /// Ends the pause of one sender that [alignment](Options::align) has paused.
+    pub fn resume(&self, node: u64) {
+        self.handle.caller().resume(node);
+    }
+
+    /// Ends the pauses of all senders.
+    pub fn resume_all(&self) {
+        self.resume(0);
+    }
+
+    /// Removes this peer from the list, and asks its senders to finish. It can still send to
+    /// others. Then receive until the result is `None`, and flush, so that no message is lost.
+    pub fn leave(&self) -> io::Result<()> {
+        finished(self.handle.caller().leave())
+    }
+}
+
+/// The half of a peer that receives.
+#[derive(Debug)]
+pub struct Receiver {
+    handle: Arc<Handle>,
+    inbox: Inbox,
+}
+
+impl Receiver {
+    /// Waits for the next message, and returns it with the id of the node that it concerns.
+    ///
+    /// The result is `None` only after [`Sender::leave`], when the last message has been read.
+    #[inline]
+    pub fn recv(&mut self) -> io::Result<Option<(u64, Message<'_>)>> {
+        finished(self.inbox.recv(self.handle.caller()))?;
+        Ok(self.inbox.unread().next())
+    }
+
+    /// Returns up to 256 messages that have already arrived, and does not wait.
+    ///
+    /// Messages that you do not take from the iterator are returned by the next call. With
+    /// [alignment](Options::align), only the last message can be other than a record.
+    pub fn drain_available(
+        &mut self,
+    ) -> io::Result<impl ExactSizeIterator<Item = (u64, Message<'_>)>> {
+        finished(self.inbox.drain(self.handle.caller()))?;
+        Ok(self.inbox.unread())
+    }
+}

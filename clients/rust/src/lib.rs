@@ -1,0 +1,133 @@
+//! Peers and the KV store of a Weft cluster.
+
+#![warn(missing_docs, missing_debug_implementations, clippy::undocumented_unsafe_blocks)]
+#![deny(unsafe_op_in_unsafe_fn)]
+
+use std::ffi::{c_int, c_uint};
+use std::time::Duration;
+
+pub mod blocking;
+
+mod peers;
+mod request;
+#[cfg_attr(not(feature = "tokio"), allow(dead_code))]
+mod sys;
+
+/// What a peer receives. It borrows from the receiver, so copy what you need before the next call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Message<'a> {
+    /// The bytes that the node's peer has sent. They have no particular alignment.
+    Record(&'a [u8]),
+    /// A barrier, in order with the records of the same sender.
+    Barrier(Barrier),
+    /// Messages from the node may be missing here, for the given reason.
+    Lost(&'a str),
+    /// The stream to the node has broken for the given reason, so your latest messages may not have
+    /// arrived. The next send reconnects.
+    Reset(&'a str),
+    /// The node has entered the list of peers. This needs [`Options::watch`].
+    Joined,
+    /// The node has left the list, but its last messages may follow. This needs [`Options::watch`].
+    Left,
+}
+
+/// A marker between records. The program chooses all three numbers, which Weft only delivers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Barrier {
+    /// Usually the number of a snapshot.
+    pub checkpoint: u64,
+    /// Usually the number of the job's run or configuration.
+    pub epoch: u64,
+    /// Any further information.
+    pub flags: u64,
+}
+
+impl Barrier {
+    /// Returns a barrier whose epoch and flags are 0.
+    pub const fn new(checkpoint: u64) -> Barrier {
+        Barrier { checkpoint, epoch: 0, flags: 0 }
+    }
+}
+
+/// An entry of the KV store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Entry {
+    /// The id of the node that owns the entry. No other node can change it.
+    pub node: u64,
+    /// The entry's name, which is unique within its node.
+    pub key: String,
+    /// The entry's latest known value.
+    pub value: String,
+}
+
+/// The options of a peer, which are all off by default.
+#[derive(Clone, Copy, Debug)]
+#[must_use]
+pub struct Options {
+    flags: c_uint,
+    timeout_ms: c_int,
+}
+
+impl Options {
+    /// Returns the default options.
+    pub const fn new() -> Options {
+        Options { flags: sys::WEFT_PEERS_FAIR, timeout_ms: -1 }
+    }
+
+    /// Aligns barriers: after a sender's barrier, you receive nothing more from that sender until
+    /// you call `resume` or `resume_all`, not even [`Message::Lost`].
+    ///
+    /// For a consistent snapshot, each peer sends a barrier to all peers including itself, receives
+    /// until it has every peer's barrier, saves its state, and calls `resume_all`.
+    pub const fn align(self, enabled: bool) -> Options {
+        self.with(sys::WEFT_PEERS_ALIGN, enabled)
+    }
+
+    /// Reports each change of the list of peers as [`Message::Joined`] or [`Message::Left`],
+    /// beginning with the peers that are present. These overtake all other messages.
+    pub const fn watch(self, enabled: bool) -> Options {
+        self.with(sys::WEFT_PEERS_WATCH, enabled)
+    }
+
+    /// Lets senders get only about 0.4 seconds of this peer's work ahead, instead of a few MiB
+    /// each, so that barriers stay quick under back-pressure.
+    pub const fn pace(self, enabled: bool) -> Options {
+        self.with(sys::WEFT_PEERS_PACE, enabled)
+    }
+
+    /// Makes each call of the senders and of the receiver fail with
+    /// [`TimedOut`](std::io::ErrorKind::TimedOut) after this time. The call can then be repeated.
+    pub fn timeout(self, timeout: Duration) -> Options {
+        let rounded_up_ms = (timeout.as_nanos() + 999_999) / 1_000_000;
+        let timeout_ms = c_int::try_from(rounded_up_ms).unwrap_or(c_int::MAX);
+        Options { timeout_ms, ..self }
+    }
+
+    const fn with(mut self, flag: c_uint, enabled: bool) -> Options {
+        self.flags = if enabled { self.flags | flag } else { self.flags & !flag };
+        self
+    }
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options::new()
+    }
+}
+
+/// Returns the one of `nodes` that owns `key`, or `None` if there are no nodes.
+///
+/// The result depends on neither the order of the nodes nor the programming language. Adding or
+/// removing a node moves only that node's keys.
+///
+/// ```
+/// assert_eq!(weft::owner(&[1, 2, 3], b"loom"), weft::owner(&[3, 1, 2], b"loom"));
+/// ```
+pub fn owner(nodes: &[u64], key: &[u8]) -> Option<u64> {
+    let (ids, bytes) = (nodes.as_ptr(), key.as_ptr().cast());
+    // SAFETY: The function only reads the two slices.
+    (!nodes.is_empty())
+        .then(|| unsafe { sys::weft_peers_owner(ids, nodes.len(), bytes, key.len()) })
+}

@@ -1,0 +1,110 @@
+//! Safe wrappers for the requests to a node.
+
+use std::ffi::{c_char, c_int, CStr, CString};
+use std::io::{self, ErrorKind};
+use std::mem::MaybeUninit;
+use std::net::SocketAddr;
+use std::ptr;
+
+use crate::{sys, Entry};
+
+/// Without a limit, a frozen node would keep a tokio runtime from shutting down.
+const TIMEOUT_MS: c_int = 10_000;
+
+/// A `weft_node`, which only the thread that has opened it uses. The pointer is null if the library
+/// had no memory, which every function accepts and reports.
+pub(crate) struct Request(*mut sys::weft_node);
+
+impl Request {
+    pub(crate) fn new(path: Option<&CStr>) -> Request {
+        // SAFETY: The path is null or a C string, which the library copies.
+        let node = unsafe { sys::weft_node_open(path.map_or(ptr::null(), CStr::as_ptr)) };
+        // SAFETY: The node has just been opened.
+        unsafe { sys::weft_node_set_timeout(node, TIMEOUT_MS) };
+        Request(node)
+    }
+
+    pub(crate) fn get(self, owner: u64, key: &str) -> io::Result<Option<String>> {
+        let key = CString::new(key)?;
+        let mut found = MaybeUninit::uninit();
+        // SAFETY: The node is open, `key` is a C string, and `found` is writable.
+        let result = unsafe { sys::weft_node_get(self.0, key.as_ptr(), owner, found.as_mut_ptr()) };
+        if !self.check(result)? {
+            return Ok(None);
+        }
+        // SAFETY: The call has written the entry, whose strings are valid until the next call.
+        Ok(unsafe { copy_entry(found.assume_init()) }.map(|entry| entry.value))
+    }
+
+    pub(crate) fn list(self, prefix: &str) -> io::Result<Vec<Entry>> {
+        let prefix = CString::new(prefix)?;
+        let (mut entries, mut found) = (Vec::new(), MaybeUninit::uninit());
+        // SAFETY: The node is open, and `prefix` is a C string.
+        self.check(unsafe { sys::weft_node_list(self.0, prefix.as_ptr()) })?;
+        // SAFETY: The node is open, and `found` is writable.
+        while self.check(unsafe { sys::weft_node_next_key(self.0, found.as_mut_ptr()) })? {
+            // SAFETY: The call has written the entry, whose strings are valid until the next call.
+            entries.extend(unsafe { copy_entry(found.assume_init_read()) });
+        }
+        Ok(entries)
+    }
+
+    pub(crate) fn set(self, key: &str, value: &str) -> io::Result<()> {
+        let (key, value) = (CString::new(key)?, CString::new(value)?);
+        // SAFETY: The node is open, and both arguments are C strings.
+        self.check(unsafe { sys::weft_node_set(self.0, key.as_ptr(), value.as_ptr()) })?;
+        Ok(())
+    }
+
+    pub(crate) fn delete(self, key: &str) -> io::Result<()> {
+        let key = CString::new(key)?;
+        // SAFETY: The node is open, and `key` is a C string.
+        self.check(unsafe { sys::weft_node_delete(self.0, key.as_ptr()) })?;
+        Ok(())
+    }
+
+    pub(crate) fn register_peer(self, node: u64, address: SocketAddr) -> io::Result<()> {
+        let address = CString::new(address.to_string())?;
+        // SAFETY: The node is open, and `address` is a C string.
+        self.check(unsafe { sys::weft_node_register_peer(self.0, node, address.as_ptr()) })?;
+        Ok(())
+    }
+
+    /// Returns false if there is no entry, or no further one.
+    fn check(&self, result: c_int) -> io::Result<bool> {
+        let kind = match result {
+            sys::WEFT_OK => return Ok(true),
+            sys::WEFT_END => return Ok(false),
+            sys::WEFT_AGAIN => ErrorKind::TimedOut,
+            _ => ErrorKind::Other,
+        };
+        // SAFETY: The node is open, and its error is a C string until the next call.
+        let text = unsafe { copy_text(sys::weft_node_error(self.0)) };
+        Err(io::Error::new(kind, text.unwrap_or_default()))
+    }
+}
+
+impl Drop for Request {
+    fn drop(&mut self) {
+        // SAFETY: The node is open, and nothing borrows from it.
+        unsafe { sys::weft_node_close(self.0) }
+    }
+}
+
+/// # Safety
+///
+/// The key and the value must each be null or a C string.
+unsafe fn copy_entry(entry: sys::weft_key) -> Option<Entry> {
+    // SAFETY: The caller guarantees what `copy_text` needs.
+    let (key, value) = unsafe { (copy_text(entry.key)?, copy_text(entry.value)?) };
+    Some(Entry { node: entry.node, key, value })
+}
+
+/// # Safety
+///
+/// `text` must be null or a C string.
+unsafe fn copy_text(text: *const c_char) -> Option<String> {
+    // SAFETY: The caller guarantees that a pointer other than null is a C string.
+    let text = (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) })?;
+    Some(text.to_string_lossy().into_owned())
+}
