@@ -257,7 +257,7 @@ need_tool() {
 }
 
 # need_for_bench [ARGS]: fetches the servers and Python packages of the benchmarks "keys", "group",
-# "large", "peers", "streaming", "job" and "service", if a run with ARGS includes them.
+# "large", "peers", "streaming", "timely", "job" and "service", if a run with ARGS includes them.
 need_for_bench() {
     if [[ " $* " == *" keys "* ]]; then
         need_postgresql
@@ -274,6 +274,10 @@ need_for_bench() {
             command -v javac >/dev/null || need default-jdk-headless
             need_from_pip flink
         fi
+    fi
+    if [[ " $* " == *" timely "* ]]; then
+        need iproute2 nftables
+        need_cargo
     fi
     if [[ " $* " == *" peers "* || ! " $*" =~ \ [a-z] ]]; then
         need gnuplot-nox

@@ -57,6 +57,7 @@ BENCHES = {
     "peers": ("an all-to-all shuffle, compared with ZeroMQ and bare TCP", nodes("peers")),
     "streaming": ("stream jobs, latency and barriers, compared with timely and Flink",
                   nodes("streaming")),
+    "timely": ("timely-dataflow on Weft, compared with its own TCP", nodes("timely")),
     "links": ("links of a limited rate, compared with a load on bare TCP", nodes("links")),
     "group": ("a round of a group, compared with Open MPI", nodes("group")),
     "commit": ("the cost of exactly-once delivery, and recovery from crashes",
@@ -85,10 +86,10 @@ BENCHES = {
 }
 
 # These run only by name: LaminarDB compiles for minutes, "static" needs ./dev package, the soak
-# takes an hour, "keys", "large", "links" and "streaming" take minutes, and the others are parts of
-# "job".
+# takes an hour, "keys", "large", "links", "streaming" and "timely" take minutes, and the others are
+# parts of "job".
 BY_NAME = {"laminar", "static", "job-postgres-soak", "keys", "large", "links", "streaming",
-           "job-totals", "job-latency", "job-members", "job-awk", "job-start"}
+           "timely", "job-totals", "job-latency", "job-members", "job-awk", "job-start"}
 
 
 def parse():
