@@ -19,6 +19,7 @@ from support.cluster import ClusterTest, SharedClusterTest, agree, check_growth
 from support.groups import WAIT_S, CMember, joined, opened, together
 from support.machine import needs
 from support.released import V0_8, released_python, released_weft
+from weft._base.buffers import views_of
 
 
 def import_numpy():
@@ -123,6 +124,18 @@ class AgainstNumpy(SharedClusterTest):
         votes = together(lambda group: group.allreduce(numpy.float64(group.rank) < 1), groups)
         self.assertEqual(votes, [1, 1])
         finish(groups)
+
+    def test_array_with_gaps_is_converted_once_and_keeps_its_row_major_bytes(self):
+        numpy = self.numpy
+        image = numpy.arange(6 * 8 * 3).reshape(6, 8, 3)
+        for kind in "u1", ">f8", "?", "M8[s]", "U2", [("a", "i2"), ("b", "f4")]:
+            whole = image.astype(kind)
+            for part in whole[1:-1, 2:], whole[::-1], whole[..., ::-1], whole.T, whole[::2, :0]:
+                first, second = views_of([part, part], "a part", 1 << 20)
+                self.assertIs(first, second)
+                self.assertEqual(first, part.tobytes())
+        rows = views_of(image[:, ::2], "a row", 1 << 20)  # Each row exists only for a moment.
+        self.assertEqual(b"".join(rows), image[:, ::2].tobytes())
 
     def test_arrays_are_records_unless_they_hold_objects(self):
         numpy = self.numpy

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from typing import Any, Union
+from typing import Any, Iterable, Union
 
 Buffer = Union[bytes, bytearray, memoryview]
 
@@ -47,7 +47,23 @@ def view_of(value: Any, what: str, limit: int) -> memoryview:
         if "O" in view.format and "O" in re.sub(":[^:]*:", "", view.format):
             raise _refuse_objects(what)
         check_size(view.nbytes, what, limit)
-        return view.cast("B") if view.c_contiguous and view.nbytes else memoryview(view.tobytes())
+        if view.c_contiguous and view.nbytes:
+            return view.cast("B")
+        if numpy and isinstance(value, numpy.ndarray) and view.nbytes:
+            # NumPy copies whole rows, where tobytes() of a memoryview copies single items.
+            return memoryview(numpy.ascontiguousarray(value).reshape(-1).view("B"))
+        return memoryview(view.tobytes())
+
+
+def views_of(values: Iterable[Any], what: str, limit: int) -> list[memoryview]:
+    """Like `view_of` for each value, but an object that is listed again is not converted again."""
+    known: dict[int, tuple[Any, memoryview]] = {}  # It keeps the values, whose ids could be reused.
+    views = []
+    for value in values:
+        if id(value) not in known:
+            known[id(value)] = value, view_of(value, what, limit)
+        views.append(known[id(value)][1])
+    return views
 
 
 def _exact_size(size: int) -> str:

@@ -39,7 +39,7 @@ from typing import (
 )
 
 from .._base.arguments import check_text, to_bytes
-from .._base.buffers import check_size, view_of
+from .._base.buffers import check_size, view_of, views_of
 from .._base.xxh3 import fastest_xxh3
 from .._protocol import KeyOf, WeftError, wire
 from .._protocol.wire import (
@@ -367,8 +367,8 @@ class Group(BoundToProcess):
         if isinstance(buffers, (str, bytes, bytearray, Mapping, Set)):
             raise TypeError("exchange() needs a list with one buffer for each rank, not "
                             f"{type(buffers).__name__}")
-        views = [view_of(buffer, "each item of an exchange", BUFFER_BYTES)
-                 for buffer in itertools.islice(buffers, self.size + 1)]
+        views = views_of(itertools.islice(buffers, self.size + 1), "each item of an exchange",
+                         BUFFER_BYTES)
         if len(views) != self.size:
             raise ValueError(f"exchange() needs exactly {self.size} buffers, one for each rank; "
                              'pass b"" for a rank that gets nothing')
