@@ -1,9 +1,9 @@
 /* Headroom: the part of the memory budget that stays free for one frame of `shuffle.max_frame`.
  *
  * Only LaminarDB's protocol sends such frames without credit, and most nodes never see one.
- * Optional memory, such as the growth of a window, may therefore borrow from the headroom until the
- * node first meets that protocol. From then on nothing is lent, and optional memory must shrink
- * until the whole headroom is free again.
+ * Optional memory, which is the growth of windows and the shared memory of peers, may therefore
+ * borrow from the headroom until the node first meets that protocol. From then on nothing is lent,
+ * and optional memory must shrink until the whole headroom is free again.
  *
  *   UNUSED ◄─── optional memory fits without a loan ───  LENT
  *     │    ──────────────────── a loan ───────────────►   │
@@ -27,6 +27,9 @@ struct headroom {
     const struct budget *budget;
     size_t bytes;
     enum headroom_state state;
+    /* What shared memory holds, and windows beyond the default size. Their owners keep this count,
+     * so that a smaller window can borrow as much as they have taken from it. */
+    size_t displacing_bytes;
 };
 
 /* Returns true if the caller may take `bytes` of optional memory from the budget. Until the

@@ -92,7 +92,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"shuffle", "memory_budget", CONF_SIZE, AT(shuffle.memory_budget_bytes), 17 * MIB, 1024 * GIB, "128MiB", "",
      "The memory for records in transit, at least max_frame plus 16MiB. When it is full, sources slow down."},
     {"shuffle", "shared_memory", CONF_YESNO, AT(shuffle.shared_memory), 0, 0, "yes", "",
-     "Whether busy peers talk to this node through shared memory, which needs less processor time than the socket. Shared memory uses up to three eighths of memory_budget."},
+     "Whether busy peers talk to this node through shared memory, which needs less processor time than the socket. Shared memory uses less than half of memory_budget."},
     {"shuffle", "connect_timeout", CONF_DURATION, AT(shuffle.connect_timeout_ms), 100, 5 * MINUTE, "3s", "",
      "The time limit for each step of reaching another node: finding its address, connecting, and the handshake. On a link that is known to be slow, the last two steps get up to 8 seconds more."},
     {"shuffle", "peer_timeout", CONF_DURATION, AT(shuffle.peer_timeout_ms), 3 * SECOND, HOUR, "30s", "",

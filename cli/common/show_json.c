@@ -549,6 +549,13 @@ static const struct table_column stages_shown[] = {
         {{"PLACEMENT", false, 0}, "placement", cell_ids},
 };
 
+static const struct table_column shared_memory_shown[] = {
+        {{"PEER OF STAGE", false, 0}, "stage", NULL},
+        {{"SHARED MEMORY", true, 0}, "bytes", NULL},
+        {{"AREAS", true, 0}, "areas", NULL},
+        {{"MISSING", true, 0}, "missing_areas", NULL},
+};
+
 static const struct table_column names_shown[] = {
         {{"SOURCE", false, 0}, "name", NULL},
         {{"STAGE", false, 0}, "stage", NULL},
@@ -669,6 +676,8 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
             "late\n");
     put_rows(out, json_field(answer, "shuffle.peers"), peers_shown, COUNT_OF(peers_shown), style);
     put_rows(out, json_field(answer, "stages"), stages_shown, COUNT_OF(stages_shown), style);
+    put_rows(out, json_field(answer, "shared_memory"), shared_memory_shown,
+            COUNT_OF(shared_memory_shown), style);
     put_partitions(out, json_field(answer, "stages"));
     put_obstacles(out, json_field(answer, "stages"));
     put_programs(out, json_field(answer, "programs"));

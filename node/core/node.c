@@ -259,7 +259,7 @@ int node_init(
     node_values_init(n);
     node_incidents_init(n, node_timeline_note_crash);
     code = node_commit_init(n, err);
-    local_init(&n->local, &n->blocks, options->pool.max_frame_bytes);
+    local_init(&n->local, &n->blocks, &n->streams.headroom, options->pool.max_frame_bytes);
     n->local.admit_record = admit_record;
     n->local.owner = n;
     publish_self(n);

@@ -8,16 +8,15 @@ static bool has_room_for_extension(const struct areas *all, size_t bytes)
     size_t share_bytes = all->budget->max_bytes / 8;
 
     return all->extension_bytes + bytes <= share_bytes &&
-           budget_can_spare(all->budget, bytes + all->spare_bytes + share_bytes);
+           budget_can_spare(all->budget, bytes + all->headroom->bytes + share_bytes);
 }
 
 bool area_map(
         struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t extension_bytes)
 {
     assert(a->state == AREA_WANTED);
-    if (all->provider.map == NULL || all->mapped_bytes + bytes > all->budget->max_bytes / 4 ||
-            !budget_can_spare(all->budget, bytes + all->spare_bytes) ||
-            !budget_take(all->budget, bytes)) {
+    if (all->provider.map == NULL || all->mapped_bytes + bytes > all->budget->max_bytes / 3 ||
+            !headroom_admit(all->headroom, bytes, SIZE_MAX) || !budget_take(all->budget, bytes)) {
         return false;
     }
     if (!has_room_for_extension(all, extension_bytes) ||
@@ -32,6 +31,7 @@ bool area_map(
     all->mapped_bytes += bytes;
     all->extension_bytes += extension_bytes;
     a->bytes = bytes + extension_bytes;
+    all->headroom->displacing_bytes += a->bytes;
     a->extension_bytes = extension_bytes;
     a->state = AREA_OFFERED;
     return true;
@@ -46,6 +46,7 @@ void area_unmap(struct areas *all, struct area *a)
         all->provider.unmap(a->memory, a->bytes);
         all->mapped_bytes -= a->bytes - a->extension_bytes;
         all->extension_bytes -= a->extension_bytes;
+        all->headroom->displacing_bytes -= a->bytes;
         budget_release(all->budget, a->bytes);
     }
     *a = (struct area){.state = AREA_WANTED, .held_input = a->held_input};

@@ -4,7 +4,8 @@
  *                 └──► DECLINED
  *
  * An area is charged to the node's budget from its offer until the program returns it. All areas
- * together get at most a quarter of the budget, and leave room for a frame of the largest size.
+ * together get at most a third of the budget. They may borrow from its headroom (base/headroom.h),
+ * and are recalled if that is claimed.
  *
  * A source's area may get an *extension*, for the frames that stay in it until the receiver has
  * acknowledged them. Extensions are charged too. They get at most another eighth of the budget, and
@@ -13,6 +14,7 @@
 
 #include "base/frames/block.h"
 #include "base/frames/extents.h"
+#include "base/headroom.h"
 #include "shuffle/wire/area_frames.h"
 
 /* The provider of the memory. Without one, all of its fields are NULL, and no area is offered. */
@@ -29,7 +31,7 @@ struct area_provider {
 struct areas {
     struct area_provider provider;
     struct budget *budget;
-    size_t spare_bytes; /* The part of the budget that must stay free. */
+    struct headroom *headroom;
     size_t mapped_bytes; /* This excludes the extensions. */
     size_t extension_bytes;
 };
@@ -52,6 +54,7 @@ struct area {
     size_t bytes;
     size_t extension_bytes; /* This is a part of `bytes`. */
     bool may_keep; /* The program has sent SHUFFLE_AREA_MAY_KEEP. */
+    bool lacks_room; /* The connection is busy, but the latest offer has found no memory. */
     uint64_t used_ms; /* When the connection last carried a large frame. */
     size_t missed_bytes; /* The recent traffic for which the area was absent or too small. */
 

@@ -10,7 +10,7 @@
 enum {
     BASE_BYTES = 1 << 20, /* The space for one sender, in addition to two of its frames. */
     SINK_SENDERS = 4, /* The number of busy senders for which a sink's area has room. */
-    BUSY_FILLS = 4, /* A connection is busy after this many times the space for one sender. */
+    BUSY_BYTES = 4 << 20, /* A connection is busy after this much, and at least two frames. */
     IDLE_MS = 2000,
     EXTENSION_BYTES = 2 << 20, /* This holds a default window of unacknowledged frames. */
 };
@@ -35,7 +35,8 @@ static void offer(struct local *l, uint32_t client, size_t bytes)
     if (a->may_keep) {
         extension_bytes = MIN(EXTENSION_BYTES, SHUFFLE_AREA_MAX_BYTES - bytes);
     }
-    if (area_map(&l->areas, a, client, bytes, extension_bytes)) {
+    a->lacks_room = !area_map(&l->areas, a, client, bytes, extension_bytes);
+    if (!a->lacks_room) {
         local_push_encoded(l, client, SHUFFLE_TAG_AREA,
                 &(struct shuffle_wire_area){SHUFFLE_AREA_OFFER, (uint32_t)a->bytes});
     }
@@ -58,7 +59,7 @@ static void note_frame(struct local *l, uint64_t now_ms, uint32_t client, size_t
         return;
     }
     a->missed_bytes += frame_bytes;
-    if (a->missed_bytes < BUSY_FILLS * need) {
+    if (a->missed_bytes < MAX(BUSY_BYTES, need)) {
         return;
     }
     a->missed_bytes = 0;
@@ -69,8 +70,25 @@ static void note_frame(struct local *l, uint64_t now_ms, uint32_t client, size_t
     }
 }
 
+/* Recalls as many areas as the headroom lacks. Those that are already recalled do not count,
+ * because their programs may be stalled. */
+static void repay_headroom(struct local *l)
+{
+    size_t debt = headroom_review_debt(l->areas.headroom);
+
+    for (uint32_t i = 0; i < l->clients_count && debt > 0; i++) {
+        const struct area *a = l->clients[i].area;
+
+        if (a != NULL && a->state == AREA_ACTIVE && !area_is_waiting(a)) {
+            debt -= MIN(debt, a->bytes);
+            recall(l, i);
+        }
+    }
+}
+
 void area_transfer_tick(struct local *l, uint64_t now_ms)
 {
+    repay_headroom(l);
     for (uint32_t i = 0; i < l->clients_count; i++) {
         struct area *a = l->clients[i].area;
 
@@ -78,6 +96,7 @@ void area_transfer_tick(struct local *l, uint64_t now_ms)
             continue;
         }
         a->missed_bytes = 0;
+        a->lacks_room = false;
         if (a->state == AREA_ACTIVE) {
             recall(l, i);
         }

@@ -15,7 +15,8 @@ enum {
     FIRST_STASH_BYTES = 4 * 1024,
 };
 
-void local_init(struct local *l, struct block_pool *blocks, size_t max_frame_bytes)
+void local_init(struct local *l, struct block_pool *blocks, struct headroom *headroom,
+        size_t max_frame_bytes)
 {
     bool reserved = budget_take(blocks->budget, LOCAL_RESERVE_BYTES);
 
@@ -24,7 +25,7 @@ void local_init(struct local *l, struct block_pool *blocks, size_t max_frame_byt
             .reserve = {.max_bytes = LOCAL_RESERVE_BYTES},
             .input = {.max_bytes = LOCAL_INPUT_BYTES},
             .answers = {.max_bytes = LOCAL_ANSWERS_BYTES},
-            .areas = {.budget = blocks->budget, .spare_bytes = max_frame_bytes},
+            .areas = {.budget = blocks->budget, .headroom = headroom},
             .max_frame_bytes = max_frame_bytes};
     for (size_t i = 0; i < LOCAL_LISTS; i++) {
         l->lists[i] = (struct local_list){LOCAL_NO_CLIENT, LOCAL_NO_CLIENT};

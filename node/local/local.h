@@ -228,7 +228,8 @@ struct local {
 
 /* Takes LOCAL_RESERVE_BYTES from the budget of `blocks`, and asserts that the budget has that
  * much. `blocks` must outlive `l`. */
-void local_init(struct local *l, struct block_pool *blocks, size_t max_frame_bytes);
+void local_init(struct local *l, struct block_pool *blocks, struct headroom *headroom,
+        size_t max_frame_bytes);
 void local_close(struct local *l);
 
 /* Returns the number of a new client, or ERR_FULL. May disconnect an idle client, and may

@@ -152,8 +152,7 @@ struct shuffle_streams {
     /* For windows of SHUFFLE_QUIET_WINDOW_BYTES, and for one additional frame per sink. */
     struct budget minimum_budget;
     uint64_t last_need_ticket;
-    struct headroom headroom; /* The part of the shared budget that growing windows leave free. */
-    size_t excess_window_bytes; /* The memory that windows hold beyond the default size. */
+    struct headroom headroom; /* The part of the budget that optional memory leaves free. */
     uint32_t record_max; /* the largest record that local sinks accept, including its header */
     size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
 

@@ -29,8 +29,8 @@ static size_t excess_bytes(size_t reserved)
 
 static void note_reserved(struct shuffle_streams *st, struct shuffle_instream *in, size_t bytes)
 {
-    st->excess_window_bytes -= excess_bytes(in->reserved_bytes);
-    st->excess_window_bytes += excess_bytes(bytes);
+    st->headroom.displacing_bytes -= excess_bytes(in->reserved_bytes);
+    st->headroom.displacing_bytes += excess_bytes(bytes);
     in->reserved_bytes = bytes;
 }
 
@@ -292,13 +292,13 @@ static size_t update_limit(
 }
 
 /* Grows the window to `window` bytes if memory is plentiful. Returns true if it has grown. To reach
- * the default size, a window may borrow as much headroom as the larger windows hold beyond it. */
+ * the default size, a window may borrow as much headroom as larger windows and areas hold. */
 static bool grow_to(struct shuffle_streams *st, struct shuffle_instream *in, size_t window)
 {
     struct budget *budget = st->options.budget;
     size_t left = budget->max_bytes - budget->used_bytes;
     size_t more = reservation_bytes(window) - in->reserved_bytes;
-    size_t loan_max = window <= SHUFFLE_DEFAULT_WINDOW_BYTES ? st->excess_window_bytes : 0;
+    size_t loan_max = window <= SHUFFLE_DEFAULT_WINDOW_BYTES ? st->headroom.displacing_bytes : 0;
 
     if (window <= in->window_bytes || 4 * more > left) {
         return false;

@@ -8,7 +8,7 @@
  * memory is plentiful. A source that sends little returns its unused credit, and the window
  * shrinks. If that source later runs out of credit, it sends NEED to restore the initial size.
  *
- * Growth leaves the headroom free (base/headroom.h). If windows above the default size have taken
+ * Growth leaves the headroom free (base/headroom.h). If larger windows or shared memory have taken
  * the rest of the budget, they keep it, and the other windows borrow from the headroom to reach the
  * default size. A running stream loses memory only once, if LaminarDB connects during such a loan.
  *

@@ -48,7 +48,7 @@ TARGETS = {
     "C peers, AEGIS, 64 KiB": AtLeast(2.4, 1.4),
     "C peers, AEGIS, 1 MiB": AtLeast(2.4, 1.4),
     "C peers, eight, 64 KiB": AtLeast(1, 0.6),
-    "C peers, eight, 1 MiB": AtLeast(1, 0.48),
+    "C peers, eight, 1 MiB": AtLeast(1.05, 0.63),
     "Python peers, unencrypted, 64 B": AtLeast(1.5, 0.9),
     "Python peers, unencrypted, 4 KiB": AtLeast(1.25, 0.75),
     "Python peers, unencrypted, 64 KiB": AtLeast(0.95, 0.57),

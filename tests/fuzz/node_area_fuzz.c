@@ -16,6 +16,7 @@ enum {
 struct fuzz {
     struct budget budget;
     struct block_pool blocks;
+    struct headroom headroom;
     struct local local;
     uint64_t now_ms;
     size_t credit; /* So many further frames are admitted. */
@@ -246,7 +247,7 @@ static void settle(struct fuzz *f, uint32_t client)
     while (local_output(&f->local, client, &piece, 1) > 0) {
         local_written(&f->local, client, piece.size);
     }
-    assert(f->local.areas.mapped_bytes <= BUDGET_BYTES / 4);
+    assert(f->local.areas.mapped_bytes <= BUDGET_BYTES / 3);
     assert(f->local.areas.extension_bytes <= BUDGET_BYTES / 8);
 }
 
@@ -256,7 +257,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct fuzz f = {.budget.max_bytes = BUDGET_BYTES};
 
     block_pool_init(&f.blocks, &f.budget, 8 << 20);
-    local_init(&f.local, &f.blocks, 1 << 20);
+    f.headroom = (struct headroom){.budget = &f.budget, .bytes = 1 << 20};
+    local_init(&f.local, &f.blocks, &f.headroom, 1 << 20);
     f.local.owner = &f;
     f.local.admit_record = admit;
     f.local.areas.provider = (struct area_provider){&f, map, scribble, unmap};
@@ -273,5 +275,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     block_list_free(&f.aliased[1]);
     block_pool_close(&f.blocks);
     assert(f.budget.used_bytes == 0 && f.local.areas.mapped_bytes == 0);
+    assert(f.headroom.displacing_bytes == 0);
     return 0;
 }

@@ -26,6 +26,7 @@ struct expected {
 struct fuzz {
     struct budget budget;
     struct block_pool blocks;
+    struct headroom headroom;
     struct local local;
     uint64_t now_ms;
     bool is_there[LOCAL_CLIENTS_MAX];
@@ -268,7 +269,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     assert(f != NULL);
     f->budget.max_bytes = BUDGET_BYTES;
     block_pool_init(&f->blocks, &f->budget, 1 << 20);
-    local_init(&f->local, &f->blocks, MAX_FRAME);
+    f->headroom = (struct headroom){.budget = &f->budget, .bytes = MAX_FRAME};
+    local_init(&f->local, &f->blocks, &f->headroom, MAX_FRAME);
     accept_one(f);
     while (fuzz_continues(&r)) {
         uint32_t client = (uint32_t)fuzz_below(&r, CLIENTS + 3);

@@ -296,15 +296,46 @@ static void add_commits(struct json_object *object, const struct node *n)
     }
 }
 
+/* Describes the shared memory of the peer of this stage, which has an area for each busy connection
+ * that could get one. */
+static void add_shared_memory(struct json_object *row, const struct local *l, const char *stage)
+{
+    uint64_t bytes = 0;
+    uint64_t areas = 0;
+    uint64_t missing = 0;
+
+    for (uint32_t i = 0; i < l->clients_count; i++) {
+        const struct area *a = l->clients[i].area;
+
+        if (a != NULL && strcmp(l->clients[i].program.stage, stage) == 0) {
+            bytes += a->bytes;
+            areas += a->bytes > 0;
+            missing += a->lacks_room || a->state == AREA_DECLINED;
+        }
+    }
+    json_add_text(row, "stage", stage);
+    json_add_number(row, "bytes", bytes);
+    json_add_number(row, "areas", areas);
+    json_add_number(row, "missing_areas", missing);
+}
+
 static void add_resources(struct json_object *object, const struct node *n)
 {
     struct json_object *memory = json_add_object(object, "memory");
     struct json_object *loop = json_add_object(object, "loop");
+    struct json_object *shared = json_add_array(object, "shared_memory");
 
     add_counter(memory, n, COUNTER_RECORD_MEMORY);
     add_counter(memory, n, COUNTER_MEMORY_BUDGET);
     add_counter(memory, n, COUNTER_REMOTE_KV_MEMORY);
     add_counter(memory, n, COUNTER_REMOTE_KV_MEMORY_LIMIT);
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        const struct local_client *c = &n->local.clients[i];
+
+        if (c->role == LOCAL_SINK && c->is_peer) {
+            add_shared_memory(json_append_object(shared), &n->local, c->program.stage);
+        }
+    }
     add_counter(loop, n, COUNTER_LOOP_LONGEST_TURN);
     add_counter(loop, n, COUNTER_GOSSIP_ROUND_DELAY);
 }

@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import re
 import socket
 import subprocess
 import threading
@@ -151,8 +152,16 @@ class Areas(Busy):
         pids = os.getpid(), echo.pid, one.process.pid, two.process.pid
         for _ in range(2):
             self.share(peers, *pids)
+            (shown,) = one.info()["shared_memory"]
+            self.assertTrue(shown["areas"] and shown["bytes"] and not shown["missing_areas"], shown)
             self.exchange(peers, (10, 3 << 20), 8)
             wait_until("all are returned", lambda: not (peers.drain() or any(map(areas, pids))))
+
+    def test_info_shows_busy_connections_that_get_no_area(self):
+        one, two = self.start_nodes(2, **FAST, **{"shuffle.shared_memory": "no"})
+        peers, _ = self.open(one), self.start_echo(two)
+        wait_until("both directions lack an area", lambda: self.exchange(peers) or re.search(
+            rf"(?m)^{self.stage()} +0 B +0 +2$", one.run("info", text=True).stdout))
 
     def test_forked_child_keeps_its_message_and_a_kill_frees_the_areas(self):
         one, two = self.start_nodes(2, **FAST)

@@ -30,7 +30,7 @@ static inline struct pair *pair_open(struct world_options options, size_t record
 {
     struct pair *p = xcalloc(1, sizeof(*p));
 
-    options.nodes = 2;
+    options.nodes = MAX(options.nodes, 2);
     p->w = agreed(&options);
     p->sender = library_open(p->w, SENDER, 0);
     p->receiver = library_open(p->w, RECEIVER, 0);

@@ -13,6 +13,7 @@ enum {
 struct fixture {
     struct budget budget;
     struct block_pool blocks;
+    struct headroom headroom;
     struct local local;
 };
 
@@ -23,7 +24,8 @@ static int open_local(void **context)
     assert_non_null(f);
     f->budget.max_bytes = BUDGET_BYTES;
     block_pool_init(&f->blocks, &f->budget, MIB);
-    local_init(&f->local, &f->blocks, MAX_FRAME_BYTES);
+    f->headroom = (struct headroom){.budget = &f->budget, .bytes = MAX_FRAME_BYTES};
+    local_init(&f->local, &f->blocks, &f->headroom, MAX_FRAME_BYTES);
     *context = f;
     return 0;
 }
