@@ -16,6 +16,7 @@ import os
 import pathlib
 import secrets
 import signal
+import statistics
 import subprocess
 import sys
 import time
@@ -142,6 +143,7 @@ class Mesh:
             command = [sys.executable, SOURCES / "mesh.py", name,
                        "words" if load is WORD_COUNT else "records"]
         env = {**self.env, **tuning, "STAGE": secrets.token_hex(8)}
+        nodes_began = self.node_seconds()
         with contextlib.ExitStack() as stack:
             programs = [
                 start(stack, [*command, node.number, *load[2:],
@@ -152,6 +154,9 @@ class Mesh:
             elapsed, used, *counts = zip(*(map(float, p.stdout.read().split()) for p in programs))
         if load.language == "C":
             self.check_counts(system, load, *counts)
+        if load.language == "C" and load.records > 0 and system == "Weft":
+            gigabytes = sum(counts[0]) * load.record_bytes / 1e9  # These include the warm-up.
+            self.node_costs.append((self.node_seconds() - nodes_began) / gigabytes)
         if load.records == 0:
             return max(elapsed) / load.rounds * 1e6, sum(used) / load.rounds * 1e6
         if load is WORD_COUNT:
@@ -159,6 +164,11 @@ class Mesh:
             return words / max(elapsed) / 1e3, sum(used) / words * 1e6
         total = self.size * (self.size - 1) * load.record_bytes * load.records * load.rounds
         return total / max(elapsed) / 1e6, sum(used) / total * 1e9
+
+    def node_seconds(self):
+        """Returns the processor time of the threads that run the nodes' event loops."""
+        return sum(int(pathlib.Path(f"/proc/{node.process.pid}/schedstat").read_text().split()[0])
+                   for node in self.nodes) / 1e9
 
     def check_counts(self, system, load, received, on_thread):
         """Checks how many records each program has received, and on which thread."""
@@ -178,6 +188,7 @@ class Mesh:
                 systems.append("receiving thread")
         elif self.group == "unencrypted":
             systems.append("pure engine")
+        self.node_costs = []  # The seconds in which a node sends a gigabyte and receives another.
         results = [[self.measure(system, load) for system in systems] for _ in range(turns)]
         (rates, costs), *baselines = (tuple(zip(*column)) for column in zip(*results))
         name = f"{load.language} peers, {self.group}, {load.name}"
@@ -190,6 +201,9 @@ class Mesh:
                                [rate for rate, _ in column])
         rows.compare(name, units[0], "ZeroMQ", rates, baselines[0][0])
         rows.compare(f"{name}, processor", units[1], "ZeroMQ", costs, baselines[0][1])
+        if self.node_costs:
+            limit = 8 / statistics.median(self.node_costs)
+            rows.tell(f"{name}, limit of one node", limit, "Gbit/s")
         for system, (others, _) in zip(systems[2:], baselines[1:]):
             if system == "receiving thread":
                 rows.compare(f"{name}, {system}", units[0], "one thread", others, rates)
