@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdbool.h>
 
 enum {
     ROUNDS = 8,
@@ -118,7 +119,49 @@ OPTIONS_TEST(errno_has_the_kind_of_each_error)
     assert_error(weft_peers_id(peer[2], &id), ESHUTDOWN);
 
     weft_peers_close(peer[2]);
-    options = 8;
+    options = 64;
     peer[2] = open_on(2);
     assert_error(weft_peers_id(peer[2], &id), EINVAL);
+}
+
+static void *fail_with_own_reason(void *argument)
+{
+    bool has_failed = weft_peers_send_to(argument, 2, NULL, 1) == WEFT_ERROR;
+
+    return has_failed && strstr(weft_peers_thread_error(), "is NULL") != NULL ? argument : NULL;
+}
+
+OPTIONS_TEST(each_thread_keeps_the_reason_for_its_own_error)
+{
+    pthread_t thread;
+    void *result;
+
+    assert_error(weft_peers_send_to(peer[1], 0, "x", 1), EINVAL);
+    assert_int_equal(pthread_create(&thread, NULL, fail_with_own_reason, peer[1]), 0);
+    assert_int_equal(pthread_join(thread, &result), 0);
+    assert_non_null(result);
+    assert_contains(weft_peers_error(peer[1]), "is NULL");
+    assert_contains(weft_peers_thread_error(), "begin at 1");
+
+    assert_error(weft_peers_flush(NULL), ENOMEM);
+    assert_contains(weft_peers_thread_error(), "memory");
+}
+
+static int open_fair_peers(void **state)
+{
+    options = WEFT_PEERS_FAIR;
+    return open_peers(state);
+}
+
+TEST_WITH(fair_handle_gets_no_reset_from_a_peer_that_has_finished, open_fair_peers, close_peers)
+{
+    struct weft_message message;
+
+    say(1, 2, "farewell");
+    expect_text(2, 1, "farewell");
+    assert_ok(2, weft_peers_flush(peer[2]));
+    weft_peers_close(peer[2]);
+    peer[2] = NULL;
+    weft_peers_set_timeout(peer[1], 500);
+    assert_int_equal(weft_peers_recv(peer[1], &message), WEFT_AGAIN);
 }
