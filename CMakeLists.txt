@@ -244,6 +244,8 @@ if(NOT WEFT_SHARED)
         LINKER:--version-script=${PROJECT_SOURCE_DIR}/clients/c/libweft.map)
     file(RELATIVE_PATH up /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)
     configure_file(clients/c/weft.pc.in weft.pc @ONLY)
+    # pkg-config prefers this file if PKG_CONFIG_PATH contains the build directory.
+    configure_file(clients/c/weft-uninstalled.pc.in weft-uninstalled.pc @ONLY)
     install(TARGETS libweft LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}
         COMPONENT libweft0 NAMELINK_COMPONENT libweft-dev)
     install(FILES clients/c/weft.h clients/c/weft_extra.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}
