@@ -1,4 +1,17 @@
 //! The interface for threads, whose calls block.
+//!
+//! ```
+//! use weft::{blocking::Node, Message, Options};
+//!
+//! # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/cluster.rs"));
+//! # fn main() -> std::io::Result<()> {
+//! # let _cluster = Cluster::start_as_default();
+//! let (tx, mut rx) = Node::new().open("greetings", Options::new())?;
+//! tx.send_to(tx.id(), b"hello")?;
+//! assert_eq!(rx.recv()?, Some((tx.id(), Message::Record(b"hello"))));
+//! tx.flush()?;
+//! # Ok(()) }
+//! ```
 
 use std::ffi::CString;
 use std::io;

@@ -1,4 +1,33 @@
 //! Peers and the KV store of a Weft cluster.
+//!
+//! A program runs beside a Weft node, as in `weft dev -- cargo run`. Programs that open the same
+//! *stage* are *peers*, one on each node, and send records and barriers to each other by the ids of
+//! their nodes. Messages from one peer to another arrive in order and at most once, and every gap
+//! is reported. Weft does not resend what a crash has lost.
+//!
+//! Begin with the module [`blocking`] for threads, or for tasks with `weft::tokio`, which needs the
+//! feature `tokio`.
+//!
+//! # Two rules
+//!
+//! - **Keep receiving.** A sender can be only a few MiB ahead of its receiver. Either receive in a
+//!   thread or task of its own, or work in rounds of up to 64 MiB: send your records and a barrier,
+//!   and then receive until you have all barriers.
+//! - **Flush before you drop a peer.** Otherwise its receivers get [`Message::Lost`].
+//!
+//! # Errors
+//!
+//! Each [`std::io::Error`] contains Weft's explanation. Only `NotConnected` is final for a peer.
+//!
+//! | Kind | Cause |
+//! |---|---|
+//! | `NotFound` | The other peer is absent, has left, or cannot be reached. |
+//! | `ConnectionReset` | A flush has found that messages may have been lost. |
+//! | `NotConnected` | The local node is not running, is stopping, or has refused the peer. |
+//! | `TimedOut` | The timeout has passed, or Weft has broken a deadlock. Receive, and try again. |
+//! | `InvalidInput` | An argument is invalid, or the call is not possible in this state. |
+//! | `OutOfMemory` | The process or the local node lacks memory or another resource. |
+//! | `Other` | A request to the node has failed, or the peer's runtime has shut down. |
 
 #![warn(missing_docs, missing_debug_implementations, clippy::undocumented_unsafe_blocks)]
 #![deny(unsafe_op_in_unsafe_fn)]
@@ -7,11 +36,15 @@ use std::ffi::{c_int, c_uint};
 use std::time::Duration;
 
 pub mod blocking;
+#[cfg(feature = "tokio")]
+pub mod tokio;
 
 mod peers;
 mod request;
 #[cfg_attr(not(feature = "tokio"), allow(dead_code))]
 mod sys;
+#[cfg(feature = "tokio")]
+mod task;
 
 /// What a peer receives. It borrows from the receiver, so copy what you need before the next call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,7 +133,7 @@ impl Options {
     /// Makes each call of the senders and of the receiver fail with
     /// [`TimedOut`](std::io::ErrorKind::TimedOut) after this time. The call can then be repeated.
     pub fn timeout(self, timeout: Duration) -> Options {
-        let rounded_up_ms = (timeout.as_nanos() + 999_999) / 1_000_000;
+        let rounded_up_ms = timeout.as_nanos().div_ceil(1_000_000);
         let timeout_ms = c_int::try_from(rounded_up_ms).unwrap_or(c_int::MAX);
         Options { timeout_ms, ..self }
     }

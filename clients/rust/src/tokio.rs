@@ -1,0 +1,233 @@
+//! The interface for tokio, which needs the feature `tokio`.
+//!
+//! This peer counts the records that all peers send before their barriers:
+//!
+//! ```
+//! use weft::{tokio::Node, Barrier, Message, Options};
+//!
+//! # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/cluster.rs"));
+//! #[tokio::main]
+//! async fn main() -> std::io::Result<()> {
+//! #   let _cluster = Cluster::start_as_default();
+//!     let (mut tx, mut rx) = Node::new().open("words", Options::new().align(true)).await?;
+//!     let nodes = tx.list(1).await?; // Pass the number of peers that the job has.
+//!     let mut awaited = nodes.len();
+//!
+//!     let mut producer = tx.clone();
+//!     let producer = tokio::spawn(async move {
+//!         for word in [b"warp", b"weft"] {
+//!             producer.send_to(weft::owner(&nodes, word).unwrap(), word).await?;
+//!         }
+//!         producer.fan_out_barrier(&mut nodes.clone(), Barrier::new(1)).await
+//!     });
+//!
+//!     let mut count = 0;
+//!     while awaited > 0 {
+//!         match rx.recv().await? {
+//!             Some((_, Message::Record(_))) => count += 1,
+//!             Some((_, Message::Barrier(_))) => awaited -= 1,
+//!             other => panic!("a peer has failed: {other:?}"),
+//!         }
+//!     }
+//!     println!("the snapshot is {count}");
+//! #   assert_eq!(count, 2);
+//!     tx.resume_all();
+//!
+//!     producer.await??;
+//!     tx.flush().await
+//! }
+//! ```
+//!
+//! # Cancel safety
+//!
+//! Every call of a sender or receiver can be used in `select!` and `timeout`. If its future is
+//! dropped, it has received and sent nothing, except as [`Sender::fan_out_barrier`] describes.
+//!
+//! Sends wait for a peer in a fair line. **A future that has been woken, but is kept without being
+//! polled, therefore blocks later sends to that peer**, and likewise later lists or flushes. Poll
+//! it or drop it. The call of a leaked future ends with its sender's next call.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use crate::peers::{finished, Handle, Inbox};
+use crate::task::{Shared, Task};
+use crate::{blocking, Barrier, Entry, Message, Options};
+
+/// The node beside which this program runs. It opens peers, and gives access to the KV store.
+///
+/// Requests run on tokio's blocking pool, so a request may take effect although its future has been
+/// dropped. The methods of [`blocking::Node`] have the details.
+#[derive(Clone, Debug, Default)]
+pub struct Node(blocking::Node);
+
+impl Node {
+    /// Finds the node's socket as the `weft` command does, such as from `$WEFT_NODE_SOCKET`.
+    pub fn new() -> Node {
+        Node::default()
+    }
+
+    /// Uses the node whose socket has this path.
+    pub fn at(socket: impl Into<PathBuf>) -> Node {
+        Node(blocking::Node::at(socket))
+    }
+
+    /// Makes this program the node's peer in `stage`, like [`blocking::Node::open`].
+    ///
+    /// The current runtime serves the peer. After it has shut down, calls fail instead of waiting.
+    ///
+    /// # Panics
+    ///
+    /// This panics outside of a tokio runtime that has I/O enabled.
+    pub async fn open(&self, stage: &str, options: Options) -> io::Result<(Sender, Receiver)> {
+        let (handle, inbox) = Handle::open(self.0.path()?.as_deref(), stage, options)?;
+        let mut task = Task::new(Shared::start(handle, options.timeout_ms)?);
+        let id = task.run(|caller| caller.id()).await?;
+        let receiver = Receiver { task: Task::new(task.shared().clone()), inbox };
+        Ok((Sender { task, id }, receiver))
+    }
+
+    /// Returns the value of a KV entry of the node `owner`, where 0 stands for the local node.
+    pub async fn get(&self, owner: u64, key: &str) -> io::Result<Option<String>> {
+        let key = key.to_owned();
+        self.request(move |node| node.get(owner, &key)).await
+    }
+
+    /// Returns the KV entries of all live nodes whose keys begin with `prefix`.
+    pub async fn list(&self, prefix: &str) -> io::Result<Vec<Entry>> {
+        let prefix = prefix.to_owned();
+        self.request(move |node| node.list(&prefix)).await
+    }
+
+    /// Sets a KV entry of the local node, which every node can then read.
+    pub async fn set(&self, key: &str, value: &str) -> io::Result<()> {
+        let (key, value) = (key.to_owned(), value.to_owned());
+        self.request(move |node| node.set(&key, &value)).await
+    }
+
+    /// Deletes a KV entry of the local node.
+    pub async fn delete(&self, key: &str) -> io::Result<()> {
+        let key = key.to_owned();
+        self.request(move |node| node.delete(&key)).await
+    }
+
+    /// Makes the local node try this address of `node` first, until the local node stops.
+    pub async fn register_peer(&self, node: u64, address: SocketAddr) -> io::Result<()> {
+        self.request(move |local| local.register_peer(node, address)).await
+    }
+
+    async fn request<T: Send + 'static>(
+        &self,
+        request: impl FnOnce(blocking::Node) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let node = self.0.clone();
+        tokio::task::spawn_blocking(|| request(node)).await?
+    }
+}
+
+/// The half of a peer that does everything but receive. Give each task its own clone.
+///
+/// The messages of one clone keep their order. A record may overtake the records of other clones
+/// that are still waiting to be sent, but never a barrier.
+#[derive(Debug)]
+pub struct Sender {
+    task: Task,
+    id: u64,
+}
+
+impl Clone for Sender {
+    fn clone(&self) -> Sender {
+        Sender { task: Task::new(self.task.shared().clone()), id: self.id }
+    }
+}
+
+impl Sender {
+    /// Returns the id of the local node, which is this peer's address.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Waits until the stage has at least `wait` peers, including this one, and returns the ids of
+    /// all its peers in ascending order.
+    pub async fn list(&mut self, wait: usize) -> io::Result<Vec<u64>> {
+        self.task.run(|caller| caller.list(wait)).await
+    }
+
+    /// Sends a copy of a record of up to 16 MiB to a peer, like [`blocking::Sender::send_to`].
+    #[inline]
+    pub async fn send_to(&mut self, node: u64, record: &[u8]) -> io::Result<()> {
+        self.task.run(|caller| caller.send_to(node, record)).await
+    }
+
+    /// Sends a barrier to each node in `unsent`, after the records that were sent to that node.
+    ///
+    /// **Each node is removed from `unsent` when its barrier has been sent**, so pass a copy of
+    /// your list. If the call fails or is dropped, `unsent` contains the nodes that still lack the
+    /// barrier, and you can pass it again.
+    pub async fn fan_out_barrier(
+        &mut self,
+        unsent: &mut Vec<u64>,
+        barrier: Barrier,
+    ) -> io::Result<()> {
+        let nodes = unsent.clone();
+        self.task.run(|caller| caller.fan_out_barrier(&nodes, barrier, unsent)).await
+    }
+
+    /// Transmits the buffered records now, instead of up to 2 ms later.
+    pub fn push(&self) {
+        self.task.shared().handle.caller().push();
+    }
+
+    /// Waits until the earlier messages of all clones have reached their peers, even while other
+    /// clones keep sending. The next send opens a new stream, so do not flush after every record.
+    ///
+    /// This fails with [`ConnectionReset`](io::ErrorKind::ConnectionReset) if a message of any
+    /// clone may have been lost since this clone's previous flush. Each clone is told once, but a
+    /// new clone is not told of losses that some flush has already reported.
+    pub async fn flush(&mut self) -> io::Result<()> {
+        self.task.run(|caller| caller.flush()).await
+    }
+
+    /// Ends the pause of one sender that [alignment](Options::align) has paused.
+    pub fn resume(&self, node: u64) {
+        self.task.shared().handle.caller().resume(node);
+    }
+
+    /// Ends the pauses of all senders.
+    pub fn resume_all(&self) {
+        self.resume(0);
+    }
+
+    /// Removes this peer from the list, and asks its senders to finish. It can still send to
+    /// others. Then receive until the result is `None`, and flush, so that no message is lost.
+    pub async fn leave(&mut self) -> io::Result<()> {
+        self.task.run(|caller| caller.leave()).await
+    }
+}
+
+/// The half of a peer that receives.
+#[derive(Debug)]
+pub struct Receiver {
+    task: Task,
+    inbox: Inbox,
+}
+
+impl Receiver {
+    /// Waits for the next message, and returns it with the id of the node that it concerns.
+    ///
+    /// The result is `None` only after [`Sender::leave`], when the last message has been read.
+    #[inline]
+    pub async fn recv(&mut self) -> io::Result<Option<(u64, Message<'_>)>> {
+        self.task.run(|caller| self.inbox.recv(caller)).await?;
+        Ok(self.inbox.unread().next())
+    }
+
+    /// Returns the messages that have arrived, like [`blocking::Receiver::drain_available`].
+    pub fn drain_available(
+        &mut self,
+    ) -> io::Result<impl ExactSizeIterator<Item = (u64, Message<'_>)>> {
+        finished(self.task.begin(|caller| self.inbox.drain(caller)))?;
+        Ok(self.inbox.unread())
+    }
+}
