@@ -22,6 +22,7 @@ packages_of() {
     check | sim) echo "${unit_packages[@]}" ;;
     test) echo "${test_packages[@]}" ;;
     lint) echo "${unit_packages[@]}" "${lint_packages[@]}" ;;
+    rust) echo "${compile_packages[@]}" python3 ca-certificates ;;
     reference) echo python3 python3-pip ;;
     package) echo "${compile_packages[@]}" build-essential ca-certificates file \
         python3 python3-dev python3-venv qemu-user ;;
@@ -302,6 +303,15 @@ need_cargo() {
     cargo_is_new || need cargo-web
     cargo_is_new || fail "the programs in Rust need cargo 1.86 or newer" \
         "(rustup, or Debian's package cargo-web)"
+}
+
+need_cargo_tools() {
+    cargo clippy --version >/dev/null 2>&1 && cargo fmt --version >/dev/null 2>&1 && return
+    if [[ -x $(dirname "$(command -v cargo)")/rustup ]]; then
+        quietly rustup component add clippy rustfmt
+    else
+        need rust-web-clippy rustfmt-web
+    fi
 }
 
 cargo_is_new() {
