@@ -16,7 +16,6 @@ An HTML comment on the line above a block, which readers do not see, changes how
     <!-- not run: REASON -->        the block is skipped
     <!-- output not shown -->       its output is not compared
     <!-- in another terminal -->    it runs in the background, and `wait` does not wait for it
-    <!-- in the release checks -->  only reading_order_test.py runs it, since it needs a large tool
     <!-- file: NAME -->             the block, in any language, is saved under this name
 """
 
@@ -42,7 +41,7 @@ SKIPPED = 77
 # A page whose commands contain one of these words has that need (tests/e2e/support/machine.py).
 NEEDS = {"curl": "curl", "duckdb": "duckdb", "sqlite3": "sqlite3", "DATABASE_URL": "postgresql",
          "gunicorn": "flask", "django": "orms", "sqlalchemy": "orms", ".mjs": "nodejs",
-         "pv --": "pv", "import pyarrow": "readers", "rustc": "rust"}
+         "pv --": "pv", "import pyarrow": "readers"}
 BLOCK = re.compile(r"^(?:<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<code>.*?)^```\n"
                    r"(?:\n```text\n(?P<output>.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 
@@ -68,7 +67,7 @@ class Step:
     expected: str | None  # None if the output is not compared
 
 
-def read_steps(path: pathlib.Path, is_release_check: bool = False) -> list[Step]:
+def read_steps(path: pathlib.Path) -> list[Step]:
     page = path.read_text(encoding="utf-8")
     steps = []
     for block in BLOCK.finditer(page):
@@ -87,9 +86,6 @@ def read_steps(path: pathlib.Path, is_release_check: bool = False) -> list[Step]
             steps.append(Step(place, heading, script, None))
         elif note == "output not shown":
             steps.append(Step(place, heading, code, None))
-        elif note == "in the release checks":
-            if is_release_check:
-                steps.append(Step(place, heading, code, block["output"] or ""))
         elif note:
             sys.exit(f"{place}: unknown comment above a block: {note}")
         else:
@@ -173,8 +169,6 @@ def check(weft: str, title: str, steps: list[Step], timeout_s: int) -> int:
 
     environment = {name: value for name, value in os.environ.items()
                    if not name.startswith(("WEFT", "XDG_", "PG"))}
-    # The page gets another home directory, in which rustup would find no compiler.
-    environment.setdefault("RUSTUP_HOME", os.path.expanduser("~/.rustup"))
     with (tempfile.TemporaryDirectory(prefix="weft-docs-") as directory,
           contextlib.ExitStack() as cleanups):
         scratch, library = pathlib.Path(directory), pathlib.Path(weft).resolve().parent / "python"

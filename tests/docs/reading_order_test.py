@@ -44,7 +44,7 @@ def follow(page: pathlib.Path) -> list[Step]:
     (stop,) = setup_steps("Run a page")
     # The command fails if the page has left no programs running.
     script = f"{{\n{stop.script}}} || true\n{STOP_TERMINALS}"
-    return [*read_steps(page, is_release_check=True),
+    return [*read_steps(page),
             dataclasses.replace(stop, place=f"the end of {page}", script=script)]
 
 

@@ -75,7 +75,6 @@ NEEDS = {
     "orms": Need("SQLAlchemy, Alembic and Django", "test -d build/orms", "orms"),
     "readers": Need("polars, pyarrow, pandas and DuckDB", "test -d build/readers", "readers"),
     "nodejs": Need("Node.js 18 or newer", "node --eval fetch", "nodejs"),
-    "rust": Need("a Rust compiler", "rustc --version"),
     "libsqlite3": Need("the headers of SQLite", "pkg-config --exists sqlite3"),
     **{name: Need(f"the program {name}", f"command -v {name}", name)
        for name in ("curl", "duckdb", "g++", "logrotate", "nginx", "pv", "sqlite3")},
