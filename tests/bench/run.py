@@ -58,6 +58,7 @@ BENCHES = {
     "streaming": ("stream jobs, latency and barriers, compared with timely and Flink",
                   nodes("streaming")),
     "timely": ("timely-dataflow on Weft, compared with its own TCP", nodes("timely")),
+    "rust": ("the crate's tasks on tokio, compared with its threads", nodes("rust")),
     "links": ("links of a limited rate, compared with a load on bare TCP", nodes("links")),
     "group": ("a round of a group, compared with Open MPI", nodes("group")),
     "commit": ("the cost of exactly-once delivery, and recovery from crashes",
@@ -85,10 +86,10 @@ BENCHES = {
                 nodes("laminar")),
 }
 
-# These run only by name: LaminarDB compiles for minutes, "static" needs ./dev package, the soak
-# takes an hour, "keys", "large", "links", "streaming" and "timely" take minutes, and the others are
-# parts of "job".
-BY_NAME = {"laminar", "static", "job-postgres-soak", "keys", "large", "links", "streaming",
+# These run only by name: LaminarDB compiles for minutes, "rust" needs cargo, "static" needs
+# ./dev package, the soak takes an hour, "keys", "large", "links", "streaming" and "timely" take
+# minutes, and the others are parts of "job".
+BY_NAME = {"laminar", "rust", "static", "job-postgres-soak", "keys", "large", "links", "streaming",
            "timely", "job-totals", "job-latency", "job-members", "job-awk", "job-start"}
 
 

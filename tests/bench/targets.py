@@ -35,6 +35,8 @@ class AtMost(NamedTuple):
 
 # A target applies to the row's ratio if the row has a baseline, and otherwise to its value.
 TARGETS = {
+    "Rust, one task, time for a record": AtMost(1.5, 2),
+    "Rust, 64 tasks, time for a record": AtMost(0.8, 1.1),
     "C peers, unencrypted, 64 B": AtLeast(3, 1.8),
     "C peers, unencrypted, 4 KiB": AtLeast(2, 1.2),
     "C peers, unencrypted, 64 KiB": AtLeast(1.3, 0.78),
