@@ -46,8 +46,8 @@ impl Node {
 
     /// Makes this program the node's peer in `stage`, whose name has the characters `A-Za-z0-9._-`.
     ///
-    /// This fails if the node is not running, or if the stage already has a reader on it. The peer
-    /// is closed when its receiver and all its senders have been dropped.
+    /// This fails if the node is not running, or if another program already receives the stage on
+    /// this node. The peer is closed when its receiver and all its senders have been dropped.
     pub fn open(&self, stage: &str, options: Options) -> io::Result<(Sender, Receiver)> {
         let (handle, inbox) = Handle::open(self.path()?.as_deref(), stage, options)?;
         let id = finished(handle.caller().id())?;
@@ -66,7 +66,9 @@ impl Node {
         self.request()?.list(prefix)
     }
 
-    /// Sets a KV entry of the local node, which every node can then read.
+    /// Sets a KV entry of the local node, which that node returns at once, and the others within a
+    /// second or two. The key has up to 255 bytes. The entry lasts until you delete it or the node
+    /// stops, even if this program exits.
     pub fn set(&self, key: &str, value: &str) -> io::Result<()> {
         self.request()?.set(key, value)
     }
@@ -133,6 +135,9 @@ impl Sender {
     }
 
     /// Transmits the buffered records now, instead of up to 2 ms later. This does not wait.
+    ///
+    /// Requests rarely need this, because a record is transmitted at once if its stream was idle,
+    /// or if the program alternates between sending and receiving.
     pub fn push(&self) {
         self.handle.caller().push();
     }

@@ -1,9 +1,10 @@
 //! Peers and the KV store of a Weft cluster.
 //!
-//! A program runs beside a Weft node, as in `weft dev -- cargo run`. Programs that open the same
-//! *stage* are *peers*, one on each node, and send records and barriers to each other by the ids of
-//! their nodes. Messages from one peer to another arrive in order and at most once, and every gap
-//! is reported. Weft does not resend what a crash has lost.
+//! A program runs beside a Weft node. `weft dev -- cargo run` starts three nodes, and one copy of
+//! the program beside each. A *stage* is a name for one exchange of records. Programs that open the
+//! same stage are *peers*, one on each node, and send records and barriers to each other by the ids
+//! of their nodes. Messages from one peer to another arrive in order and at most once, and every
+//! gap is reported. Weft does not resend what a crash has lost.
 //!
 //! Begin with the module [`blocking`] for threads, or for tasks with `weft::tokio`, which needs the
 //! feature `tokio`.
@@ -13,7 +14,12 @@
 //! - **Keep receiving.** A sender can be only a few MiB ahead of its receiver. Either receive in a
 //!   thread or task of its own, or work in rounds of up to 64 MiB: send your records and a barrier,
 //!   and then receive until you have all barriers.
-//! - **Flush before you drop a peer.** Otherwise its receivers get [`Message::Lost`].
+//! - **Flush before you drop a peer.** Otherwise its receivers get [`Message::Lost`]. To end a job,
+//!   each peer sends a barrier to all peers, receives all barriers, and flushes. Only a peer that
+//!   stops while the others continue needs `leave`.
+//!
+//! For requests and replies, put an id into each record, and match the replies in the receiving
+//! task. Let other tasks send the replies, so that a waiting send does not stop you from receiving.
 //!
 //! # Errors
 //!
@@ -132,6 +138,9 @@ impl Options {
 
     /// Makes each call of the senders and of the receiver fail with
     /// [`TimedOut`](std::io::ErrorKind::TimedOut) after this time. The call can then be repeated.
+    ///
+    /// This includes a `recv` that is merely idle. To limit a single call of a task, use
+    /// `tokio::time::timeout` instead.
     pub fn timeout(self, timeout: Duration) -> Options {
         let rounded_up_ms = timeout.as_nanos().div_ceil(1_000_000);
         let timeout_ms = c_int::try_from(rounded_up_ms).unwrap_or(c_int::MAX);
@@ -153,7 +162,8 @@ impl Default for Options {
 /// Returns the one of `nodes` that owns `key`, or `None` if there are no nodes.
 ///
 /// The result depends on neither the order of the nodes nor the programming language. Adding or
-/// removing a node moves only that node's keys.
+/// removing a node moves only that node's keys. Peers agree only if they pass the same nodes, so
+/// first wait for the job's full size with `list`.
 ///
 /// ```
 /// assert_eq!(weft::owner(&[1, 2, 3], b"loom"), weft::owner(&[3, 1, 2], b"loom"));

@@ -1,7 +1,8 @@
 //! Runs the tasks of libweft on tokio.
 //!
-//! A task's call returns `WEFT_PENDING` where a thread would wait, and is repeated after the library
-//! has called [`wake`]. One spawned tokio task, the driver, serves the handle's sockets and timers.
+//! A task's call returns `WEFT_PENDING` where a thread would wait, and is repeated after the
+//! library has called [`wake`]. One spawned tokio task, the driver, serves the handle's sockets and
+//! timers.
 
 use std::ffi::{c_int, c_void};
 use std::future::{poll_fn, Future};

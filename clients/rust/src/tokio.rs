@@ -129,7 +129,7 @@ impl Node {
 /// The half of a peer that does everything but receive. Give each task its own clone.
 ///
 /// The messages of one clone keep their order. A record may overtake the records of other clones
-/// that are still waiting to be sent, but never a barrier.
+/// that are still waiting to be sent. A barrier overtakes nothing, and nothing overtakes a barrier.
 #[derive(Debug)]
 pub struct Sender {
     task: Task,
@@ -155,6 +155,8 @@ impl Sender {
     }
 
     /// Sends a copy of a record of up to 16 MiB to a peer, like [`blocking::Sender::send_to`].
+    ///
+    /// Success means that the record is buffered, and will be transmitted within 2 ms.
     #[inline]
     pub async fn send_to(&mut self, node: u64, record: &[u8]) -> io::Result<()> {
         self.task.run(|caller| caller.send_to(node, record)).await
@@ -174,7 +176,7 @@ impl Sender {
         self.task.run(|caller| caller.fan_out_barrier(&nodes, barrier, unsent)).await
     }
 
-    /// Transmits the buffered records now, instead of up to 2 ms later.
+    /// Transmits the buffered records now, like [`blocking::Sender::push`].
     pub fn push(&self) {
         self.task.shared().handle.caller().push();
     }
