@@ -21,6 +21,10 @@ use tokio::task::{coop, AbortHandle, Id};
 use crate::peers::{Caller, Handle};
 use crate::sys;
 
+/// How many calls share one unit of tokio's budget. Most calls only copy a few bytes, and a task
+/// that yielded after every 128 of them would spend a quarter of its time on waking other workers.
+const CALLS_PER_BUDGET: u8 = 8;
+
 /// What the tasks of one handle share.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -69,12 +73,15 @@ impl Shared {
     #[inline]
     fn notify_woken(&self) {
         if self.has_woken.load(Relaxed) {
-            let mut woken = self.woken.lock().unwrap();
-            self.has_woken.store(false, Relaxed);
-            let wakers = mem::take(&mut *woken);
-            drop(woken);
-            wakers.into_iter().for_each(Waker::wake);
+            self.take_wakers().into_iter().for_each(Waker::wake);
         }
+    }
+
+    #[cold]
+    fn take_wakers(&self) -> Vec<Waker> {
+        let mut woken = self.woken.lock().unwrap();
+        self.has_woken.store(false, Relaxed);
+        mem::take(&mut *woken)
     }
 }
 
@@ -157,6 +164,7 @@ pub(crate) struct Task {
     /// The tokio task that has made the latest call, if a tokio task has made it.
     owner: Option<Id>,
     is_pending: bool,
+    prepaid_calls: u8,
 }
 
 // SAFETY: Any thread may use a task, as long as only one does at a time.
@@ -172,7 +180,7 @@ impl Task {
         // has been closed, which ends the calls of `wake`. Leaking the task leaks the context too.
         let raw = unsafe { sys::weft_peers_open_task(handle.as_ptr(), wake, pointer as *mut _) };
         let timeout_ms = context.shared.timeout_ms;
-        let mut task = Task { raw, context, owner: None, is_pending: false };
+        let mut task = Task { raw, context, owner: None, is_pending: false, prepaid_calls: 0 };
         task.call(|caller| {
             caller.set_timeout(timeout_ms);
             // SAFETY: The task may be called. If this fails, so does every later call.
@@ -191,10 +199,22 @@ impl Task {
         &mut self,
         mut call: impl FnMut(Caller<'_>) -> Poll<io::Result<T>>,
     ) -> io::Result<T> {
-        coop::consume_budget().await;
-        if let Poll::Ready(result) = self.begin(&mut call) {
-            return result;
+        if self.prepaid_calls == 0 {
+            coop::consume_budget().await;
+            self.prepaid_calls = CALLS_PER_BUDGET;
         }
+        self.prepaid_calls -= 1;
+        match self.begin(&mut call) {
+            Poll::Ready(result) => result,
+            // The box keeps the future small for the calls that do not wait.
+            Poll::Pending => Box::pin(self.repeat(call)).await,
+        }
+    }
+
+    async fn repeat<T>(
+        &mut self,
+        mut call: impl FnMut(Caller<'_>) -> Poll<io::Result<T>>,
+    ) -> io::Result<T> {
         self.is_pending = true;
         let task = CancelOnDrop(self);
         loop {
