@@ -77,3 +77,10 @@ fn declarations_agree_with_the_header() {
     }
     support::compile_c(&(c + "int main(void) { return 0; }\n"), "header");
 }
+
+#[test]
+fn crate_has_the_version_of_the_library() {
+    let exact = concat!("--exact-version=", env!("CARGO_PKG_VERSION"));
+    let status = std::process::Command::new("pkg-config").args([exact, "weft"]).status();
+    assert!(status.unwrap().success(), "update the version in Cargo.toml and the lock files");
+}
