@@ -23,6 +23,7 @@ from support.machine import needs
 from support.process import freeze
 from support.programs import Stories
 from support.released import LATEST, OLDER, V0_1, V0_5, V0_6, released_python, released_weft
+from weft._streams.link import Link
 
 sys.path.insert(0, PYTHON_LIBRARY)
 import weft
@@ -174,13 +175,13 @@ class Calls(ProducerTest):
             async with (await weft.aio.connect(self.node.socket)).source(self.stage()) as source:
                 await asyncio.gather(*(confirm(source) for _ in range(500)))
 
-        def counting_wake(link, wake=weft.aio.Link.wake):
+        def counting_wake(link, wake=Link.wake):
             woken.append(len(link.waiters))
             wake(link)
 
         woken = []
         self.start_sink()
-        with mock.patch.object(weft.aio.Link, "wake", counting_wake):
+        with mock.patch.object(Link, "wake", counting_wake):
             asyncio.run(confirm_all())
         self.assertLessEqual(max(woken), 2)
 

@@ -16,6 +16,7 @@ from support.cluster import LIMIT_S, ClusterTest, agree
 from support.peers import Handles, records
 from support.programs import FAST, Shared
 from support.released import V0_9, V0_10, V0_11, V0_12, V0_13, V0_14, released_python, released_weft
+from weft._peers.aio_pure import AioPureEngine
 
 ROLES = os.path.join(ROOT, "tests/e2e/peers/peer_roles")
 CLIENTS = "c", "blocking", "asyncio"
@@ -145,9 +146,10 @@ class Libraries(Shared):
         self.assertEqual([relay.wait(LIMIT_S) for relay in relays], [0, 0])
 
 
+@mock.patch("weft.aio._PeersEngine", AioPureEngine)
 class EnclosingTimeouts(Shared, Handles):
     """An asyncio call cannot see the limit of `wait_for`, so it must skip the optional waits. Each
-    test makes one of those waits longer than LIMIT_S."""
+    test makes one of the pure engine's waits longer than LIMIT_S."""
 
     async def send_to_stalled_reader(self, reads):
         reader = self.open(self.nodes[1], pace=True)
