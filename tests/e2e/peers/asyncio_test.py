@@ -428,6 +428,20 @@ class Calls(Shared, Tasks):
         await one.resume()
         self.assertEqual([message async for message in one], [])
 
+    @story
+    async def test_task_that_retries_a_failing_call_lets_the_others_run(self):
+        (closed,) = await self.mesh(1)
+        await closed.close()
+        absent = weft.aio.Node(f"{self.nodes[0].socket}.absent", LIMIT_S).peers(self.stage())
+        self.handles.append(absent)
+        for call in closed.recv, closed.flush, lambda: closed.send_to(1, RECORD), absent.list:
+            other, failures = asyncio.create_task(asyncio.sleep(0)), 0
+            while not other.done():
+                with self.assertRaises(weft.WeftError):
+                    await call()
+                failures += 1
+                self.assertLess(failures, 100_000)
+
     def test_handle_moves_to_another_loop_and_closes_when_it_is_dropped(self):
         peers = weft.aio.Node(self.nodes[0].socket, LIMIT_S).peers(self.stage(), LIMIT_S)
         asyncio.run(peers.send_to(1, "first loop"))

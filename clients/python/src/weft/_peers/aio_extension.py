@@ -99,7 +99,10 @@ class AioExtensionEngine(ExtensionHandle):
 
     async def _open(self, limit: Limit) -> Limit:
         """Connects, and returns what remains of the limit. Only the first call polls the node, and
-        all continue in the order in which they began."""
+        all continue in the order in which they began. A call that will fail yields first, so that a
+        task which keeps retrying it lets the others run."""
+        if self.is_closed:
+            await asyncio.sleep(0)
         (timeout, is_hasty), turn = limit, asyncio.Event()
         deadline = deadline_of(timeout)
         self._openers.append(turn)
@@ -111,9 +114,12 @@ class AioExtensionEngine(ExtensionHandle):
                 if monotonic() >= deadline:
                     raise TimeoutError(f"timed out: {BUSY}")
                 await asyncio.sleep(PAUSE_S)
+        except Exception:
+            await asyncio.sleep(0)
+            raise
         finally:
             self._openers.remove(turn)
-            self._is_open = self._descriptor >= 0 and not self._openers
+            self._is_open = self._descriptor >= 0 and not (self._openers or self.is_closed)
             if self._openers:
                 self._openers[0].set()
         return None if timeout is None else deadline - monotonic(), is_hasty
@@ -136,7 +142,7 @@ class AioExtensionEngine(ExtensionHandle):
         return self._status().is_usable
 
     def close(self, has_crashed: bool = False, is_aborted: bool = False) -> None:
-        self._id = self.id
+        self._id, self._is_open = self.id, False
         while self._watching:
             self._watching.popitem()[0].remove_reader(self._descriptor)
         super().close(has_crashed, is_aborted)
@@ -315,6 +321,7 @@ class AioExtensionEngine(ExtensionHandle):
 
     async def flush(self, limit: Limit) -> None:
         if self._descriptor < 0 and not (self._openers or self.is_closed):
+            await asyncio.sleep(0)
             return  # Nothing has been sent, so there is no reason to connect.
         if not self._is_open:
             limit = await self._open(limit)
