@@ -3,6 +3,10 @@
 #include <assert.h>
 #include <stdlib.h>
 
+enum {
+    OTHER_BYTES = 16 << 20
+};
+
 static bool has_room_for_extension(const struct areas *all, size_t bytes)
 {
     size_t share_bytes = all->budget->max_bytes / 8;
@@ -11,12 +15,22 @@ static bool has_room_for_extension(const struct areas *all, size_t bytes)
            budget_can_spare(all->budget, bytes + all->headroom->bytes + share_bytes);
 }
 
+/* A stalled program cannot return its area. Areas therefore borrow only while they alone leave room
+ * for the headroom, and for the OTHER_BYTES that even the smallest budget has besides. */
+static bool may_borrow(const struct areas *all, size_t bytes)
+{
+    size_t held_bytes = all->mapped_bytes + all->extension_bytes + bytes;
+
+    return held_bytes + all->headroom->bytes + OTHER_BYTES <= all->budget->max_bytes;
+}
+
 bool area_map(
         struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t extension_bytes)
 {
     assert(a->state == AREA_WANTED);
     if (all->provider.map == NULL || all->mapped_bytes + bytes > all->budget->max_bytes / 3 ||
-            !headroom_admit(all->headroom, bytes, SIZE_MAX) || !budget_take(all->budget, bytes)) {
+            !headroom_admit(all->headroom, bytes, may_borrow(all, bytes) ? SIZE_MAX : 0) ||
+            !budget_take(all->budget, bytes)) {
         return false;
     }
     if (!has_room_for_extension(all, extension_bytes) ||

@@ -10,7 +10,8 @@
 enum {
     BASE_BYTES = 1 << 20, /* The space for one sender, in addition to two of its frames. */
     SINK_SENDERS = 4, /* The number of busy senders for which a sink's area has room. */
-    BUSY_BYTES = 4 << 20, /* A connection is busy after this much, and at least two frames. */
+    BUSY_FILLS = 4, /* A connection is busy after this many times the space for one sender. */
+    BUSY_MAX_BYTES = 6 << 20, /* With large frames, this much is enough if it fills that space. */
     IDLE_MS = 2000,
     EXTENSION_BYTES = 2 << 20, /* This holds a default window of unacknowledged frames. */
 };
@@ -59,7 +60,7 @@ static void note_frame(struct local *l, uint64_t now_ms, uint32_t client, size_t
         return;
     }
     a->missed_bytes += frame_bytes;
-    if (a->missed_bytes < MAX(BUSY_BYTES, need)) {
+    if (a->missed_bytes < MIN(BUSY_FILLS * need, MAX(BUSY_MAX_BYTES, need))) {
         return;
     }
     a->missed_bytes = 0;

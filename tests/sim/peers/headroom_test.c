@@ -68,12 +68,15 @@ static struct pair *open_distant(void)
             PAIR_RECORD_MAX);
 }
 
-/* Lowers the budget, so that only so many bytes are free beyond the headroom. */
-static void leave_spare(struct pair *p, size_t bytes)
+/* Takes from the budget until only so many bytes are free beyond the headroom. Returns how many it
+ * has taken. */
+static size_t leave_spare(struct pair *p, size_t bytes)
 {
     struct node *n = receiving_node(p);
+    size_t taken_bytes = budget_spare_bytes(&n->budget) - n->streams.headroom.bytes - bytes;
 
-    n->budget.max_bytes -= budget_spare_bytes(&n->budget) - n->streams.headroom.bytes - bytes;
+    assert_true(budget_take(&n->budget, taken_bytes));
+    return taken_bytes;
 }
 
 /* Sends VnodeData of the largest size, for which no credit is needed. */
@@ -98,11 +101,12 @@ TEST(largest_laminar_frame_recalls_the_area_of_a_busy_distant_peer)
     struct pair *p = open_distant();
     const struct headroom *headroom = &receiving_node(p)->streams.headroom;
     const struct area_provider provider = receiving_node(p)->local.areas.provider;
+    size_t taken_bytes;
 
     /* The window grows while the receiving node offers no shared memory. */
     receiving_node(p)->local.areas.provider.map = NULL;
     stream_until(p, has_far_window);
-    leave_spare(p, 0);
+    taken_bytes = leave_spare(p, 0);
     receiving_node(p)->local.areas.provider = provider;
     stream_until(p, has_area);
     assert_int_equal(headroom->state, HEADROOM_LENT);
@@ -112,17 +116,34 @@ TEST(largest_laminar_frame_recalls_the_area_of_a_busy_distant_peer)
     assert_false(has_area(p));
     stream_until(p, lacks_room);
     pair_catch_up(p);
+    budget_release(&receiving_node(p)->budget, taken_bytes);
     pair_close(p);
 }
 
 TEST(window_reaches_the_default_size_beside_an_area_that_has_taken_its_room)
 {
     struct pair *p = open_distant();
+    size_t taken_bytes = leave_spare(p, 3 * SHUFFLE_DEFAULT_WINDOW_BYTES);
 
-    leave_spare(p, 3 * SHUFFLE_DEFAULT_WINDOW_BYTES);
     stream_until(p, has_area);
     stream_until(p, has_default_window);
     assert_int_equal(receiving_node(p)->streams.headroom.state, HEADROOM_LENT);
     pair_catch_up(p);
+    budget_release(&receiving_node(p)->budget, taken_bytes);
+    pair_close(p);
+}
+
+TEST(area_borrows_nothing_from_the_smallest_budget)
+{
+    struct pair *p = open_distant();
+    struct node *n = receiving_node(p);
+    size_t taken_bytes;
+
+    n->budget.max_bytes = n->streams.headroom.bytes + (16 << 20);
+    taken_bytes = leave_spare(p, 0);
+    stream_until(p, lacks_room);
+    assert_false(has_area(p));
+    pair_catch_up(p);
+    budget_release(&n->budget, taken_bytes);
     pair_close(p);
 }
