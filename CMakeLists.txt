@@ -84,8 +84,8 @@ endfunction()
 if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE MATCHES "^Rel"
         AND NOT WEFT_SANITIZE)
     target_compile_options(weft_flags INTERFACE -flto=auto)
-    weft_compile_with(-fno-lto commit control conf sim cli/admin cli/common cli/run
-        node/admission node/checkpoint node/http node/monitor node/placement)
+    weft_compile_with(-fno-lto agreement conf sim cli/admin cli/common cli/run
+        node/admission node/http node/monitor)
     set(CMAKE_AR ${CMAKE_C_COMPILER_AR})
     set(CMAKE_RANLIB ${CMAKE_C_COMPILER_RANLIB})
     set(WEFT_KEEP_CODE -ffat-lto-objects)
@@ -143,9 +143,8 @@ weft_folder(cli WITHOUT "run/|main_posix"
     CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
     ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_adaptors weft_node_adaptors)
 
-weft_folder(control CORE weft_shuffle)
-weft_folder(commit CORE weft_control)
-weft_folder(node CORE weft_gossip weft_commit weft_api PkgConfig::WEFT_ZLIB
+weft_folder(agreement CORE weft_shuffle)
+weft_folder(node CORE weft_gossip weft_agreement weft_api PkgConfig::WEFT_ZLIB
     ADAPTORS weft_gossip_adaptors weft_shuffle_adaptors weft_conf_adaptors
     weft_api_adaptors PkgConfig::WEFT_UV ${CMAKE_DL_LIBS}
     $<TARGET_NAME_IF_EXISTS:PkgConfig::WEFT_HTTP>)

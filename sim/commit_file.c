@@ -1,6 +1,6 @@
 /* The file `commits` of a simulated node, and what a power failure does to it. */
 #include "base/deadline.h"
-#include "commit/acceptor/messenger.h"
+#include "agreement/commit/acceptor/messenger.h"
 #include "sim/internal.h"
 
 void world_write_commits(struct world_store *s, const struct commit_write *write)
@@ -101,7 +101,7 @@ static bool has_sent_written_for_sinks(const struct commit_local_cut *cut)
            cut->keepalive_ms == DEADLINE_NEVER;
 }
 
-/* Checks what WRITTEN has promised (commit/acceptor/disk.h). */
+/* Checks what WRITTEN has promised (agreement/commit/acceptor/disk.h). */
 static void check_written(const struct world *w, const struct world_node *n)
 {
     const struct commit *running = &n->core.commit;

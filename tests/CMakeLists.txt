@@ -75,8 +75,9 @@ endfunction()
 # The unit tests and simulations have the label `quick`, except for these two lists, which are in
 # the extended set. The medium tests need several seconds each, and keep their sanitizers. Only
 # simulations can be listed as slow.
-set(MEDIUM_TESTS cli_send_follow_follow_test clients_exactly_once_files_commit_files_test
-    commit_journal_test commit_paxos_test commits_named_sources_test control_limits_test
+set(MEDIUM_TESTS agreement_commit_journal_test agreement_commit_paxos_test
+    agreement_control_limits_test cli_send_follow_follow_test
+    clients_exactly_once_files_commit_files_test commits_named_sources_test
     files_spool_test monitor_sink_reports_test monitor_source_reports_test node_destinations_test
     peers_aliases_test peers_streaming_test peers_tasks_test world_node_test)
 set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
@@ -92,8 +93,7 @@ set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_te
     monitor_crashes_test commits_busy_jobs_test checkpoint_outcome_test checkpoint_random_test
     commits_job_end_test commits_listed_jobs_test commits_slow_disks_test commits_whole_jobs_test
     commits_zones_test commits_late_answers_test monitor_pressure_test streams_windows_test
-    peers_headroom_test
-    node_slow_stop_test)
+    peers_headroom_test node_slow_stop_test)
 
 # weft_tests(PROGRAM [SLOW] ...): the program gets either the slow tests among SOURCES or the
 # others, so that each build compiles only the tests that it runs.
@@ -132,7 +132,7 @@ function(weft_tests program)
     target_link_options(${program} PRIVATE ${WEFT_LINK_PARTS})
 endfunction()
 
-foreach(folder base kv gossip shuffle conf control commit api clients node cli)
+foreach(folder base kv gossip shuffle conf agreement api clients node cli)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS
         ${CMAKE_CURRENT_SOURCE_DIR}/unit/${folder}/*_test.c)
     weft_tests(${folder}_tests FOLDER unit COST 3000 SOURCES ${sources} LIBRARIES
@@ -140,7 +140,6 @@ foreach(folder base kv gossip shuffle conf control commit api clients node cli)
         $<TARGET_NAME_IF_EXISTS:weft_${folder}>)
 endforeach()
 target_link_libraries(clients_tests PRIVATE weft_clients_c_adaptors)
-target_link_libraries(control_tests PRIVATE weft_commit)
 target_link_libraries(cli_tests PRIVATE weft_node)
 target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/conf/manual/settings_text.c)
 target_sources(shuffle_tests PRIVATE unit/shuffle/link/pool_harness.c)

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/macros.h"
-#include "control/compat.h"
+#include "agreement/control/compat.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/programs/sink_reports.h"

@@ -2,8 +2,8 @@
 
 #include <assert.h>
 
-#include "commit/diagnosis/waiting.h"
-#include "commit/state/stages.h"
+#include "agreement/commit/diagnosis/waiting.h"
+#include "agreement/commit/state/stages.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "shuffle/data_path/source_state.h"

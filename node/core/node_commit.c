@@ -7,9 +7,9 @@
 
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "commit/state/participants.h"
-#include "commit/state/stages.h"
-#include "control/compat.h"
+#include "agreement/commit/state/participants.h"
+#include "agreement/commit/state/stages.h"
+#include "agreement/control/compat.h"
 #include "node/admission/diskless.h"
 #include "node/core/cluster/joining.h"
 #include "node/core/requests/forget.h"
@@ -151,7 +151,7 @@ static bool is_reported_by(const void *commit, uint64_t node)
 }
 
 /* Tells the commit core what the local sources and sinks need from other nodes, so that it probes
- * those nodes and can name a broken link (commit/state/links.h). */
+ * those nodes and can name a broken link (agreement/commit/state/links.h). */
 static void report_stream_use(struct node *n)
 {
     struct stage_reasons stalled = {.items = NULL};

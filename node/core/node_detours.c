@@ -1,7 +1,8 @@
-/* Connects the detours of the commit core (commit/state/detours.h) to gossip and streams. */
+/* Connects the detours of the commit core (agreement/commit/state/detours.h) to gossip and
+ * streams. */
 #include "node/core/node_internal.h"
 
-#include "commit/state/detours.h"
+#include "agreement/commit/state/detours.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/severed.h"

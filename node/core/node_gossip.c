@@ -1,7 +1,7 @@
 /* Handles the events of gossip, and passes changes of members on to the other cores. */
 #include "node/core/node_internal.h"
 
-#include "commit/state/leadership.h"
+#include "agreement/commit/state/leadership.h"
 #include "node/admission/destinations.h"
 #include "node/admission/job_turns.h"
 #include "node/core/cluster/cluster_keys.h"

@@ -1,11 +1,11 @@
-/* Performs the writes to the file `commits` that commit/tables/journal.h encodes.
+/* Performs the writes to the file `commits` that agreement/commit/tables/journal.h encodes.
  *
  * A new file is filled with real zeros, because writing into a hole or into space from fallocate
  * changes metadata, which a sync would have to commit too. Entries bypass the page cache where the
  * file system allows it, so that an entry costs a sector instead of a page. */
 #pragma once
 
-#include "commit/tables/journal.h"
+#include "agreement/commit/tables/journal.h"
 
 #define STORE_COMMITS "commits"
 

@@ -16,7 +16,7 @@
  *   decisions    LEADER GENERATION EPOCH committed|aborted     newest last
  *   promise      EPOCH
  *   keys         the cluster keys, once they have been changed
- *   commits      decided epochs of committing stages (commit/commit.h)
+ *   commits      decided epochs of committing stages (agreement/commit/commit.h)
  *   values       KV entries that the node restores (node/core/requests/kv.h)
  *
  * Files are synced again at the start, before their content is used: the previous
@@ -30,7 +30,7 @@
 
 #include "base/error.h"
 #include "base/keyring.h"
-#include "node/checkpoint/checkpoint.h"
+#include "agreement/checkpoint/checkpoint.h"
 #include "node/daemon/store_journal_posix.h"
 
 enum {

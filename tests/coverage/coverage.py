@@ -15,8 +15,7 @@ from collections.abc import Iterable
 
 from counting import ROOT, File, read_c, read_python, run_tests
 
-FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "control", "commit", "api", "node",
-           "clients", "cli"]
+FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "agreement", "api", "node", "clients", "cli"]
 ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.[ch]$")
 CORES_PERCENT_MIN = 95
 GAPS_LISTED = 10

@@ -112,7 +112,7 @@ class Layers(unittest.TestCase):
 
     def test_no_arrows_lead_from_the_node_or_the_libraries_to_their_users(self):
         users = {"node": {"sim", "clients", "cli"}, "sim": {"clients", "cli"}, "clients": {"cli"}}
-        users.update(dict.fromkeys(["control", "commit", "api"], {"node", *users["node"]}))
+        users.update(dict.fromkeys(["agreement", "api"], {"node", *users["node"]}))
         for folder, allowed in layers.ALLOWED.items():
             with self.subTest(folder=folder):
                 forbidden = users.get(folder.split("/")[0], set())

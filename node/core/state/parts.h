@@ -7,10 +7,10 @@
 
 #include "api/request.h"
 #include "base/addr.h"
-#include "commit/commit.h"
+#include "agreement/commit/commit.h"
 #include "gossip/gossip.h"
 #include "gossip/sealing.h"
-#include "node/checkpoint/checkpoint.h"
+#include "agreement/checkpoint/checkpoint.h"
 #include "shuffle/streams.h"
 
 enum {

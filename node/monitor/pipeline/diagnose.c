@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "base/text/format.h"
-#include "commit/state/detours.h"
-#include "commit/state/participants.h"
-#include "commit/state/stages.h"
+#include "agreement/commit/state/detours.h"
+#include "agreement/commit/state/participants.h"
+#include "agreement/commit/state/stages.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/health/pressure.h"
 #include "node/monitor/pipeline/complete.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/macros.h"
-#include "control/leader_choice.h"
+#include "agreement/control/leader_choice.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/health.h"

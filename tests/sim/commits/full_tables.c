@@ -1,6 +1,6 @@
 #include "tests/sim/commits/full_tables.h"
 
-#include "commit/acceptor/messenger.h"
+#include "agreement/commit/acceptor/messenger.h"
 #include "shuffle/tables/unfinished.h"
 
 enum {

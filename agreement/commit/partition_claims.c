@@ -1,0 +1,288 @@
+#include "agreement/commit/partition_claims.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/deadline.h"
+#include "base/error.h"
+#include "base/xmalloc.h"
+#include "agreement/commit/acceptor/messenger.h"
+#include "agreement/commit/diagnosis/waiting.h"
+#include "agreement/commit/policy/keeper.h"
+#include "agreement/commit/policy/partition_plan.h"
+#include "agreement/commit/state/action_queue.h"
+#include "agreement/commit/state/history.h"
+#include "agreement/commit/state/leadership.h"
+#include "agreement/commit/state/node_wait.h"
+#include "shuffle/wire/legacy_texts.h"
+
+enum {
+    REPEAT_MS = 250,
+    /* A claim that is only waiting for the leader gets no explanation for this long. */
+    QUIET_MS = 1000,
+    /* The time that gossip needs to show that a sink without a partition has exited. */
+    GOSSIP_MS = 3000,
+};
+
+void commit_partition_claims_send(
+        struct commit *c, uint64_t now_ms, const struct shuffle_partition *requests, size_t count)
+{
+    commit_messenger_ask_leader(c, now_ms,
+            &(struct epoch_message){EPOCH_WANT_PARTITIONS,
+                    .want_partitions = {.history = c->decided.roster.history,
+                            .release_epoch = c->decided.partitions.release_epoch,
+                            .partitions = requests,
+                            .partitions_count = count}});
+}
+
+/* --- the claims of local workers --- */
+
+/* Returns the local claim with the same partition and sink as `like`, or NULL. */
+static const struct commit_claim *find_claim(
+        const struct commit *c, const struct shuffle_partition *like)
+{
+    for (size_t i = 0; i < c->claims.count; i++) {
+        const struct shuffle_partition *claim = &c->claims.items[i].partition;
+
+        if (claim->index == like->index && claim->count == like->count &&
+                shuffle_wire_is_same_sink(&claim->holder, &like->holder) &&
+                strcmp(claim->stage, like->stage) == 0) {
+            return &c->claims.items[i];
+        }
+    }
+    return NULL;
+}
+
+void commit_partition_claims_set(
+        struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims)
+{
+    struct commit_claim *items = xcalloc(claims->count + 1, sizeof(*items));
+
+    assert(claims->count <= CONTROL_PARTITIONS_MAX);
+    for (size_t i = 0; i < claims->count; i++) {
+        const struct commit_claim *known = find_claim(c, &claims->items[i]);
+
+        items[i].partition = claims->items[i];
+        items[i].since_ms = known != NULL ? known->since_ms : now_ms;
+    }
+    free(c->claims.items);
+    c->claims.items = items;
+    c->claims.count = claims->count;
+    c->claims.review_ms = now_ms;
+}
+
+/* Returns whether this node's table is current as far as it knows, and its sinks have seen it. */
+static bool may_request(const struct commit *c)
+{
+    return c->startup.has_joined && !c->startup.may_be_stale && c->claims.tables_in_transit == 0;
+}
+
+/* --- why a claim is not granted --- */
+
+static void tell_worker(
+        struct commit *c, struct shuffle_partition claim, const struct shuffle_reason *why)
+{
+    enum commit_action_type type =
+            shuffle_reason_is_refusal(why->code) ? COMMIT_CLAIM_REFUSED : COMMIT_CLAIM_WAITING;
+
+    commit_action_queue_push(
+            c, (struct commit_action){.type = type, .partitions = {&claim, 1}, .reason = why});
+}
+
+/* Explains a claim that nothing is known to prevent, once it has waited for a while. */
+static void explain_delay(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
+{
+    uint64_t leader = commit_leadership_find_leader(c);
+    struct shuffle_reason why;
+
+    if (now_ms < claim->since_ms + QUIET_MS) {
+        return;
+    }
+    if (!commit_self(c)->active && !commit_history_is_listening(c)) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NODE_NOT_READY, 0,
+                "waiting for this node, which is still joining the cluster or is leaving it");
+    } else if (!commit_waiting_explain(c, now_ms, &why)) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_CLUSTER, leader,
+                "waiting for node %" PRIu64 ", the leader, to grant partition %" PRIu32 "/%" PRIu32,
+                leader, claim->partition.index, claim->partition.count);
+    }
+    tell_worker(c, claim->partition, &why);
+}
+
+static void explain_wait_for_node(
+        struct commit *c, const struct shuffle_partition *claim, struct commit_wait wait)
+{
+    struct shuffle_reason why;
+
+    commit_node_wait_describe(wait, &why);
+    tell_worker(c, *claim, &why);
+}
+
+/* Tells the worker which node holds its partition. If this node holds it for an earlier sink, the
+ * partition is about to be released, so the worker is only told of a delay. */
+static void explain_holder(
+        struct commit *c, uint64_t now_ms, const struct commit_claim *claim, uint64_t node)
+{
+    const struct shuffle_partition *wanted = &claim->partition;
+    struct shuffle_reason why;
+
+    if (node == c->options.id) {
+        explain_delay(c, now_ms, claim);
+        return;
+    }
+    (void)shuffle_reason_set(&why, SHUFFLE_WAIT_PARTITION_HELD, node,
+            "waiting for partition %" PRIu32 "/%" PRIu32
+            " of stage %s, which a worker on node %" PRIu64 " holds",
+            wanted->index, wanted->count, wanted->stage, node);
+    tell_worker(c, *wanted, &why);
+}
+
+static void refuse_other_count(struct commit *c, const struct shuffle_partition *claim)
+{
+    struct shuffle_reason why;
+
+    (void)shuffle_reason_set(&why, SHUFFLE_REFUSED_PARTITION_COUNT, 0,
+            "the stage has %" PRIu32 " partitions, not %" PRIu32
+            "; to change that, stop its workers and run: " SHUFFLE_LEGACY_FORGET_STAGE " %s",
+            commit_find_partitions(c, bytes_text(claim->stage))->count, claim->count, claim->stage);
+    tell_worker(c, *claim, &why);
+}
+
+static void refuse_for_full_table(struct commit *c, const struct shuffle_partition *claim)
+{
+    struct shuffle_reason why;
+
+    (void)shuffle_reason_set(&why, SHUFFLE_REFUSED_PARTITIONS_FULL, 0,
+            "the cluster has %zu partitions, and %" PRIu32 " more would exceed its limit of %d; "
+            "remove those of a stage that is no longer used with: " SHUFFLE_LEGACY_FORGET_STAGE
+            " STAGE",
+            c->decided.partitions.entries.count, claim->count, CONTROL_PARTITIONS_MAX);
+    tell_worker(c, *claim, &why);
+}
+
+static void refuse_for_unpartitioned_sink(
+        struct commit *c, const struct shuffle_partition *claim, uint64_t node)
+{
+    struct shuffle_reason why;
+
+    (void)shuffle_reason_set(&why, SHUFFLE_REFUSED_UNPARTITIONED_SINK, node,
+            "a sink of stage %s is running " SHUFFLE_LEGACY_WITHOUT_PARTITION " on node %" PRIu64
+            "; stop it before you start workers with partitions",
+            claim->stage, node);
+    tell_worker(c, *claim, &why);
+}
+
+/* Partitions need a history, because only that keeps leaders of earlier releases from deciding
+ * epochs. Any epoch starts one, unless the keeper rule still applies. */
+static void wait_for_history(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
+{
+    struct error reason;
+    struct shuffle_reason why;
+
+    if (commit_keeper_rule_is_required(c, &reason)) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_CLUSTER, commit_keeper_find_outdated(c, false),
+                "waiting until the cluster supports partitions: %s", reason.text);
+        tell_worker(c, claim->partition, &why);
+        return;
+    }
+    explain_delay(c, now_ms, claim);
+    commit_messenger_ask_leader(c, now_ms, &(struct epoch_message){.kind = EPOCH_WANT_CUT});
+}
+
+/* Tells the worker why its claim is not granted, and returns whether to ask the leader for it. */
+static bool review_claim(struct commit *c, uint64_t now_ms, const struct commit_claim *claim)
+{
+    const struct shuffle_partition *wanted = &claim->partition;
+    struct commit_obstacle obstacle =
+            commit_partition_plan_find_obstacle(c, &c->decided.partitions, wanted);
+
+    if (!may_request(c) || !commit_self(c)->active) {
+        explain_delay(c, now_ms, claim);
+        return false;
+    }
+    switch (obstacle.kind) {
+    case COMMIT_OBSTACLE_NONE:
+        explain_delay(c, now_ms, claim);
+        return true;
+    case COMMIT_OBSTACLE_HELD:
+        explain_holder(c, now_ms, claim, obstacle.node);
+        break;
+    case COMMIT_OBSTACLE_OTHER_COUNT:
+        refuse_other_count(c, wanted);
+        break;
+    case COMMIT_OBSTACLE_TABLE_FULL:
+        refuse_for_full_table(c, wanted);
+        break;
+    case COMMIT_OBSTACLE_UNPARTITIONED_SINK:
+        if (now_ms >= claim->since_ms + GOSSIP_MS) {
+            refuse_for_unpartitioned_sink(c, wanted, obstacle.node);
+        }
+        break;
+    case COMMIT_OBSTACLE_OUTDATED_NODE:
+        explain_wait_for_node(
+                c, wanted, (struct commit_wait){COMMIT_WAIT_PARTITIONS_UNSUPPORTED, obstacle.node});
+        break;
+    case COMMIT_OBSTACLE_UNABLE_NODE:
+        explain_wait_for_node(
+                c, wanted, (struct commit_wait){COMMIT_WAIT_NODE_UNABLE, obstacle.node});
+        break;
+    case COMMIT_OBSTACLE_NO_HISTORY:
+        wait_for_history(c, now_ms, claim);
+        break;
+    }
+    return false;
+}
+
+/* --- repeating the requests --- */
+
+/* Reports each sink of this node as lost that holds a partition for which it has no worker. Returns
+ * whether there is such a sink. */
+static bool release_abandoned(struct commit *c, uint64_t now_ms)
+{
+    const struct shuffle_partition *reported = NULL;
+
+    for (size_t i = 0; i < c->decided.partitions.entries.count; i++) {
+        const struct shuffle_partition *entry = &c->decided.partitions.entries.items[i];
+        bool is_reported = reported != NULL && strcmp(reported->stage, entry->stage) == 0;
+
+        if (!is_reported && commit_partition_is_held(entry) &&
+                entry->holder.node == c->options.id && find_claim(c, entry) == NULL) {
+            reported = entry;
+            if (may_request(c)) {
+                commit_messenger_report_lost_sink(
+                        c, now_ms, bytes_text(entry->stage), &entry->holder);
+            }
+        }
+    }
+    return reported != NULL;
+}
+
+void commit_partition_claims_tick(struct commit *c, uint64_t now_ms)
+{
+    struct shuffle_partitions wanted = {.items = NULL};
+    bool is_pending;
+
+    if (now_ms < c->claims.review_ms) {
+        return;
+    }
+    is_pending = release_abandoned(c, now_ms);
+    for (size_t i = 0; i < c->claims.count; i++) {
+        const struct commit_claim *claim = &c->claims.items[i];
+
+        if (commit_is_granted(c, &claim->partition)) {
+            continue;
+        }
+        is_pending = true;
+        if (review_claim(c, now_ms, claim)) {
+            shuffle_partitions_append(&wanted, &claim->partition);
+        }
+    }
+    if (wanted.count > 0) {
+        c->claims.were_sent = true;
+        commit_partition_claims_send(c, now_ms, wanted.items, wanted.count);
+    }
+    shuffle_partitions_clear(&wanted);
+    c->claims.review_ms = is_pending ? now_ms + REPEAT_MS : DEADLINE_NEVER;
+}

@@ -1,0 +1,202 @@
+#include "agreement/commit/policy/name_plan.h"
+
+#include <assert.h>
+
+#include "agreement/commit/state/participants.h"
+#include "agreement/control/compat.h"
+
+/* --- eviction --- */
+
+static bool is_listed(const struct shuffle_names *names, const struct shuffle_name *name)
+{
+    return shuffle_names_find(names, name->stage, name->name) != NULL;
+}
+
+/* Returns the name of that kind (generated or not) whose source ended first, or NULL. Names
+ * that are requested or are among the `changes` of the next epoch are not considered. */
+static const struct shuffle_name *find_oldest(
+        const struct commit *c, const struct shuffle_names *changes, bool is_generated)
+{
+    const struct shuffle_name *oldest = NULL;
+
+    for (size_t i = 0; i < c->decided.named_sources.count; i++) {
+        const struct shuffle_name *name = &c->decided.named_sources.items[i];
+
+        if (name->ended != 0 && (oldest == NULL || name->ended < oldest->ended) &&
+                shuffle_name_is_generated(name) == is_generated &&
+                !commit_participants_hold_name(c, name) && !is_listed(changes, name) &&
+                !is_listed(&c->requested_names, name)) {
+            oldest = name;
+        }
+    }
+    return oldest;
+}
+
+/* The size of the table after the changes that have been planned so far. */
+struct occupancy {
+    size_t names;
+    size_t user_names;
+};
+
+static void occupy(struct occupancy *o, const struct shuffle_name *name)
+{
+    o->names++;
+    o->user_names += shuffle_name_is_generated(name) ? 0 : 1;
+}
+
+static void vacate(struct occupancy *o, const struct shuffle_name *name)
+{
+    o->names--;
+    o->user_names -= shuffle_name_is_generated(name) ? 0 : 1;
+}
+
+static struct occupancy occupancy_of(const struct shuffle_names *names)
+{
+    struct occupancy o = {.names = 0};
+
+    for (size_t i = 0; i < names->count; i++) {
+        occupy(&o, &names->items[i]);
+    }
+    return o;
+}
+
+static const struct shuffle_name *find_victim(
+        const struct commit *c, const struct shuffle_names *changes, const struct occupancy *o)
+{
+    const struct shuffle_name *victim =
+            o->user_names > COMMIT_USER_NAMES_KEPT ? find_oldest(c, changes, false) : NULL;
+
+    return victim != NULL ? victim : find_oldest(c, changes, true);
+}
+
+bool commit_name_plan_has_room(const struct commit *c)
+{
+    const struct shuffle_names no_changes = {.items = NULL};
+    struct occupancy o = occupancy_of(&c->decided.named_sources);
+
+    return o.names < CONTROL_NAMES_MAX || find_victim(c, &no_changes, &o) != NULL;
+}
+
+/* --- at the leader --- */
+
+/* A request to remove a name describes the entry that its sender has seen. A request that was
+ * delayed must not remove a newer entry with the same name. */
+static bool is_same_entry(const struct shuffle_name *a, const struct shuffle_name *b)
+{
+    return a->generation == b->generation && a->number == b->number && a->records == b->records;
+}
+
+bool commit_name_plan_is_outdated(
+        const struct shuffle_name *wanted, const struct shuffle_name *known)
+{
+    if (wanted->is_removed) {
+        return known == NULL || !is_same_entry(known, wanted);
+    }
+    if (wanted->is_reopened) {
+        /* The source may have failed and released the name while its request was under way. */
+        return known == NULL || !is_same_entry(known, wanted) || known->ended != wanted->ended;
+    }
+    if (commit_name_plan_is_for_rerun(wanted)) {
+        return known == NULL || !shuffle_name_has_same_source(known, wanted) ||
+               !is_same_entry(known, wanted);
+    }
+    return known != NULL && shuffle_name_has_same_source(known, wanted);
+}
+
+/* A removal with `is_reopened` leaves a tombstone. All nodes must arrive at the same tables, so the
+ * leader asks for one only if they all keep tombstones. */
+static void plan_removal(const struct commit *c, struct shuffle_names *changes, struct occupancy *o,
+        const struct shuffle_name *known, enum commit_removal cause)
+{
+    struct shuffle_name removal = {.stage = known->stage, .name = known->name, .is_removed = true};
+
+    if (cause == COMMIT_EVICTED) {
+        removal.ended = COMMIT_EVICTED_EPOCH;
+    } else if (commit_participants_find_without_feature(c, compat_keeps_tombstones) == 0) {
+        removal.is_reopened = true;
+    }
+    shuffle_names_set(changes, &removal);
+    vacate(o, known);
+}
+
+static void plan_new_name(const struct commit *c, struct shuffle_names *changes,
+        struct occupancy *o, const struct shuffle_name *name)
+{
+    if (o->names == CONTROL_NAMES_MAX) {
+        const struct shuffle_name *victim = find_victim(c, changes, o);
+
+        if (victim == NULL) {
+            return;
+        }
+        plan_removal(c, changes, o, victim, COMMIT_EVICTED);
+    }
+    shuffle_names_set(changes, name);
+    occupy(o, name);
+}
+
+/* Reopens a finished name, or finishes and releases it in the epoch that is being planned. */
+static void plan_rerun(const struct commit *c, struct shuffle_names *changes,
+        struct shuffle_name name, bool is_reopened)
+{
+    name.is_reopened = is_reopened;
+    if (is_reopened) {
+        name.ended = 0;
+    } else {
+        name.ended = commit_head(c) + 1;
+        name.node = 0;
+    }
+    if (!is_reopened || commit_participants_find_without_feature(c, compat_reopens_names) == 0) {
+        shuffle_names_set(changes, &name);
+    }
+}
+
+/* The table may have changed since the request arrived, so its conditions are checked again. */
+static void plan_request(const struct commit *c, struct shuffle_names *changes, struct occupancy *o,
+        const struct shuffle_name *wanted)
+{
+    const struct shuffle_name *known = commit_find_name(c, wanted);
+    struct shuffle_name name = {.stage = wanted->stage, .name = wanted->name};
+
+    if (commit_name_plan_is_outdated(wanted, known)) {
+        return;
+    }
+    if (known != NULL && commit_name_plan_is_for_rerun(wanted)) {
+        plan_rerun(c, changes, *known, wanted->is_reopened);
+        return;
+    }
+    if (known != NULL && commit_participants_hold_name(c, known)) {
+        return;
+    }
+    if (wanted->is_removed) {
+        if (commit_participants_find_without_feature(c, compat_removes_names) == 0) {
+            plan_removal(c, changes, o, known, COMMIT_FORGOTTEN);
+        }
+        return;
+    }
+    name = known == NULL ? name : *known;
+    name.node = wanted->node;
+    name.generation = wanted->generation;
+    name.number = wanted->number;
+    if (known == NULL) {
+        plan_new_name(c, changes, o, &name);
+    } else {
+        shuffle_names_set(changes, &name);
+    }
+}
+
+struct shuffle_names commit_name_plan_make(struct commit *c)
+{
+    struct shuffle_names changes = {.items = NULL};
+    struct occupancy o;
+
+    if (c->requested_names.count == 0) {
+        return changes;
+    }
+    o = occupancy_of(&c->decided.named_sources);
+    for (size_t i = 0; i < c->requested_names.count; i++) {
+        plan_request(c, &changes, &o, &c->requested_names.items[i]);
+    }
+    assert(o.names <= CONTROL_NAMES_MAX && changes.count <= CONTROL_NAMES_MAX);
+    shuffle_names_clear(&c->requested_names);
+    return changes;
+}

@@ -1,0 +1,30 @@
+/* The leader's policy for source names: which are granted, removed and evicted.
+ *
+ * A node repeats its request to the leader until it sees the result. The leader collects the
+ * requests, and lists the resulting changes in the next epoch. A name can be granted or removed
+ * only if no source holds it: the previous source has ended, or its node is not live.
+ *
+ * Eviction. When the table is full, each new name replaces a name whose source has ended.
+ * Pipes and `send --from` generate a name for every run, and these must not push out the names
+ * that users have chosen. A user's name is therefore evicted only while users hold more than
+ * half of the table. If no name can be evicted, the new source waits. */
+#pragma once
+
+#include "agreement/commit/state/state.h"
+
+/* Returns whether the table has room for another name, possibly after an eviction. */
+bool commit_name_plan_has_room(const struct commit *c);
+
+/* Returns whether the result of the request is already decided, and its sender has missed that. */
+bool commit_name_plan_is_outdated(
+        const struct shuffle_name *wanted, const struct shuffle_name *known);
+
+/* Turns the noted requests into the changes of the next epoch. The caller frees the list. */
+struct shuffle_names commit_name_plan_make(struct commit *c);
+
+/* True for a request from the source that was granted a finished name. The request has the epoch of
+ * that earlier end, and either reopens the name or finishes it again. */
+static inline bool commit_name_plan_is_for_rerun(const struct shuffle_name *wanted)
+{
+    return !wanted->is_removed && wanted->ended != 0;
+}

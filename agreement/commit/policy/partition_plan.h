@@ -1,0 +1,50 @@
+/* Fixed partitions: the leader's policy for changing the partition table.
+ * partition_claims.c has the side of the node that asks for a change.
+ *
+ * An epoch without a cut releases holders that are gone, grants free partitions to the sinks that
+ * claim them, and forgets partitions. An epoch with a cut records which partitions had records in
+ * it. These rules keep every key with its partition, even if failure detection errs:
+ *
+ *   - A cut takes place only among nodes that have applied all earlier epochs, and a node ends a
+ *     sink as soon as it learns of its release. So once a release is decided, that sink commits
+ *     nothing more, and the epoch that the next holder is told is final.
+ *   - A stage is placed only while all its partitions are held (placement_plan.c). The old
+ *     placement stays meanwhile, but its sources have lost a sink, so they commit nothing.
+ *   - A sink is released with all its partitions, and is never granted one again. A sink that stays
+ *     in the placement therefore keeps its keys, and no uncommitted record is left at the wrong
+ *     sink. For this purpose every request carries the latest release that its sender has acted on,
+ *     and the leader drops a request that predates a release. */
+#pragma once
+
+#include "agreement/commit/state/state.h"
+
+/* What keeps a claim from being granted. */
+struct commit_obstacle {
+    enum {
+        COMMIT_OBSTACLE_NONE,
+        COMMIT_OBSTACLE_HELD,
+        COMMIT_OBSTACLE_OTHER_COUNT,
+        COMMIT_OBSTACLE_TABLE_FULL,
+        COMMIT_OBSTACLE_UNPARTITIONED_SINK,
+        COMMIT_OBSTACLE_OUTDATED_NODE,
+        COMMIT_OBSTACLE_UNABLE_NODE,
+        COMMIT_OBSTACLE_NO_HISTORY,
+    } kind;
+    /* The node that causes it, or 0. */
+    uint64_t node;
+};
+
+/* Checks a claim against `table`, which is the decided table or a draft of the next one. */
+struct commit_obstacle commit_partition_plan_find_obstacle(const struct commit *c,
+        const struct commit_partition_table *table, const struct shuffle_partition *claim);
+
+/* Notes, at the leader, the partitions that a member claims or asks to forget. */
+void commit_partition_plan_add_requests(
+        struct commit *c, uint64_t from, const struct epoch_want_partitions *want);
+
+/* Returns the entries that the next epoch should change. The caller frees the list. */
+struct shuffle_partitions commit_partition_plan_make(const struct commit *c);
+
+/* Returns whether any stage is partitioned once these changes are applied. */
+bool commit_partition_plan_leaves_any(
+        const struct commit *c, const struct shuffle_partitions *changes);

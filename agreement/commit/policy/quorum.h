@@ -1,0 +1,30 @@
+/* Quorums: whose answers end an election or decide an epoch.
+ *
+ * Epoch n + 1 is decided by a majority of the voters in the state after epoch n. There are two
+ * epochs for which no such majority exists, and each of them starts a new history: the first epoch
+ * of a cluster, and the epoch of a forced recovery. They need every participant that responds. */
+#pragma once
+
+#include "agreement/commit/state/state.h"
+
+/* Returns whether the current answers form a quorum even without a forced recovery. */
+bool commit_quorum_holds_without_force(const struct commit *c);
+
+/* Returns whether the current phase needs an answer from every participant that is not silent, in
+ * addition to a quorum. */
+bool commit_quorum_needs_all(const struct commit *c);
+
+/* Returns whether that participant is asked to accept a value. */
+bool commit_quorum_must_ask(const struct commit *c, uint64_t id);
+
+/* Returns whether the answers so far are enough to end the election or to decide the epoch. */
+bool commit_quorum_is_reached(const struct commit *c);
+
+/* Returns whether gossip shows that voter as live, with the listed disk id. */
+bool commit_voter_is_present(const struct commit *c, const struct control_node *voter);
+
+/* Counts the voters that gossip shows as present. */
+size_t commit_quorum_count_present(const struct commit *c);
+
+/* Returns whether the nodes that gossip shows as present could form a quorum. */
+bool commit_quorum_is_possible(const struct commit *c);

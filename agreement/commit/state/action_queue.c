@@ -1,0 +1,89 @@
+#include "agreement/commit/state/action_queue.h"
+
+#include <string.h>
+
+static struct bytes copy_bytes(struct commit *c, struct bytes bytes)
+{
+    return bytes_of(actions_copy(&c->actions, bytes.data, bytes.size), bytes.size);
+}
+
+static const struct bytes *copy_stages(struct commit *c, const struct bytes *stages, size_t count)
+{
+    struct bytes *copy = actions_copy(&c->actions, stages, count * sizeof(*copy));
+
+    for (size_t i = 0; i < count; i++) {
+        copy[i] = copy_bytes(c, copy[i]);
+    }
+    return copy;
+}
+
+static const struct stage_reason *copy_waits(
+        struct commit *c, const struct stage_reason *waits, size_t count)
+{
+    struct stage_reason *copy = actions_copy(&c->actions, waits, count * sizeof(*copy));
+
+    for (size_t i = 0; i < count; i++) {
+        copy[i].stage = copy_bytes(c, copy[i].stage);
+        copy[i].text = copy_bytes(c, copy[i].text);
+    }
+    return copy;
+}
+
+static struct epoch_value copy_value(struct commit *c, struct epoch_value value)
+{
+    struct shuffle_cut_placement *placements = actions_copy(
+            &c->actions, value.placements, value.placements_count * sizeof(*placements));
+
+    for (size_t i = 0; i < value.placements_count; i++) {
+        placements[i].stage = copy_bytes(c, placements[i].stage);
+        placements[i].sinks.packed = copy_bytes(c, placements[i].sinks.packed);
+        placements[i].sinks.owners = copy_bytes(c, placements[i].sinks.owners);
+    }
+    value.placements = placements;
+    value.skipped_stages = copy_waits(c, value.skipped_stages, value.skipped_stages_count);
+    value.only_stages = copy_stages(c, value.only_stages, value.only_stages_count);
+    value.names_count = 0;
+    value.partitions_count = 0;
+    value.roster.voters_count = 0;
+    value.roster.leaving_count = 0;
+    return value;
+}
+
+void commit_action_queue_push(struct commit *c, struct commit_action action)
+{
+    if (action.value != NULL) {
+        struct epoch_value value = copy_value(c, *action.value);
+
+        action.value = actions_copy(&c->actions, &value, sizeof(value));
+    }
+    if (action.members != NULL) {
+        action.members = actions_copy(
+                &c->actions, action.members, action.members_count * sizeof(*action.members));
+    }
+    if (action.spared != NULL) {
+        action.spared = copy_stages(c, action.spared, action.spared_count);
+    }
+    action.name = commit_copy_name(&c->actions, action.name);
+    action.previous_name = commit_copy_name(&c->actions, action.previous_name);
+    if (action.partitions.items != NULL) {
+        action.partitions.items = actions_copy(&c->actions, action.partitions.items,
+                action.partitions.count * sizeof(*action.partitions.items));
+    }
+    if (action.reason != NULL) {
+        action.reason = actions_copy(&c->actions, action.reason, sizeof(*action.reason));
+    }
+    if (action.text != NULL) {
+        action.text = actions_copy(&c->actions, action.text, strlen(action.text) + 1);
+    }
+    if (action.write.data.size > 0) {
+        action.write.data = copy_bytes(c, action.write.data);
+    }
+    *(struct commit_action *)actions_push(&c->actions) = action;
+}
+
+void commit_action_queue_push_members(struct commit *c, const struct epoch_blocked *report)
+{
+    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_MEMBERS,
+                                        .members = report->members,
+                                        .members_count = report->members_count});
+}

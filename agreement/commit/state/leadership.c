@@ -1,0 +1,128 @@
+#include "agreement/commit/state/leadership.h"
+
+#include <stdlib.h>
+
+#include "base/macros.h"
+#include "agreement/commit/state/links.h"
+#include "agreement/commit/state/participants.h"
+#include "agreement/commit/state/state.h"
+#include "agreement/control/compat.h"
+#include "agreement/control/leader_choice.h"
+
+static bool is_active(const void *node, const void *c)
+{
+    const struct shuffle_member_entry *entry = node;
+
+    return commit_participants_include(c, entry) && entry->facts.active;
+}
+
+static bool is_fit_to_lead(const void *node, const void *c)
+{
+    const struct shuffle_member_entry *entry = node;
+
+    return is_active(entry, c) &&
+           (!compat_publishes_epochs(&entry->facts) || control_epochs_of(&entry->facts)->can_lead);
+}
+
+static uint64_t find_leader(const struct commit *c, bool (*is_eligible)(const void *, const void *))
+{
+    const struct control_members others = {
+            c->members->items, c->members->count, sizeof(*c->members->items)};
+
+    return control_leader(others, is_eligible(c->own.items, c) ? c->options.id : 0, is_eligible, c);
+}
+
+/* Chooses the leader as releases up to 0.4 do, without probes. If no node is fit to lead, the
+ * active node with the lowest id tries anyway. */
+static uint64_t find_legacy_leader(const struct commit *c)
+{
+    uint64_t leader = find_leader(c, is_fit_to_lead);
+
+    return leader != 0 ? leader : find_leader(c, is_active);
+}
+
+/* The drawbacks of a node as the leader, in descending order of importance. */
+struct handicap {
+    bool cannot_lead;
+    struct commit_reports reports;
+    bool has_bad_disk;
+};
+
+static struct handicap handicap_of(const struct commit *c, const struct shuffle_member *node)
+{
+    return (struct handicap){.cannot_lead = !control_epochs_of(node)->can_lead,
+            .reports = commit_links_count_reports(c, node->id),
+            .has_bad_disk = control_epochs_of(node)->has_slow_disk ||
+                            control_epochs_of(node)->is_disk_failing};
+}
+
+static bool is_smaller(struct handicap a, struct handicap b)
+{
+    if (a.cannot_lead != b.cannot_lead) {
+        return b.cannot_lead;
+    }
+    if (a.reports.in_use != b.reports.in_use) {
+        return a.reports.in_use < b.reports.in_use;
+    }
+    if (a.reports.total != b.reports.total) {
+        return a.reports.total < b.reports.total;
+    }
+    return !a.has_bad_disk && b.has_bad_disk;
+}
+
+uint64_t commit_leadership_find_leader(const struct commit *c)
+{
+    const struct handicap none = {.cannot_lead = false};
+    struct handicap smallest = none;
+    uint64_t leader = 0;
+
+    if (!c->links.is_supported) {
+        return find_legacy_leader(c);
+    }
+    for (size_t i = 0; i <= c->members->count && (leader == 0 || is_smaller(none, smallest)); i++) {
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
+
+        if (is_active(entry, c)) {
+            struct handicap handicap = handicap_of(c, &entry->facts);
+
+            if (leader == 0 || is_smaller(handicap, smallest)) {
+                leader = entry->facts.id;
+                smallest = handicap;
+            }
+        }
+    }
+    return leader;
+}
+
+void commit_leadership_close(struct commit_lead *lead)
+{
+    free(lead->participants);
+    free(lead->idlers);
+    commit_value_clear(&lead->value);
+    shuffle_names_clear(&lead->named_sources);
+    shuffle_partitions_clear(&lead->written_partitions);
+    *lead = (struct commit_lead){.phase = COMMIT_PHASE_FOLLOWING};
+}
+
+void commit_leadership_step_down(struct commit *c)
+{
+    uint64_t attempts = c->lead.attempts;
+
+    commit_leadership_close(&c->lead);
+    c->lead.attempts = attempts;
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
+    commit_agenda_add(c, COMMIT_DUE_ROSTER);
+}
+
+void commit_leadership_yield(struct commit *c, uint64_t round)
+{
+    c->highest_round = MAX(c->highest_round, round);
+    if (c->lead.phase != COMMIT_PHASE_FOLLOWING) {
+        commit_leadership_step_down(c);
+    }
+}
+
+void commit_leadership_drop_forget_order(struct commit *c)
+{
+    c->forgetting.mode = COMMIT_FORGETS_NOTHING;
+}

@@ -1,0 +1,113 @@
+#include "agreement/commit/state/lost_sinks.h"
+
+#include <string.h>
+
+#include "agreement/commit/state/participants.h"
+#include "agreement/commit/state/stages.h"
+
+enum {
+    /* The time that gossip needs to show all nodes that a member has detached its lost sink. */
+    LOST_MS = 5000,
+};
+
+bool commit_lost_sinks_contain(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
+{
+    for (size_t i = 0; i < c->lost_count; i++) {
+        if (bytes_equal_text(stage, c->lost[i].stage) &&
+                shuffle_wire_is_same_sink(&c->lost[i].sink, sink)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool commit_lost_sinks_is_attached(const struct commit *c, const struct commit_lost *lost)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, lost->sink.node);
+
+    return entry != NULL && commit_participants_include(c, entry) &&
+           entry->facts.generation == lost->sink.generation &&
+           commit_stages_sink_number(&entry->facts, bytes_text(lost->stage)) == lost->sink.number;
+}
+
+/* Returns whether planning would use the sink if it were not lost. That is the case if it holds a
+ * partition, or if a live node publishes it. */
+static bool is_candidate(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, sink->node);
+
+    if (commit_partition_table_has_holder(&c->decided.partitions, stage, sink)) {
+        return true;
+    }
+    return entry != NULL && commit_participants_can_commit(c, entry) &&
+           entry->facts.generation == sink->generation &&
+           commit_stages_sink_number(&entry->facts, stage) == sink->number;
+}
+
+/* Frees an entry whose sink planning would not use anyway. */
+static bool drop_redundant_lost(struct commit *c)
+{
+    for (size_t i = 0; i < c->lost_count; i++) {
+        if (!is_candidate(c, bytes_text(c->lost[i].stage), &c->lost[i].sink)) {
+            c->lost[i] = c->lost[--c->lost_count];
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A node may have missed the placement of its own sink, so it accepts any report about one. If the
+ * table stays full, the report is ignored. It is repeated every second. */
+void commit_lost_sinks_add(
+        struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
+{
+    struct commit_lost *entry;
+
+    if ((sink->node != c->options.id && !commit_is_placed(c, stage, sink) &&
+                !commit_partition_table_has_holder(&c->decided.partitions, stage, sink)) ||
+            commit_lost_sinks_contain(c, stage, sink)) {
+        return;
+    }
+    if (c->lost_count == COMMIT_LOST_MAX &&
+            !(is_candidate(c, stage, sink) && drop_redundant_lost(c))) {
+        return;
+    }
+    entry = &c->lost[c->lost_count++];
+    *entry = (struct commit_lost){.sink = *sink, .since_ms = now_ms};
+    memcpy(entry->stage, stage.data, stage.size);
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
+}
+
+/* A member that has accepted a cut has applied the placement without its lost sink, and has ended
+ * that sink if it held any records. A sink that it still publishes some time later is safe to
+ * place. */
+void commit_lost_sinks_expire(struct commit *c, uint64_t now_ms)
+{
+    for (size_t i = 0; i < c->lost_count;) {
+        const struct commit_lost *lost = &c->lost[i];
+        const struct commit_participant *participant =
+                commit_participants_find(&c->lead, lost->sink.node);
+
+        if (participant != NULL && participant->has_answered &&
+                now_ms >= lost->since_ms + LOST_MS &&
+                !commit_is_placed(c, bytes_text(lost->stage), &lost->sink) &&
+                !commit_partition_table_has_holder(
+                        &c->decided.partitions, bytes_text(lost->stage), &lost->sink)) {
+            c->lost[i] = c->lost[--c->lost_count];
+            commit_agenda_add(c, COMMIT_DUE_PLAN);
+        } else {
+            i++;
+        }
+    }
+}
+
+bool commit_lost_sinks_is_holder_gone(const struct commit *c, const struct shuffle_partition *entry)
+{
+    const struct shuffle_member_entry *node = commit_participants_find_node(c, entry->holder.node);
+
+    return node == NULL || !commit_participants_include(c, node) ||
+           node->facts.generation != entry->holder.generation ||
+           commit_lost_sinks_contain(c, bytes_text(entry->stage), &entry->holder);
+}

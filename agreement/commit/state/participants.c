@@ -1,0 +1,197 @@
+#include "agreement/commit/state/participants.h"
+
+#include <stdlib.h>
+
+#include "base/sort.h"
+#include "base/xmalloc.h"
+#include "agreement/commit/state/history.h"
+#include "agreement/control/compat.h"
+
+/* --- nodes --- */
+
+bool commit_participants_can_commit(
+        const struct commit *c, const struct shuffle_member_entry *entry)
+{
+    return entry->is_member && entry->facts.live && entry->facts.can_commit &&
+           (c->decided.roster.history == 0 || compat_knows_voters(&entry->facts)) &&
+           !commit_history_is_foreign(c, &entry->facts);
+}
+
+bool commit_participants_include(const struct commit *c, const struct shuffle_member_entry *entry)
+{
+    return commit_participants_can_commit(c, entry) &&
+           (entry->facts.active || entry->facts.draining);
+}
+
+bool commit_participants_include_id(const struct commit *c, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
+
+    return entry != NULL && commit_participants_include(c, entry);
+}
+
+size_t commit_participants_count(const struct commit *c, bool only_active)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i <= c->members->count; i++) {
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
+
+        if (commit_participants_include(c, entry) && (entry->facts.active || !only_active)) {
+            count++;
+        }
+    }
+    return count;
+}
+
+const struct shuffle_member_entry *commit_participants_node_at(const struct commit *c, size_t i)
+{
+    const struct shuffle_member_entry *others = c->members->items;
+    uint64_t own = c->options.id;
+
+    if (i > 0 && others[i - 1].facts.id >= own) {
+        return &others[i - 1];
+    }
+    return i < c->members->count && others[i].facts.id < own ? &others[i] : c->own.items;
+}
+
+const struct shuffle_member_entry *commit_participants_find_node(
+        const struct commit *c, uint64_t id)
+{
+    return id == c->options.id ? c->own.items : shuffle_members_find(c->members, id);
+}
+
+uint64_t commit_participants_find_without_feature(
+        const struct commit *c, bool (*has_feature)(const struct shuffle_member *))
+{
+    for (size_t i = 0; i < c->members->count; i++) {
+        const struct shuffle_member_entry *entry = &c->members->items[i];
+
+        if (commit_participants_include(c, entry) && !has_feature(&entry->facts)) {
+            return entry->facts.id;
+        }
+    }
+    return 0;
+}
+
+uint64_t commit_participants_find_unable_node(const struct commit *c)
+{
+    for (size_t i = 0; i < c->members->count; i++) {
+        const struct shuffle_member_entry *entry = &c->members->items[i];
+
+        if (entry->is_member && entry->facts.live && entry->facts.active &&
+                entry->facts.can_commit && !commit_participants_can_commit(c, entry) &&
+                !commit_history_is_foreign(c, &entry->facts)) {
+            return entry->facts.id;
+        }
+    }
+    return 0;
+}
+
+bool commit_participants_is_diskless(const struct commit *c, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(c->members, id);
+
+    /* Release 0.1 cannot commit even with a disk, and gossip does not distinguish it from 0.2. */
+    return entry != NULL && entry->facts.live && entry->facts.active &&
+           compat_agrees_on_placements(&entry->facts) && !entry->facts.can_commit;
+}
+
+bool commit_participants_is_silent(const struct commit *c, uint64_t id)
+{
+    for (size_t i = 0; i < c->blocked.silent_count; i++) {
+        if (c->blocked.silent[i].id == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct commit_idler *commit_participants_find_idler(const struct commit *c, uint64_t id)
+{
+    struct commit_idler *all = c->lead.idlers;
+    size_t at = sort_position(&id, all, c->lead.idlers_count, sizeof(*all), sort_compare_id);
+
+    return at < c->lead.idlers_count && all[at].id == id ? &all[at] : NULL;
+}
+
+/* The leader places the sinks that gossip shows, possibly before their node has asked to return. */
+bool commit_participants_is_aside(const struct commit *c, const struct shuffle_member_entry *entry)
+{
+    const struct commit_idler *idler = commit_participants_find_idler(c, entry->facts.id);
+
+    return c->all_know_stepping_aside && idler != NULL && idler->is_aside && !idler->holds_name &&
+           idler->request.generation == entry->facts.generation && entry->facts.sinks_count == 0 &&
+           commit_participants_include(c, entry);
+}
+
+bool commit_participants_can_skip_stages(const struct commit *c)
+{
+    return commit_participants_find_without_feature(c, compat_knows_blocked) == 0;
+}
+
+bool commit_participants_hold_name(const struct commit *c, const struct shuffle_name *name)
+{
+    const struct shuffle_member_entry *entry =
+            name->node == 0 ? NULL : commit_participants_find_node(c, name->node);
+
+    return entry != NULL && entry->facts.live && entry->facts.generation == name->generation;
+}
+
+/* --- participants --- */
+
+static bool is_asked(const struct commit *c, const struct shuffle_member_entry *entry,
+        enum commit_audience audience)
+{
+    if (entry == c->own.items) {
+        return true;
+    }
+    if (!commit_participants_include(c, entry)) {
+        return false;
+    }
+    return audience == COMMIT_ASKS_ALL || (!commit_participants_is_silent(c, entry->facts.id) &&
+                                                  !commit_participants_is_aside(c, entry));
+}
+
+void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_audience audience)
+{
+    struct commit_lead *lead = &c->lead;
+
+    free(lead->participants);
+    lead->participants = xcalloc(c->members->count + 1, sizeof(*lead->participants));
+    lead->participants_count = 0;
+    lead->answers = 0;
+    for (size_t i = 0; i <= c->members->count; i++) {
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
+
+        if (is_asked(c, entry, audience)) {
+            lead->participants[lead->participants_count++] =
+                    (struct commit_participant){.id = entry->facts.id,
+                            .generation = entry->facts.generation,
+                            .heard_ms = now_ms};
+        }
+    }
+}
+
+struct commit_participant *commit_participants_find(const struct commit_lead *lead, uint64_t id)
+{
+    for (size_t i = 0; i < lead->participants_count; i++) {
+        if (lead->participants[i].id == id) {
+            return &lead->participants[i];
+        }
+    }
+    return NULL;
+}
+
+bool commit_participants_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk)
+{
+    struct commit_participant *participant = commit_participants_find(lead, from);
+
+    if (participant == NULL || participant->has_answered) {
+        return false;
+    }
+    participant->has_answered = true;
+    participant->disk = disk;
+    lead->answers++;
+    return true;
+}

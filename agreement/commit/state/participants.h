@@ -1,0 +1,68 @@
+/* The nodes that take part in commits, and the answers that a leader collects from them. */
+#pragma once
+
+#include "agreement/commit/state/state.h"
+
+/* Whether a phase also asks the members that are silent or have stepped aside. */
+enum commit_audience {
+    COMMIT_ASKS_PRESENT,
+    COMMIT_ASKS_ALL,
+};
+
+/* Returns whether the node is live, has a disk, and can belong to this node's history. Once there
+ * is a history, that excludes nodes of earlier releases. */
+bool commit_participants_can_commit(
+        const struct commit *c, const struct shuffle_member_entry *entry);
+
+/* Returns whether the node can commit, and is active or leaving. */
+bool commit_participants_include(const struct commit *c, const struct shuffle_member_entry *entry);
+
+/* Like commit_participants_include, for an id that may be unknown. */
+bool commit_participants_include_id(const struct commit *c, uint64_t id);
+
+/* Counts the participants, including this node. */
+size_t commit_participants_count(const struct commit *c, bool only_active);
+
+/* Iterates over all nodes, including this one, in ascending order of id. `i` runs from 0 to
+ * `members->count` inclusive. */
+const struct shuffle_member_entry *commit_participants_node_at(const struct commit *c, size_t i);
+
+/* Returns the entry of a node, which may be this one, or NULL. */
+const struct shuffle_member_entry *commit_participants_find_node(
+        const struct commit *c, uint64_t id);
+
+/* Returns a participant whose release lacks that feature (agreement/control/compat.h), or 0. */
+uint64_t commit_participants_find_without_feature(
+        const struct commit *c, bool (*has_feature)(const struct shuffle_member *));
+
+/* Returns a live, active node that tries to commit although its release is too old for this
+ * history, or 0. Its sources could use a stored placement that is out of date. A node without a
+ * disk does not count, because it has neither placements nor exactly-once sinks. */
+uint64_t commit_participants_find_unable_node(const struct commit *c);
+
+/* Returns whether another node is known to be running without a data directory. */
+bool commit_participants_is_diskless(const struct commit *c, uint64_t id);
+
+/* Returns whether the member has stopped answering this leader. */
+bool commit_participants_is_silent(const struct commit *c, uint64_t id);
+
+/* Returns the leader's entry for a member that has stepped aside or returned, or NULL. */
+struct commit_idler *commit_participants_find_idler(const struct commit *c, uint64_t id);
+
+/* Returns whether this leader omits the member from cuts because it is idle. */
+bool commit_participants_is_aside(const struct commit *c, const struct shuffle_member_entry *entry);
+
+/* Returns whether the releases of all participants allow a cut to skip stages. */
+bool commit_participants_can_skip_stages(const struct commit *c);
+
+/* Returns whether the node of the name's source is live and has not restarted since. */
+bool commit_participants_hold_name(const struct commit *c, const struct shuffle_name *name);
+
+/* Lists the participants of the next phase in `c->lead`, and clears their answers. */
+void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_audience audience);
+
+/* Returns the participant of the current phase with that id, or NULL. */
+struct commit_participant *commit_participants_find(const struct commit_lead *lead, uint64_t id);
+
+/* Counts the first answer of a participant that was asked, and returns false for any other. */
+bool commit_participants_count_answer(struct commit_lead *lead, uint64_t from, uint64_t disk);
