@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# Shared by the scripts in this folder. Sets $root to the root of the source tree, and $compose to
-# the Compose command. If no Docker engine answers, the script reports that it was skipped and
-# exits with 0. Anything else that is missing is an error.
+# Shared by the scripts in this folder and in tests/docker. Sets $root to the root of the source
+# tree, and $compose to the Compose command. If no Docker engine answers, the script reports that it
+# was skipped and exits with 0. Anything else that is missing is an error.
 
 lacks() {
     echo "${0##*/}: $*" >&2

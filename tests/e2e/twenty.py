@@ -1,6 +1,6 @@
 """Twenty containers on one machine, half of them killed and started again in turn.
 
-docker/twenty starts this; ctest does not. Meanwhile the leader makes a
+tests/docker/twenty starts this; ctest does not. Meanwhile the leader makes a
 checkpoint each second, and two streams between nodes that are not killed must arrive
 completely. Each killed node has a stream of its own, and both ends must account for its
 records. At the end all nodes know each other, a checkpoint includes all of them, and the

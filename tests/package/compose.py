@@ -2,8 +2,8 @@
 
 usage: compose.py all | smoke | CLASS[.TEST]...
 
-docker/faults starts this script, with the Compose command in $COMPOSE. Each test works in its own
-copy of the source tree without docker/secret, as a user with a fresh clone would."""
+tests/docker/faults starts this script, with the Compose command in $COMPOSE. Each test works in
+its own copy of the source tree without docker/secret, as a user with a fresh clone would."""
 
 import collections
 import concurrent.futures
@@ -70,8 +70,8 @@ def wait_until(what, condition):
 
 
 class Project(unittest.TestCase):
-    """A Compose project, which is removed after the test. Its images remain until docker/faults
-    exits, because the build of another project may be using their layers."""
+    """A Compose project, which is removed after the test. Its images remain until
+    tests/docker/faults exits, because the build of another project may be using their layers."""
 
     directory = "."
     runs_alone = False  # True if the test must be quick enough to act before its job ends.

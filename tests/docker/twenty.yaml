@@ -1,8 +1,8 @@
-# Identical nodes, of which docker/twenty starts twenty and removes them afterwards. Each node
+# Identical nodes, of which tests/docker/twenty starts twenty and removes them afterwards. Each node
 # generates a random id, and keeps it in a volume of its own.
 secrets:
   weft.key:
-    file: secret/weft.key
+    file: ../../docker/secret/weft.key
 
 services:
   node:
