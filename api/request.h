@@ -1,4 +1,4 @@
-/* Requests of local programs: the JSON in a CALL frame (docs/reference/requests.md). A field that
+/* Requests of local programs: the JSON in a CALL frame (docs/internals/requests.md). A field that
  * is absent is empty, 0 or false. */
 #pragma once
 

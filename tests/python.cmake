@@ -128,9 +128,12 @@ script_test(docs docs/pages_test.py)
 # The commands on these pages must print what the pages show. The S3 recipe needs a server,
 # so tests/docs/s3_test.py runs it instead.
 if(TARGET weft)
-    file(GLOB recipes CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
+    file(GLOB pages CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
         ${PROJECT_SOURCE_DIR}/docs/recipes/*.md)
-    list(REMOVE_ITEM recipes docs/recipes/s3.md)
+    foreach(name shell-job postgres-service sources chained-steps http-endpoint live-log
+            orms-and-testing other-languages remote-calls sqlite two-steps)
+        list(APPEND pages docs/sources-and-sinks/${name}.md)
+    endforeach()
     set(docs_arrays-and-tables_tools readers)
     set(docs_python-peers_tools readers)
     set(docs_shell-job_tools duckdb)
@@ -139,13 +142,11 @@ if(TARGET weft)
     set(docs_orms-and-testing_tools postgresql orms)
     set(docs_sources_tools curl)
     set(docs_live-log_tools postgresql)
-    set(docs_tutorial_tools postgresql)
+    set(docs_postgres-service_tools postgresql)
     set(docs_python_tools postgresql)
     set(docs_remote-calls_tools postgresql pv)
     set(docs_two-steps_tools postgresql)
-    foreach(page clients/python/README.md docs/learn/shell-job.md docs/learn/tutorial.md
-            docs/reference/kv.md
-            docs/reference/sources.md tests/docs/procedures.txt ${recipes})
+    foreach(page clients/python/README.md docs/reference/kv.md tests/docs/procedures.txt ${pages})
         string(REPLACE /README "" name ${page})
         get_filename_component(name ${name} NAME_WE)
         string(TOLOWER docs_${name} name)

@@ -1,5 +1,5 @@
 /* The command `weft send --listen`: a source that receives its records over HTTP, and answers each
- * request once its records are committed (docs/reference/sources.md). */
+ * request once its records are committed (docs/sources-and-sinks/sources.md). */
 #pragma once
 
 #include "cli/common/cli.h"

@@ -531,8 +531,8 @@ struct weft_source *weft_source_open(const char *path, const char *stage, uint32
 
 /* Opens a source that can resume after a crash: the cluster counts the committed records of each
  * `name`. A name has the same syntax as a stage name, and the stage needs committing sinks
- * (docs/reference/sources.md). Only one source holds a name at a time, and other sources wait for
- * it. */
+ * (docs/sources-and-sinks/sources.md). Only one source holds a name at a time, and other sources
+ * wait for it. */
 struct weft_source *weft_source_open_named(
         const char *path, const char *stage, uint32_t sinks, const char *name);
 
@@ -781,7 +781,7 @@ void weft_node_set_timeout(struct weft_node *node, int timeout_ms);
  * it answers. The other functions fail if no node is running. */
 int weft_node_wait(struct weft_node *node);
 
-/* Sends any request of docs/reference/requests.md, such as {"cmd":"info"}. Returns the JSON of the
+/* Sends any request of docs/internals/requests.md, such as {"cmd":"info"}. Returns the JSON of the
  * answer, which is valid until the next call, or NULL after an error or the timeout. */
 const char *weft_node_call(struct weft_node *node, const char *request);
 

@@ -70,7 +70,7 @@ struct weft_sink *weft_sink_open_committing(const char *path, const char *stage,
 
 /* Opens a committing sink for a program that was restarted before its sources had ended. `since` is
  * the latest epoch that was decided before the program's first start, as reported by `decided` in
- * the answer to the request "outcome" (docs/reference/requests.md). Named sources that have ended
+ * the answer to the request "outcome" (docs/internals/requests.md). Named sources that have ended
  * since that epoch count towards `sources`. */
 struct weft_sink *weft_sink_open_since(
         const char *path, const char *stage, uint32_t sources, uint64_t since);

@@ -1,14 +1,16 @@
 """Prints docs/reference/python.md. Run `./dev reference` to update that page.
 
 griffe reads the library's signatures and docstrings without importing it, and this script arranges
-them on one page. The docstrings are Markdown, and their links are relative to that page. A public
-name that has no docstring is an error. If a module's docstring has headings, those sections follow
-the module's classes and functions. `weft.aio` mirrors `weft`, so only its own docstring is shown.
+them on one page. The docstrings are Markdown, and link to pages of the manual by their file names.
+A public name that has no docstring is an error. If a module's docstring has headings, those
+sections follow the module's classes and functions. `weft.aio` mirrors `weft`, so only its own
+docstring is shown.
 """
 
 from __future__ import annotations
 
 import pathlib
+import re
 import sys
 import textwrap
 from typing import Iterator
@@ -16,6 +18,7 @@ from typing import Iterator
 import griffe
 
 WIDTH = 100
+MANUAL = pathlib.Path(__file__).resolve().parents[2] / "docs"
 # Peers come first, then groups, and then sources and sinks. Any other names of a module follow in
 # the order of the source.
 ORDER = ["connect", "Node", "Peers", "Message", "Barrier", "Group", "Producer", "Source", "Batches",
@@ -77,10 +80,18 @@ def link(path: str) -> str:
     return f"[`{path}`](#{path.replace('.', '').lower()})"
 
 
+def page_path(name: str) -> str:
+    """Returns the path from the reference to a page, and prefers a page of the reference itself."""
+    if (MANUAL / "reference" / name).exists():
+        return name
+    (page,) = MANUAL.glob(f"*/{name}")
+    return f"../{page.relative_to(MANUAL)}"
+
+
 def docstring(member: griffe.Object) -> str:
     if member.docstring is None:
         sys.exit(f"{member.path} is public, but has no docstring")
-    return str(member.docstring.value)
+    return re.sub(r"(?<=\]\()[\w-]+\.md", lambda name: page_path(name[0]), member.docstring.value)
 
 
 def is_error(member: griffe.Object) -> bool:

@@ -18,7 +18,7 @@ export LC_ALL=C # sort, uniq and tr must agree on what a byte is
 
 nodes=(a b c)
 declare -A name=([a]=alpha [b]=beta [c]=gamma) # as conf/ and compose.yaml say
-manual=("$(dirname "${BASH_SOURCE[0]}")"/../../docs/{learn,operate,reference}/*.md)
+manual=("$(dirname "${BASH_SOURCE[0]}")"/../../docs/{learn,operate,reference,sources-and-sinks}/*.md)
 rounds=20 # One copy of the manual would pass too quickly to be seen.
 declare -A id=([a]=1 [b]=2 [c]=3)
 other_port=7772

@@ -88,15 +88,16 @@ class Pages(unittest.TestCase):
         self.assertEqual([each for each in mentioned if not (ROOT / each[1]).exists()], [])
 
     def test_index_lists_every_page(self) -> None:
-        listed = {index.parent / link
-                  for index in (ROOT / "docs/README.md", ROOT / "docs/internals/README.md")
+        indexes = [ROOT / "docs" / folder / "README.md"
+                   for folder in (".", "internals", "sources-and-sinks")]
+        listed = {(index.parent / link).resolve() for index in indexes
                   for link in LINK.findall(index.read_text(encoding="utf-8"))}
         self.assertEqual(set(ROOT.glob("docs/*/*.md")) - listed, set())
 
     def test_the_recipe_shows_the_python_example_that_is_tested(self) -> None:
         example = (ROOT / "docs/examples/totals.py").read_text(encoding="utf-8")
         code = example.partition("\n\n")[2]  # without the docstring
-        self.assertIn(code, (ROOT / "docs/recipes/sqlite.md").read_text(encoding="utf-8"))
+        self.assertIn(code, (ROOT / "docs/sources-and-sinks/sqlite.md").read_text(encoding="utf-8"))
 
     def test_each_excerpt_is_a_part_of_its_example(self) -> None:
         excerpts = [found for page in ROOT.glob("docs/**/*.md")

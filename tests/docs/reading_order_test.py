@@ -18,6 +18,8 @@ from commands_test import ROOT, Step, check, read_steps, setup_steps
 from pages_test import LINK
 
 TIMEOUT_S = 570  # `./dev test` ends a test after 600 seconds.
+RECIPES = {"chained-steps", "http-endpoint", "live-log", "orms-and-testing", "other-languages",
+           "remote-calls", "sqlite", "two-steps"}  # These are about sources and sinks.
 STOP_TERMINALS = """for terminal in "${terminals[@]}"; do
     kill $terminal
     while kill -0 -- -$terminal 2> /dev/null; do sleep 0.1; done
@@ -31,12 +33,15 @@ def is_tutorial(page: pathlib.Path) -> bool:
 
 
 def pages_in_reading_order() -> list[pathlib.Path]:
+    """Returns the tutorials and recipes of both indexes, except for S3 (see s3_test.py)."""
     docs = ROOT / "docs"
-    links = [docs / link for link in LINK.findall((docs / "README.md").read_text("utf-8"))]
-    tutorials = filter(is_tutorial, docs.glob("learn/*.md"))
-    recipes = set(docs.glob("recipes/*.md")) - {docs / "recipes/s3.md"}  # See s3_test.py.
-    return [ROOT / "README.md", *sorted(tutorials, key=links.index),
-            *sorted(recipes, key=links.index), *sorted(ROOT.glob("clients/*/README.md"))]
+    links = list(dict.fromkeys(
+        (index.parent / link).resolve()
+        for index in (docs / "README.md", docs / "sources-and-sinks/README.md")
+        for link in LINK.findall(index.read_text("utf-8")) if link.endswith(".md")))
+    recipes = [page for page in links if page.parent.name == "recipes" or page.stem in RECIPES]
+    return [ROOT / "README.md", *filter(is_tutorial, links), *recipes,
+            *sorted(ROOT.glob("clients/*/README.md"))]
 
 
 def follow(page: pathlib.Path) -> list[Step]:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the script of docs/recipes/s3.md against MinIO and `weft dev`, and fails each step.
+"""Runs the script of docs/sources-and-sinks/s3.md on MinIO and `weft dev`, and fails each step.
 
 usage: s3_test.py WEFT [TEST...]
 
@@ -33,7 +33,7 @@ from collections.abc import Callable
 from commands_test import BLOCK, ISOLATE, ROOT
 
 TOOLS = ROOT / "build/s3"
-PAGE = (ROOT / "docs/recipes/s3.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs/sources-and-sinks/s3.md").read_text(encoding="utf-8")
 SCRIPT = next(block["code"] for block in BLOCK.finditer(PAGE) if block["note"] == "file: orders.sh")
 COMMAND = re.findall(r"^timeout 1h (.*) 2026-03-01$", PAGE, re.MULTILINE)[0].split()
 

@@ -77,7 +77,7 @@ class Services(unittest.TestCase):
                          run("journalctl", "--no-pager", "--lines", "20"))
 
     def test_live_log_survives_a_stopped_and_a_killed_node(self):
-        page, log = "recipes/live-log.md", pathlib.Path("/var/log/app.log")
+        page, log = "sources-and-sinks/live-log.md", pathlib.Path("/var/log/app.log")
         query("CREATE TABLE log_lines (service text, level text, message text)")
         self.install_worker("/opt/logs", "store_logs.py", block(page, "def store_lines"),
                             "/etc/clicks.env")
@@ -97,7 +97,7 @@ class Services(unittest.TestCase):
     def test_postgres_service_stores_a_click(self):
         query("CREATE TABLE sessions (name text, started bigint, ended bigint, clicks int)")
         self.install_worker("/opt/clicks", "sessions.py",
-                            block("learn/tutorial.md", "def add_clicks"),
+                            block("sources-and-sinks/postgres-service.md", "def add_clicks"),
                             "/etc/clicks.env")
         self.start("clicks.service", block("operate/running.md", "Description=Worker"))
         run("weft", "send", "clicks", "--json", "user", text='{"user": "ada", "time": 7}\n')
@@ -113,7 +113,7 @@ class Services(unittest.TestCase):
                              pathlib.Path("/var/lib/orders").glob("large-*")], ["LOOM\n"])
 
     def test_nightly_job_is_scheduled_and_commits_its_file(self):
-        page, export = "learn/shell-job.md", "day,customer,cents\n2026-03-01,ada,1200\n"
+        page, export = "sources-and-sinks/shell-job.md", "day,customer,cents\n2026-03-01,ada,1200\n"
         sink = block(page, "ExecStart=weft").replace("0/3", "0/1")
         self.start_like_clicks("billing.service", "StateDirectory=billing\n" + sink)
         run("install", "-d", "-o", "weft", "/srv/billing", "/srv/billing/exports")

@@ -1,4 +1,4 @@
-/* Executes the requests of local programs (docs/reference/requests.md).
+/* Executes the requests of local programs (docs/internals/requests.md).
  *
  * Most requests are answered at once. For the others the client waits, and the node calls one of
  * the functions below when the awaited event happens. */

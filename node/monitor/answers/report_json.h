@@ -1,6 +1,6 @@
 /* Formats the node's state as JSON, in answer to requests from commands and scripts.
  *
- * The names and types of the fields are stable, and are documented in docs/reference/requests.md.
+ * The names and types of the fields are stable, and are documented in docs/internals/requests.md.
  * Ids, generations and versions are written as strings of digits, because they use all 64 bits. An
  * absent value is written as null. Each function returns a string that the caller frees. */
 #pragma once

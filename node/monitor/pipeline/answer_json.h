@@ -1,5 +1,5 @@
 /* The answer to the request `pipeline`, whose fields are documented in
- * docs/reference/requests.md. */
+ * docs/internals/requests.md. */
 #pragma once
 
 #include "node/core/state/state.h"

@@ -1,5 +1,5 @@
 /* The rows of sources and stages, and the conversion of any row (api/row.h) to and from JSON.
- * The formats are in docs/reference/requests.md and in docs/internals/queries.md, "Queries". */
+ * The formats are in docs/internals/requests.md and in docs/internals/queries.md, "Queries". */
 #pragma once
 
 #include "api/row.h"

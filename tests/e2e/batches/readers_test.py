@@ -41,8 +41,8 @@ def section(page, title):
     return text.split(f"## {title}\n")[1].split("\n#")[0]
 
 
-BATCHES = ("docs/recipes/sqlite.md", "Reading a batch")
-FILES = ("docs/reference/files.md", "Reading committed files")
+BATCHES = ("docs/sources-and-sinks/sqlite.md", "Reading a batch")
+FILES = ("docs/sources-and-sinks/files.md", "Reading committed files")
 
 
 def calls(place, column):

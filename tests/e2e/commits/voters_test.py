@@ -220,7 +220,7 @@ class WaitVoters(VotersTest):
 
 
 class LostCommits(VotersTest):
-    """The advice of docs/operate/procedures.md for partitions and spool directories."""
+    """The advice of docs/sources-and-sinks/procedures.md for partitions and spool directories."""
 
     def worker(self, node, name):
         return self.recv(node, "--commit-to", self.path(name), "--partition", "0/1", "--follow",

@@ -28,7 +28,7 @@ KEY_SIZES = (1, 2, 3, 4, 8, 9, 16, 17, 32, 33, 64, 65, 96, 97, 128, 129, 143, 14
 
 def manual_key(flags):
     """Returns the key function that the manual gives for these flags of `weft send`."""
-    with open(os.path.join(ROOT, "docs/reference/files.md"), encoding="utf-8") as f:
+    with open(os.path.join(ROOT, "docs/sources-and-sinks/files.md"), encoding="utf-8") as f:
         page = f.read()
     names = {"json": json, "re": re}
     exec(textwrap.dedent(re.search(r"    def text\(record\):\n(    .*\n|\n)*", page)[0]), names)

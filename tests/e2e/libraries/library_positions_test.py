@@ -14,7 +14,7 @@ from support.process import Process
 from support.programs import joined
 from support.released import V0_3, released_weft
 
-PAGE = "docs/reference/sources.md"
+PAGE = "docs/sources-and-sinks/sources.md"
 
 # These two programs behave like `client positions` of tests/e2e/client.c.
 BLOCKING = """

@@ -294,7 +294,7 @@ class Servers(ProducerTest):
 
     def serve_recipe(self, *arguments):
         """Runs the manual's endpoint. `{}` in an argument stands for the listening descriptor."""
-        recipe = pathlib.Path(ROOT, "docs/recipes/http-endpoint.md").read_text("utf-8")
+        recipe = pathlib.Path(ROOT, "docs/sources-and-sinks/http-endpoint.md").read_text("utf-8")
         code = re.search(r"(?s)file: endpoint.py -->\n```python\n(.*?)```", recipe)[1]
         pathlib.Path(self.path("endpoint.py")).write_text(
             code.replace('"events"', repr(self.stage())), "utf-8")

@@ -93,7 +93,7 @@ class HttpAnswers(SharedClusterTest):
                         yield from () if name == "dropped" else fields(part)
 
         self.node.call("barrier")
-        with open(os.path.join(ROOT, "docs/reference/requests.md"), encoding="utf-8") as f:
+        with open(os.path.join(ROOT, "docs/internals/requests.md"), encoding="utf-8") as f:
             documented = set(re.findall(r"`(\w+)`", f.read()))
         for path in ("info", "members", "checkpoints"):
             found = set(fields(ask(self.node, "GET", f"/v1/{path}").json()))

@@ -1,4 +1,4 @@
-"""The programs of docs/recipes/http-endpoint.md, under steady requests, maintenance and faults."""
+"""The programs of docs/sources-and-sinks/http-endpoint.md, under load, maintenance and faults."""
 
 import collections
 import contextlib
@@ -21,7 +21,7 @@ from support.ports import free_port
 from support.postgres import PYTHONPATH
 from support.postgres_workers import PostgresTest, Worker, python
 
-PAGE = "docs/recipes/http-endpoint.md"
+PAGE = "docs/sources-and-sinks/http-endpoint.md"
 GUNICORN = f"""
 import sys
 sys.path.append({os.path.join(ROOT, "build/flask")!r})

@@ -246,7 +246,8 @@ reader.begin()
     def test_filter_of_the_recipe_hides_our_tables_from_alembic(self):
         self.start()
         self.send("a")
-        check = self.start(first=saved_file("docs/recipes/orms-and-testing.md", "env.py") + """
+        env_py = saved_file("docs/sources-and-sinks/orms-and-testing.md", "env.py")
+        check = self.start(first=env_py + """
 from alembic import autogenerate, migration
 context = migration.MigrationContext.configure(engine.connect(),
                                                opts={"include_name": include_name})

@@ -1,4 +1,4 @@
-"""The outbox of docs/recipes/two-steps.md, with programs that crash at the worst moments."""
+"""The outbox of docs/sources-and-sinks/two-steps.md, whose programs crash at the worst moments."""
 
 import json
 import pathlib
@@ -8,7 +8,7 @@ from support import ROOT
 from support.pages import saved_file
 from support.postgres_workers import PostgresTest, Worker, python
 
-PAGE = "docs/recipes/two-steps.md"
+PAGE = "docs/sources-and-sinks/two-steps.md"
 CRASHED = 9
 
 

@@ -1,5 +1,5 @@
-"""Measures the programs of docs/recipes/remote-calls.md on three nodes, with default gossip
-settings. It takes twelve minutes, and runs only by name:
+"""Measures the programs of docs/sources-and-sinks/remote-calls.md on three nodes, with default
+gossip settings. It takes twelve minutes, and runs only by name:
 tests/e2e/run.py postgres.remote_calls_full"""
 
 import collections
@@ -19,7 +19,7 @@ from support.ports import free_port
 from support.postgres_workers import PostgresTest, Worker, python
 from support.process import freeze
 
-PAGE = "docs/recipes/remote-calls.md"
+PAGE = "docs/sources-and-sinks/remote-calls.md"
 PAYMENTS_PER_SECOND, CUSTOMERS = 20, 1000
 # This code makes the service log the arrival of each request.
 LOG_ARRIVALS = """

@@ -63,7 +63,7 @@ class Example(PostgresTest):
 
 @needs("curl", "flask")
 class HttpEndpoint(Example):
-    page = "docs/recipes/http-endpoint.md"
+    page = "docs/sources-and-sinks/http-endpoint.md"
 
     def test_each_valid_event_is_counted_once(self) -> None:
         endpoint = saved_file(self.page, "endpoint.py")

@@ -1,4 +1,4 @@
-"""The JavaScript service of docs/recipes/other-languages.md, while its processes are killed."""
+"""The JavaScript service of docs/sources-and-sinks/other-languages.md, with killed processes."""
 
 import collections
 import contextlib
@@ -19,7 +19,7 @@ from support.machine import needs, program
 from support.pages import saved_file
 from support.ports import free_port
 
-PAGE = "docs/recipes/other-languages.md"
+PAGE = "docs/sources-and-sinks/other-languages.md"
 CLIENTS = 64
 DAY_S = 24 * 60 * 60
 

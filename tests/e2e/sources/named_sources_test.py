@@ -12,7 +12,7 @@ from support.growing import GrowingInput
 from support.pages import saved_file
 from support.programs import DONE, Program, check_lines, joined
 
-PAGE = "docs/reference/sources.md"
+PAGE = "docs/sources-and-sinks/sources.md"
 
 
 class NamedSources(Files):

@@ -1,4 +1,4 @@
-/* The node's answer to the request "outcome" (docs/reference/requests.md).
+/* The node's answer to the request "outcome" (docs/internals/requests.md).
  *
  * A committing sink uses this request for two purposes. With an epoch and a checkpoint, it asks
  * whether that checkpoint was committed. With epoch 0, it only asks who the node is and how far

@@ -211,7 +211,7 @@ class Node:
                         on_header: Optional[Callable[[str], None]] = None,
                         timeout: Optional[float] = None, since: Optional[int] = None) -> Sink:
         """Opens an exactly-once sink for a program that stores uncommitted records itself,
-        following [the local protocol](../internals/local.md#exactly-once-sinks). Most programs
+        following [the local protocol](local.md#exactly-once-sinks). Most programs
         should use `batches()` instead. A node accepts one such sink per stage.
 
         - `on_mark` is called at each commit, and must durably store all records received so far.

@@ -1,4 +1,4 @@
-"""PostgreSQL workers for [Django](../recipes/orms-and-testing.md#use-django) 4.2 or later with
+"""PostgreSQL workers for [Django](orms-and-testing.md#use-django) 4.2 or later with
 psycopg 3. They use the settings in `DATABASES[using]`, but not Django's pool."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""PostgreSQL workers for [SQLAlchemy](../recipes/orms-and-testing.md#use-sqlalchemy) 2.0 or later.
+"""PostgreSQL workers for [SQLAlchemy](orms-and-testing.md#use-sqlalchemy) 2.0 or later.
 They need an engine for `postgresql+psycopg://`, and use its settings but not its pool."""
 
 from __future__ import annotations

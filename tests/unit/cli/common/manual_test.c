@@ -1,4 +1,4 @@
-/* docs/reference/counters.md contains every counter. */
+/* docs/internals/counters.md contains every counter. */
 #include "base/macros.h"
 #include "gossip/wire/counters.h"
 #include "shuffle/wire/drop_counters.h"
@@ -36,7 +36,7 @@ TEST(every_counter_is_in_the_manual)
             "truncated", "udp_receive", "udp_refused", "udp_send", "udp_full", "accept"};
     static struct manual counters;
 
-    read_page(&counters, "docs/reference/counters.md");
+    read_page(&counters, "docs/internals/counters.md");
     for (size_t i = 0; i < COUNT_OF(others); i++) {
         expect(&counters, "\n- `", others[i], "`: ");
     }

@@ -325,7 +325,7 @@ class Producer:
         record had already been sent, the error's attribute `may_be_committed` is true. A call that
         Ctrl-C interrupts may also have sent its record. **Repeating a call that has sent its record
         can create a duplicate**, so give each record
-        [an idempotency key](../recipes/http-endpoint.md).
+        [an idempotency key](http-endpoint.md).
         """
         deadline, wakeup = deadline_of(self.timeout if timeout is None else timeout), Wakeup()
         sender, call = self._sender.get(), Call(record, key, wakeup.notify)

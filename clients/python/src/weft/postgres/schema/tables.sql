@@ -1,6 +1,6 @@
 -- The tables and functions of Weft's PostgreSQL workers. They are created in the first schema of
 -- the search path. This script also upgrades existing tables, while their workers are running.
--- docs/reference/postgres.md explains how they are used.
+-- docs/sources-and-sinks/postgres.md explains how they are used.
 --
 -- Outside weft_keys, no row is updated more than a few times, and every search starts from a known
 -- key. A long transaction elsewhere in the database, which keeps deleted rows from being removed,
