@@ -12,11 +12,12 @@ from support.machine import needs
 from support.pages import saved_file
 
 setUpModule = dev_test.setUpModule
+C_PAGE = "clients/c/README.md"
 
 
-def block(text):
+def block(text, path="README.md"):
     """Returns the block of commands that contains this text."""
-    page = pathlib.Path(ROOT, "README.md").read_text(encoding="utf-8")
+    page = pathlib.Path(ROOT, path).read_text(encoding="utf-8")
     [found] = (code for code in re.findall(r"```sh\n(.*?)```", page, re.DOTALL) if text in code)
     return found
 
@@ -24,8 +25,9 @@ def block(text):
 class Readme(dev_test.DevTest):
     def setUp(self):
         super().setUp()
-        for name in "hello.c", "hello.py", "weft.ini":
+        for name in "hello.py", "weft.ini":
             (self.dir / name).write_text(saved_file("README.md", name))
+        (self.dir / "hello.c").write_text(saved_file(C_PAGE, "hello.c"))
         build = os.path.dirname(dev_test.PROGRAM)
         if os.path.exists(f"{build}/libweft.so"):  # Otherwise Weft is installed.
             self.env.update(CPATH=f"{ROOT}/clients/c", LIBRARY_PATH=build, LD_LIBRARY_PATH=build)
@@ -40,7 +42,7 @@ class Readme(dev_test.DevTest):
 
     def test_quick_start_can_be_repeated_on_a_terminal(self):
         count = block("weft recv") + "until (($(jobs -pr | wc -l) == 1)); do sleep 0.1; done\n"
-        script = block("cc hello.c") + block("weft dev &") + count * 2 + block("rm -r")
+        script = block("cc hello.c", C_PAGE) + block("weft dev &") + count * 2 + block("rm -r")
         terminal = terminal_test.Terminal(
             "env", "-C", str(self.dir), "bash", "-mec",
             f"trap 'kill $(jobs -pr) 2>&- || :' EXIT; stty cols 80\n{script}{script}echo the end",
@@ -69,9 +71,9 @@ class Readme(dev_test.DevTest):
         self.addCleanup(hosts.close)
         names = dict(enumerate(("alpha", "beta", "gamma"), 1))
         (self.dir / "hosts").write_text("".join(f"{hosts.address(i)} {names[i]}\n" for i in names))
-        self.shell(block("cc hello.c") + block("keys gen"))
+        self.shell(block("keys gen"))
         script = ("mount -t tmpfs none /run; mount --bind hosts /etc/hosts; hostname $0\n"
-                  "mkdir $0; cp weft.ini weft.key hello $0; cd $0\n"
+                  "mkdir $0; cp weft.ini weft.key hello.py $0; cd $0\n"
                   f"{block('weft run')}echo finished; wait")
         machines = [self.spawn(*hosts.launcher(i), "unshare", "--uts", "--pid", "--kill-child",
                                "--mount-proc", "bash", "-ec", script, names[i]) for i in names]
