@@ -105,8 +105,9 @@ class Services(unittest.TestCase):
 
     def test_sink_and_pipe_use_their_state_directories(self):
         write("/usr/local/bin/my-filter", "#!/bin/sh\nexec tr a-z A-Z\n", 0o755)
-        sink = block("operate/running.md", "StateDirectory=orders")
-        self.start_like_clicks("large.service", block("operate/running.md", "StateDirectory=large"))
+        page = "sources-and-sinks/production.md"
+        sink = block(page, "StateDirectory=orders")
+        self.start_like_clicks("large.service", block(page, "StateDirectory=large"))
         self.start_like_clicks("orders.service", sink.replace("recv orders", "recv large"))
         run("weft", "send", "orders", text="loom\n")
         self.expect(lambda: [path.read_text(encoding="utf-8") for path in
