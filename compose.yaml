@@ -2,7 +2,7 @@
 #   docker compose up -d
 #   docker compose run --rm secrets token    prints the token for http://127.0.0.1:7743
 #   docker compose exec a weft stages
-# docs/operate/containers.md explains this file, and how to replace the application with your own.
+# docs/sources-and-sinks/compose.md explains this file, and how to run your own application.
 
 x-node: &node
   depends_on:

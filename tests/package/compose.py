@@ -163,7 +163,7 @@ class Stack(Project):
 
     def add_fourth_node(self):
         """Adds the services and volumes that the manual lists."""
-        page = (ROOT / "docs/operate/containers.md").read_text()
+        page = (ROOT / "docs/sources-and-sinks/compose.md").read_text()
         services, volumes = re.findall(r"(?s)```yaml\n(.*?)```", page)
         stack, settings = self.tree / "compose.yaml", self.tree / "docker/weft.ini"
         stack.write_text(stack.read_text().replace("\nservices:\n", f"\nservices:\n{services}")
