@@ -1,6 +1,7 @@
 # An encrypted cluster of three nodes, with the example application and its PostgreSQL database.
 # Each pod of the StatefulSet `weft` runs a node, a worker and a copy of the producer. This file
-# needs Kubernetes 1.29 or later, and two Secrets that docs/operate/kubernetes.md describes.
+# needs Kubernetes 1.29 or later, and two Secrets that
+# docs/sources-and-sinks/kubernetes-service.md describes.
 apiVersion: v1
 kind: ConfigMap
 metadata:
