@@ -1,5 +1,5 @@
 /* A stream job that publishes each result exactly once while its copies join, leave and crash.
- * docs/learn/auctions.md explains it. Each node runs one copy.
+ * README.md explains it. Each node runs one copy.
  *
  * This file reads the arguments, opens the input and the store, and handles signals. A copy exits
  * with 0 only if the job is complete. After a signal, it exits with 128 plus its number. */
