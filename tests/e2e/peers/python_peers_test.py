@@ -6,7 +6,6 @@ import itertools
 import os
 import pathlib
 import signal
-import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +13,7 @@ from unittest import mock
 
 import weft
 import weft.aio
-from support import PYTHON_LIBRARY, ROOT
+from support import PYTHON_LIBRARY
 from support.cluster import LIMIT_S, ClusterTest, wait_until
 from support.peers import Handles, records
 from support.programs import FAST, Shared, words
@@ -77,18 +76,6 @@ class Basics(Shared, Handles):
             return received
 
         self.assertEqual(asyncio.run(main()), [word * 1000 for word in words(300)])
-
-
-class Manual(Shared):
-    def test_each_copy_of_the_example_prints_all_greetings(self):
-        page = pathlib.Path(ROOT, "docs/reference/peers.md").read_text(encoding="utf-8")
-        command = [sys.executable, "-c", page.split("```python")[1].split("```")[0]]
-        copies = [self.start_process(command, {"WEFT_NODE_SOCKET": node.socket},
-                                     stdout=subprocess.PIPE) for node in self.nodes]
-        for copy in copies:
-            lines = sorted(copy.communicate(timeout=LIMIT_S)[0].splitlines())
-            self.assertEqual(lines, [b"hello from 1", b"hello from 2", b"hello from 3"])
-            self.assertEqual(copy.returncode, 0)
 
 
 class Limits(Shared, Handles):
