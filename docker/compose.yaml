@@ -11,6 +11,8 @@ x-node: &node
 services:
   secrets:
     extends: {file: nodes.yaml, service: secrets}
+    environment:
+      COMPOSE_COMMAND: docker compose -f docker/compose.yaml # The log's advice begins with this.
   a:
     <<: *node
     extends: {file: nodes.yaml, service: a}

@@ -297,6 +297,12 @@ class Stack(Project):
         (directory,) = re.findall(r"PGDATA: (.*)", config)
         self.assertRegex(config, rf"postgres-data(:|\s+target: ){directory}(:rw)?\n")
 
+    def test_advice_for_printing_the_token_selects_the_same_file(self):
+        """Without the file, the command would print the token of another project."""
+        for flags in ((), ("-f", "docker/compose.yaml")):
+            advice = shlex.join(["docker", "compose", *flags, "run", "--rm", "secrets", "token"])
+            self.assertIn(f": {advice}\n", self.compose(*flags, "run", "--rm", "-T", "secrets"))
+
     def test_existing_key_and_token_are_used(self):
         flags = ("--file", "docker/compose.yaml")
         secret = self.tree / "docker/secret"
