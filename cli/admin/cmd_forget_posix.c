@@ -66,6 +66,15 @@ static void warn_of_directory(struct json_object *sink)
     }
 }
 
+/* The confirmation goes to standard error, because scripts may rely on an empty standard output. */
+static void confirm(const struct cli *cli)
+{
+    if (cli->verb == CLI_FORGET_STAGE && !cli->flag[CLI_QUIET].given && !cli_is_json(cli)) {
+        cmd_notice("forgot any crashes, stopped programs and fixed partitions of stage %s",
+                cli->arguments[0]);
+    }
+}
+
 int cmd_forget_partitions(const struct cli *cli)
 {
     struct json_object *view;
@@ -76,6 +85,9 @@ int cmd_forget_partitions(const struct cli *cli)
         return cmd_finish(code);
     }
     code = cmd_request(cli);
+    if (code == CLI_EXIT_DONE) {
+        confirm(cli);
+    }
     sinks = json_field(json_item(json_field(view, "stages"), 0), "sink_rows");
     for (size_t i = 0; code == CLI_EXIT_DONE && i < json_count(sinks); i++) {
         if (is_forgotten(cli, json_item(sinks, i))) {

@@ -132,6 +132,24 @@ void node_forget_partitions(struct node *n, uint32_t client, uint32_t call, cons
     }
 }
 
+/* Explains that this node knows of nothing to forget, which usually means that the stage's name was
+ * mistyped. A node without a data directory cannot tell whether the stage has partitions. */
+static void explain_unknown_stage(const struct node *n, const char *stage, struct error *err)
+{
+    if (n->options.checkpoint.has_disk) {
+        (void)error_set(err, ERR_NOT_FOUND,
+                "the stage %s is unknown, or has no partitions, crashes or stopped programs to "
+                "forget; weft stages lists the known stages",
+                stage);
+    } else {
+        (void)error_set(err, ERR_NOT_FOUND,
+                "the stage %s is unknown, or has no crashes to forget; weft stages lists the known "
+                "stages. This node has no node.data_dir, so to forget partitions or stopped "
+                "programs, run the command on another node",
+                stage);
+    }
+}
+
 /* Repeats the client's request to the leader. Returns false once the client has been answered. */
 static bool continue_forgetting_partitions(struct node *n, uint32_t client)
 {
@@ -153,7 +171,8 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
         code = commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err);
     }
     if (forget->is_whole_stage && code == ERR_NOT_FOUND) {
-        /* Only the stage's crashes, reports and destination are forgotten. */
+        /* The stage has no partitions, but it may still have crashes, reports of stopped programs
+         * or a destination to forget. */
         if (has_workers && n->now_ms < forget->refuse_ms) {
             return true; /* The workers may have exited just now. */
         }
@@ -165,6 +184,10 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
                   ((destination != NULL || has_crashes) && !has_workers);
     }
     if (code != 0 && !is_done) {
+        if (forget->is_whole_stage && !has_workers &&
+                (code == ERR_NOT_FOUND || !n->options.checkpoint.has_disk)) {
+            explain_unknown_stage(n, forget->stage, &err);
+        }
         node_end_waiting(n, client, 1, report_error(err.text));
         return false;
     }

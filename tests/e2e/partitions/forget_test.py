@@ -1,4 +1,5 @@
-"""`weft forget stage` and `weft forget partition` report the batches that they leave behind."""
+"""`weft forget stage` and `weft forget partition` report what they did, and the batches that they
+leave behind."""
 
 import sys
 
@@ -48,3 +49,28 @@ class Backlog(PartitionTest):
                      f"1 unprocessed batch of stage s in {self.path(f'p{index}')}")
             wait_until("the node logs both commands and its backlog",
                        lambda: all(line in node.log() for line in lines))
+
+
+class Messages(PartitionTest):
+    def test_a_forgotten_stage_is_confirmed_unless_the_output_is_quiet_or_json(self):
+        (node,) = self.start_nodes(1)
+        confirmation = "weft: forgot any crashes, stopped programs and fixed partitions of stage s"
+        for index, flags in enumerate(([], ["-q"], ["-o", "json"])):
+            worker = self.worker(node, "0/1", f"p{index}")
+            self.wait_for_holders(node, 1)
+            worker.kill()
+            self.wait_for_holders(node, None)
+            result = node.run("forget", "stage", "s", *flags, text=True)
+            self.assertEqual(result.returncode, 0, result.stderr)
+            self.assertEqual(confirmation in result.stderr, not flags, result.stderr)
+            self.assertEqual(bool(result.stdout), "json" in flags, result.stdout)
+
+    def test_a_mistyped_stage_is_reported_as_unknown(self):
+        (node,) = self.start_nodes(1)
+        said = self.refused(node, "forget", "stage", "typo")
+        self.assertIn("the stage typo is unknown", said)
+        self.assertNotIn("forgot", said)
+
+    def test_a_node_without_a_disk_reports_a_mistyped_stage_as_unknown(self):
+        node = self.cluster.node(1).start()
+        self.assertIn("the stage typo is unknown", self.refused(node, "forget", "stage", "typo"))
