@@ -125,6 +125,9 @@ script_test(owners_test layers/owners_test.py)
 # The manual's links must resolve, and the names in docs/internals/architecture.md must exist.
 script_test(docs docs/pages_test.py)
 
+# The pages that the help and the man page cite must be installed.
+script_test(cited_pages docs/cited_pages_test.py)
+
 # The commands on these pages must print what the pages show. The S3 recipe needs a server,
 # so tests/docs/s3_test.py runs it instead.
 if(TARGET weft)

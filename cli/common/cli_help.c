@@ -144,8 +144,9 @@ static void print_program(FILE *out)
     print_wrapped(out,
             "\nFlags may come before or after the arguments. Everything after "
             "-- is an argument. Run weft COMMAND --help for the details of a "
-            "command. The .md files that it mentions are pages of the manual, and man weft says "
-            "where they are.\n\n"
+            "command. Paths that begin with docs/ are pages of the manual. They are in the source "
+            "tree, and are installed in PREFIX/share/doc/weft, where PREFIX is usually /usr or "
+            "/usr/local.\n\n"
             "The exit code is 0 for success, 1 for failure or a negative "
             "answer, 2 for incorrect usage, 3 if no node answers, 5 after a "
             "timeout, and 78 if the configuration is invalid.",

@@ -69,9 +69,8 @@ def inline(words: list[str]) -> str:
     text = expand(words)
     if macro == "Sx":
         return f"[{text.capitalize()}](commands.md#{text.lower().replace(' ', '-')})"
-    if macro == "Pa" and text.endswith(".md"):
-        for page in ROOT.glob(f"docs/*/{pathlib.Path(text).name}"):
-            return f"[{page.name}](../{page.parent.name}/{page.name})"
+    if macro == "Pa" and text.startswith("docs/"):
+        return f"[{pathlib.Path(text).name}](../{text.removeprefix('docs/')})"
     markup = TEXT_MACROS.get(macro, "`")
     return markup + text + markup
 
