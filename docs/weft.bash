@@ -7,9 +7,15 @@ _weft_commands() {
         sed -n "s/^  ${1:+$1 }\([a-z][a-z-]*\) .*/\1/p" | sort -u
 }
 
+# A command's help abbreviates the common flags in one line, and `weft --help` has their full names.
 _weft_flags() {
-    weft "$@" --help 2>/dev/null |
-        sed -n 's/^  [ -][ a-zA-Z0-9][ ,] \(--[a-z-]*\) .*/\1/p'
+    local help common
+    help=$(weft "$@" --help 2>/dev/null)
+    common=$(sed -n 's/^Common flags (.*): //p' <<<"$help" | tr ' ' '|')
+    {
+        echo "$help"
+        [[ -z $common ]] || weft --help | grep -E "^ +($common)[ ,]"
+    } | sed -n 's/^  [ -][ a-zA-Z0-9][ ,] \(--[a-z-]*\) .*/\1/p'
 }
 
 # The settings for --set, from the output of `check-config --show`.

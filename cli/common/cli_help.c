@@ -122,6 +122,22 @@ static void print_flags(FILE *out, const char *command, const struct cli_flag_li
     }
 }
 
+/* Lists the common flags that a command accepts. The completion (docs/weft.bash) reads the line. */
+static void print_common_flags(FILE *out, const struct cli_flag_list *list)
+{
+    (void)fprintf(out, "\n%s (see weft --help):", list->heading);
+    for (size_t i = 0; i < list->count; i++) {
+        const struct cli_flag *flag = &cli_flags[list->ids[i]];
+
+        if (flag->letter != 0) {
+            (void)fprintf(out, " -%c", flag->letter);
+        } else {
+            (void)fprintf(out, " --%s", flag->name);
+        }
+    }
+    (void)fputc('\n', out);
+}
+
 static void print_program(FILE *out)
 {
     print_wrapped(out,
@@ -183,7 +199,11 @@ static void print_verb(FILE *out, enum cli_verb_id id)
             verb->arguments, has_program ? "" : " [FLAG…]");
     print_wrapped(out, cli_manual_command(&description, verb->name), 0);
     for (size_t i = 0; i < CLI_FLAG_LISTS_MAX; i++) {
-        print_flags(out, verb->name, &verb->flags[i]);
+        if (verb->flags[i].is_common) {
+            print_common_flags(out, &verb->flags[i]);
+        } else {
+            print_flags(out, verb->name, &verb->flags[i]);
+        }
     }
     (void)fprintf(out, "\nexample: %s\n", verb->example);
 }

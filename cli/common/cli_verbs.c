@@ -46,8 +46,11 @@ static bool has_argument(const struct cli *cli)
 
 /* clang-format off */
 #define FLAG_IDS(...) ((const enum cli_flag_id[]){__VA_ARGS__})
-#define FLAGS(heading, ...) {heading, FLAG_IDS(__VA_ARGS__), COUNT_OF(FLAG_IDS(__VA_ARGS__))}
-#define COMMON_FLAGS FLAGS("Common flags", \
+#define FLAG_LIST(heading, is_common, ...) \
+    {heading, FLAG_IDS(__VA_ARGS__), COUNT_OF(FLAG_IDS(__VA_ARGS__)), is_common}
+#define FLAGS(heading, ...) FLAG_LIST(heading, false, __VA_ARGS__)
+#define COMMON(...) FLAG_LIST("Common flags", true, __VA_ARGS__)
+#define COMMON_FLAGS COMMON( \
     CLI_CONFIG, CLI_SET, CLI_SOCKET, CLI_OUTPUT, CLI_TIMEOUT, CLI_QUIET, CLI_HELP)
 
 const struct cli_flag_list cli_common_flags = COMMON_FLAGS;
@@ -61,7 +64,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         /* This command writes its own settings. */
         .flags = {
             FLAGS("Flags", CLI_NODES, CLI_DIR, CLI_DIRECT_OUTPUT),
-            FLAGS("Common flags", CLI_SOCKET, CLI_QUIET, CLI_HELP),
+            COMMON(CLI_SOCKET, CLI_QUIET, CLI_HELP),
         },
         .is_standalone = true,
         .section = CLI_SECTION_NODES,
@@ -76,7 +79,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .argument_kinds = {CLI_ARG_PROGRAM},
         /* This command has nothing that could time out. */
         .flags = {
-            FLAGS("Common flags", CLI_CONFIG, CLI_SET, CLI_SOCKET, CLI_OUTPUT, CLI_QUIET, CLI_HELP),
+            COMMON(CLI_CONFIG, CLI_SET, CLI_SOCKET, CLI_OUTPUT, CLI_QUIET, CLI_HELP),
         },
         .is_standalone = true,
         .section = CLI_SECTION_NODES,

@@ -35,6 +35,7 @@ struct cli_flag_list {
     const char *heading;
     const enum cli_flag_id *ids;
     size_t count;
+    bool is_common; /* A command's help only lists these flags, and `weft --help` describes them. */
 };
 
 /* When the text of an answer has the names of nodes added to their ids. */

@@ -11,7 +11,7 @@ import socket
 import subprocess
 import time
 
-from support import BUILD
+from support import BUILD, ROOT
 from support.cluster import LIMIT_S, WEFT, ClusterTest, wait_until, with_growing_timeout
 
 OK, NO, USAGE, NO_NODE, TIMED_OUT, CONFIG = 0, 1, 2, 3, 5, 78
@@ -99,13 +99,23 @@ class MixedUpOperator(ClusterTest):
         """A flag can borrow its description, so an edit of the man page can change other help."""
         texts = [weft("--help").stdout.decode()]
         for command in re.findall(r"^  ([a-z-]+(?: [a-z]+)?) +[a-z]", texts[0], re.M):
-            text = weft(*command.split(), "--help").stdout.decode()
-            texts.append(re.sub(r"\nCommon flags:\n(  .*\n)+", "", text))
+            texts.append(weft(*command.split(), "--help").stdout.decode())
         reviewed = pathlib.Path(__file__).with_name("help.txt")
         printed = pathlib.Path(BUILD, reviewed.name)
         printed.write_text("\n----\n\n".join(texts), encoding="utf-8")
         self.assertTrue(printed.read_bytes() == reviewed.read_bytes(),
                         f"the help has changed; review {printed}, and copy it to {reviewed}")
+
+    def test_bash_completes_the_common_flags_that_a_command_accepts(self):
+        def flags_of(command):
+            script = f'weft() {{ "$0" "$@"; }}; source docs/weft.bash; _weft_flags {command}'
+            return subprocess.run(["bash", "-c", script, WEFT], cwd=ROOT, capture_output=True,
+                                  text=True, check=True).stdout.split()
+
+        self.assertEqual(flags_of("kv get"), ["--node", "--config", "--set", "--socket", "--output",
+                                              "--timeout", "--quiet", "--help"])
+        self.assertEqual(flags_of("dev")[-3:], ["--socket", "--quiet", "--help"])
+        self.assertNotIn("--config", flags_of("dev"))
 
     def test_v_is_version(self):
         self.assertEqual(weft("-v").returncode, 0)

@@ -405,7 +405,8 @@ TEST(the_help_of_a_verb_lists_its_flags_only)
     read_help("weft members -h");
     assert_contains(help, "usage: weft members [FLAG");
     assert_contains(help, "--wait N");
-    assert_contains(help, "--socket PATH");
+    assert_contains(help, "\nCommon flags (see weft --help): -c -s -S -o --timeout -q -h\n");
+    assert_null(strstr(help, "--socket PATH"));
     assert_contains(help, "example: weft members");
     assert_null(strstr(help, "--ttl"));
     read_help("weft kv get -h");
@@ -452,6 +453,7 @@ TEST(flag_descriptions_are_aligned)
 {
     read_help("weft sim --help");
     assert_int_equal(column_of("Run the scenario N times."), 31);
+    read_help("weft --help");
     assert_int_equal(column_of("Select the output format."), 31);
 }
 
