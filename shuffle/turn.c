@@ -54,7 +54,7 @@ static bool needs_epoch(const struct shuffle_source *source)
 /* True if the stream has a frame to send, as opposed to waiting for one. */
 static bool owes_frame(const struct shuffle_instream *in)
 {
-    return in->is_grant_due || in->needed_limit != 0 ||
+    return shuffle_instream_is_grant_due(in) || in->needed_limit != 0 ||
            (in->state == SHUFFLE_IN_LOST && in->waiting.blocks.head == NULL) ||
            (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records);
 }

@@ -33,8 +33,9 @@ static struct shuffle_instream **instream_bucket(
 /* Makes a postponed GRANT due. */
 static void hurry(struct shuffle_instream *in)
 {
-    in->is_grant_due |= in->is_grant_postponed;
-    in->is_grant_postponed = false;
+    if (in->grant_time == SHUFFLE_GRANT_TIME_ON_TIMER) {
+        in->grant_time = SHUFFLE_GRANT_TIME_AFTER_TURN;
+    }
     shuffle_sink_wake_stream(in);
 }
 
@@ -56,7 +57,7 @@ void shuffle_instream_bind(
     struct shuffle_instream **first = instream_bucket(st, link, number);
 
     unbind(st, in);
-    if (in->is_grant_postponed) {
+    if (in->grant_time == SHUFFLE_GRANT_TIME_ON_TIMER) {
         hurry(in);
     }
     in->link = link;
@@ -267,8 +268,7 @@ static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
         shuffle_window_limit_on_grant(&in->window_limit, st->now_ms, in->credit_limit);
         in->credit_limit = limit;
     }
-    in->is_grant_due = false;
-    in->is_grant_postponed = false;
+    in->grant_time = SHUFFLE_GRANT_TIME_NONE;
     in->granted_ms = st->now_ms;
     in->granted_records = in->acked_records;
     shuffle_instream_report(st, in, in->link);
@@ -326,7 +326,7 @@ void shuffle_instream_acked(
     in->acked_bytes += bytes;
     assert(in->acked_records <= in->received_records);
     assert(in->acked_bytes <= in->received_bytes);
-    in->is_grant_due = true;
+    in->grant_time = SHUFFLE_GRANT_TIME_AFTER_TURN;
     shuffle_window_note_use(st, in, bytes);
     if (in->extra_bytes > 0) {
         shuffle_window_shrink(st, in);
@@ -348,9 +348,9 @@ void shuffle_instream_widen(struct shuffle_streams *st, struct shuffle_instream 
 
 /* True if the GRANT can wait for the next iteration of the event loop, because data is still
  * arriving and the source has enough credit for another record. */
-static bool may_delay_grant(const struct shuffle_instream *in)
+static bool can_wait_one_turn(const struct shuffle_instream *in)
 {
-    return in->got_data && !in->is_grant_delayed &&
+    return in->got_data && !in->was_grant_due &&
            in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
 }
 
@@ -383,7 +383,7 @@ void shuffle_instream_send_postponed(struct shuffle_streams *st)
 
     st->acks_ms = UINT64_MAX;
     while ((in = shuffle_instream_next(st, in)) != NULL) {
-        if ((in->is_grant_postponed || in->is_grant_due) && in->is_patient && in->link != 0) {
+        if (in->grant_time != SHUFFLE_GRANT_TIME_NONE && in->is_patient && in->link != 0) {
             grant(st, in);
         }
     }
@@ -395,12 +395,11 @@ static void send_or_delay_grant(struct shuffle_streams *st, struct shuffle_instr
 
     if (due_ms != 0 && shuffle_instream_can_wait(st, in) &&
             in->acked_records < in->granted_records + SHUFFLE_SMALL_ACK_RECORDS) {
-        in->is_grant_due = false;
-        in->is_grant_postponed = true;
+        in->grant_time = SHUFFLE_GRANT_TIME_ON_TIMER;
         shuffle_instream_postpone_acks(st);
         return;
     }
-    if (may_delay_grant(in)) {
+    if (can_wait_one_turn(in)) {
         return;
     }
     if (st->now_ms >= due_ms) {
@@ -413,10 +412,10 @@ static void send_or_delay_grant(struct shuffle_streams *st, struct shuffle_instr
 void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     extend_window(st, in);
-    if (in->is_grant_due && in->link != 0) {
+    if (shuffle_instream_is_grant_due(in) && in->link != 0) {
         send_or_delay_grant(st, in);
     }
-    in->is_grant_delayed = in->is_grant_due;
+    in->was_grant_due = shuffle_instream_is_grant_due(in);
     in->got_data = false;
 }
 
@@ -467,8 +466,7 @@ void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *
     shuffle_sink_wake_stream(in);
     in->fail_code = in->sink->mode->lost_source_code;
     in->expires_ms = UINT64_MAX;
-    in->is_grant_due = false;
-    in->is_grant_postponed = false;
+    in->grant_time = SHUFFLE_GRANT_TIME_NONE;
 }
 
 void shuffle_instream_abort(

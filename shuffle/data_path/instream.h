@@ -29,6 +29,22 @@ enum shuffle_instream_state {
     SHUFFLE_IN_FAILED, /* FAIL was sent, and only the result is remembered */
 };
 
+/* When the pending GRANT of a stream leaves. A GRANT that frees a quarter of the window is sent at
+ * once, and is never pending.
+ *
+ *   NONE ── the sink acknowledges ──► AFTER_TURN ── it is small, and nobody waits ──► ON_TIMER
+ *                                         ▲                                              │
+ *                                         └── an acknowledgement, NEED or a new link ────┘
+ *
+ * Sending any GRANT, or losing the source, leads back to NONE. */
+enum shuffle_grant_time {
+    SHUFFLE_GRANT_TIME_NONE, /* No GRANT is pending. */
+    /* shuffle_instream_flush considers the GRANT at the end of each turn, until it has left. */
+    SHUFFLE_GRANT_TIME_AFTER_TURN,
+    /* The GRANT is postponed until `acks_ms`, the timer that all streams share. */
+    SHUFFLE_GRANT_TIME_ON_TIMER,
+};
+
 /* Pacing: the receiving peer sets a limit on the bytes of this stream, and the sending peer obeys
  * it voluntarily. See shuffle/peers/credit.h. */
 struct shuffle_instream_pace {
@@ -59,10 +75,9 @@ struct shuffle_instream {
     bool is_held;
     bool has_end; /* MARK DRAIN has arrived */
     bool got_data; /* records have arrived in this iteration of the event loop */
-    bool is_grant_due;
-    bool is_grant_delayed; /* The due GRANT has already waited for one turn. */
-    bool is_grant_postponed; /* A GRANT is due at the streams' `acks_ms`. */
+    bool was_grant_due; /* The stream's previous flush left a due GRANT unsent. */
     bool is_patient; /* The source has set SHUFFLE_FLAG_PATIENT. */
+    enum shuffle_grant_time grant_time;
     struct shuffle_mark mark; /* the mark of the latest cut */
     /* Delivery pauses at this record number, which is the position of a cut, until the sink has
      * been sent the cut's MARK. UINT64_MAX if there is no such cut. */
@@ -151,6 +166,12 @@ struct shuffle_instream {
 static inline bool shuffle_instream_is_delivered(const struct shuffle_instream *in)
 {
     return in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records;
+}
+
+/* True if the stream needs a flush at the end of the turn, to send its GRANT. */
+static inline bool shuffle_instream_is_grant_due(const struct shuffle_instream *in)
+{
+    return in->grant_time == SHUFFLE_GRANT_TIME_AFTER_TURN;
 }
 
 /* Creates a stream, reserves its window, and adds the stream to the sink. Returns NULL if there are

@@ -30,7 +30,7 @@ static void schedule_grants(struct shuffle_sink *sink)
 {
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
-            in->is_grant_due = true;
+            in->grant_time = SHUFFLE_GRANT_TIME_AFTER_TURN;
             shuffle_sink_wake_stream(in);
         }
     }

@@ -535,7 +535,8 @@ static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
             }
         } else if (shuffle_instream_is_delivered(in) && !shuffle_leave_withholds_receipt(in)) {
             sink->mode->stream_drained(st, in);
-        } else if (in->waiting.blocks.head == NULL && !in->is_grant_due && in->needed_limit == 0) {
+        } else if (in->waiting.blocks.head == NULL && !shuffle_instream_is_grant_due(in) &&
+                   in->needed_limit == 0) {
             shuffle_sink_remove_due(sink, in);
         }
     }
@@ -674,8 +675,9 @@ void shuffle_sink_check(const struct shuffle_sink *sink)
             sink->output.acked_records < sink->output.delivered_records);
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         assert(in->sink == sink);
-        assert(in->lists.due_at != NULL || (in->waiting.blocks.head == NULL && !in->is_grant_due &&
-                                                   in->state != SHUFFLE_IN_LOST));
+        assert(in->lists.due_at != NULL ||
+                (in->waiting.blocks.head == NULL && !shuffle_instream_is_grant_due(in) &&
+                        in->state != SHUFFLE_IN_LOST));
         shuffle_instream_check(in);
     }
 
