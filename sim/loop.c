@@ -16,7 +16,7 @@ enum {
 void world_set_clock(const struct world *w, struct world_node *n)
 {
     n->loop_us = w->now_us + n->clock_us;
-    node_clock(&n->core, n->loop_us);
+    node_clock_advanced(&n->core, n->loop_us);
 }
 
 /* Checks the invariants, and notes that the core may have actions. Call it after each call into the

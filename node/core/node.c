@@ -240,7 +240,7 @@ int node_init(
     n->state = NODE_JOINING;
     n->session = options->generation;
     n->life.started_ms = now_ms;
-    node_set_time(n, now_ms);
+    node_begin_control_event(n, now_ms);
     actions_init(&n->own, sizeof(struct node_action));
     code = node_keys_init(n, err);
     if (code == 0) {
@@ -304,7 +304,7 @@ void node_close(struct node *n)
 
 void node_listening(struct node *n, uint64_t now_ms, const struct addr *advertised)
 {
-    node_set_time(n, now_ms);
+    node_begin_control_event(n, now_ms);
     node_set_shuffle_addr(n, advertised);
     node_publish_shuffle(n);
 }
@@ -317,7 +317,7 @@ void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, str
     uint64_t foreign = refused[GOSSIP_REFUSED_FOREIGN_CLUSTER];
     uint64_t answers = refused[GOSSIP_REFUSED_BAD_CLUSTER];
 
-    node_set_time(n, now_ms);
+    node_begin_control_event(n, now_ms);
     if (node_decrypt(n, from, &datagram)) {
         gossip_receive(&n->gossip, now_ms, from, datagram);
     }
@@ -330,12 +330,12 @@ void node_datagram(struct node *n, uint64_t now_ms, const struct addr *from, str
 }
 
 /* The cores must learn of a pause of the process before they see any other event. */
-void node_clock(struct node *n, uint64_t now_us)
+void node_clock_advanced(struct node *n, uint64_t now_us)
 {
     uint64_t before_ms = n->clock_us / 1000;
     struct gossip_action pause_event;
 
-    node_set_clock(n, now_us);
+    node_note_clock_reading(n, now_us);
     if (before_ms != 0 && n->now_ms > before_ms + PAUSED_MS &&
             n->now_ms - PAUSED_MS > node_deadline_ms(n)) {
         node_end_quiet(n);
@@ -349,7 +349,7 @@ void node_clock(struct node *n, uint64_t now_us)
     }
 }
 
-void node_wall_clock(struct node *n, uint64_t unix_ms)
+void node_wall_clock_observed(struct node *n, uint64_t unix_ms)
 {
     node_incidents_set_clock(n, unix_ms);
 }
@@ -397,7 +397,7 @@ static void on_keys_stored(struct node *n, const char *why)
 
 void node_stored(struct node *n, uint64_t now_ms, enum node_action_type kind, const char *why)
 {
-    node_set_time(n, now_ms);
+    node_begin_control_event(n, now_ms);
     switch (kind) {
     case NODE_STORE_DECISION:
         checkpoint_decision_stored(&n->checkpoint, node_now_us(n), why);
@@ -421,7 +421,7 @@ void node_stored(struct node *n, uint64_t now_ms, enum node_action_type kind, co
 
 void node_stop(struct node *n, uint64_t now_ms)
 {
-    node_set_time(n, now_ms);
+    node_begin_control_event(n, now_ms);
     node_request_stop(n);
 }
 
@@ -641,7 +641,7 @@ static uint64_t life_deadline_ms(const struct node *n)
 
 void node_tick(struct node *n, uint64_t now_ms)
 {
-    node_set_time(n, now_ms);
+    node_begin_control_event(n, now_ms);
     n->life.ticked_ms = n->now_ms;
     node_end_reply(n);
     gossip_tick(&n->gossip, now_ms);

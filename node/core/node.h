@@ -104,12 +104,13 @@ void node_client_written(struct node *n, uint32_t client, size_t bytes);
  * success, and otherwise the system's error message. */
 void node_stored(struct node *n, uint64_t now_ms, enum node_action_type kind, const char *why);
 
-/* Sets the time in microseconds, on the same clock as `now_ms`, for the checkpoint log. This
- * call is optional, and comes before all other calls of a turn. */
-void node_clock(struct node *n, uint64_t now_us);
+/* Reports the time in microseconds, on the same clock as `now_ms`. The node uses it for the
+ * checkpoint log, and to notice a pause of the process. This call is optional, and comes before all
+ * other calls of a turn. */
+void node_clock_advanced(struct node *n, uint64_t now_us);
 
 /* Reports that the machine was suspended for `away_ms`, during which the monotonic clock stood
- * still. Call it before node_clock. */
+ * still. Call it before node_clock_advanced. */
 void node_suspended(struct node *n, uint64_t away_ms);
 
 /* Starts the shutdown, which takes at most eight seconds unless a link is slow. */
@@ -126,8 +127,9 @@ uint64_t node_deadline_ms(const struct node *n);
 /* Produces the next action for the process to perform. Returns false if there is none. */
 bool node_next(struct node *n, struct node_action *action);
 
-/* Reports the wall clock, which dates incidents. Call this after node_clock, and before a tick. */
-void node_wall_clock(struct node *n, uint64_t unix_ms);
+/* Reports the wall clock, which dates incidents. Call this after node_clock_advanced, and before a
+ * tick. */
+void node_wall_clock_observed(struct node *n, uint64_t unix_ms);
 
 /* Asserts that the cores which node_next has skipped had no action and no earlier deadline. The
  * simulator calls this whenever node_next has returned false. */

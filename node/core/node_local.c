@@ -12,7 +12,7 @@
 
 int node_client_accepted(struct node *n, uint64_t now_ms)
 {
-    node_set_time(n, now_ms);
+    node_begin_control_event(n, now_ms);
     return local_accept(&n->local, now_ms);
 }
 
@@ -144,9 +144,9 @@ static void handle_client_frames(struct node *n, uint32_t client)
 void node_client_received(struct node *n, uint64_t now_ms, uint32_t client, struct bytes bytes)
 {
     if (local_is_attached(n->local.clients[client].role)) {
-        node_set_time_for_records(n, now_ms);
+        node_begin_record_event(n, now_ms);
     } else {
-        node_set_time(n, now_ms);
+        node_begin_control_event(n, now_ms);
     }
     n->has_input = true;
     local_feed(&n->local, client, bytes);
@@ -164,7 +164,7 @@ void node_remove_client(struct node *n, uint32_t client)
 
 void node_client_gone(struct node *n, uint64_t now_ms, uint32_t client)
 {
-    node_set_time(n, now_ms);
+    node_begin_control_event(n, now_ms);
     local_remove(&n->local, client);
     node_remove_client(n, client);
 }
@@ -231,7 +231,7 @@ void node_retry_clients(struct node *n)
 
 void node_turn(struct node *n, uint64_t now_ms)
 {
-    node_set_time_for_records(n, now_ms);
+    node_begin_record_event(n, now_ms);
     n->has_input = false;
     shuffle_groups_flush(&n->groups, now_ms);
     shuffle_streams_flush(&n->streams, now_ms);

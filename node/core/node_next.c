@@ -22,8 +22,8 @@
  * Only the connections, the streams and the programs move records. The others are *control cores*,
  * and asking them after every record would be a large part of its cost. Once they have all been
  * found idle, the node is *quiet*, and skips them until their earliest deadline. Anything that is
- * not known to move only records ends the quiet: an event through node_set_time, and an action
- * through the lists in this file. */
+ * not known to move only records ends the quiet: an event through node_begin_control_event, and an
+ * action through the lists in this file. */
 #include "node/core/node_internal.h"
 
 #include <assert.h>

@@ -181,7 +181,7 @@ void node_address_changed(struct node *n, uint64_t now_ms, const struct addr *go
     bool keeps_session = may_keep_session(n);
     char text[ADDR_TEXT_BYTES];
 
-    node_set_time(n, now_ms);
+    node_begin_control_event(n, now_ms);
     if (!may_rejoin(n) || addr_equal(gossip_addr, &n->options.gossip_addr)) {
         return;
     }

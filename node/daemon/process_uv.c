@@ -172,7 +172,7 @@ static uint64_t read_all_clocks(struct process *p)
     p->clock_ms = uv_now(&p->loop);
     now_us = uv_hrtime() / 1000;
     report_suspension(p, now_us);
-    node_clock(&p->node, MIN(now_us, p->clock_ms * 1000 + 999));
+    node_clock_advanced(&p->node, MIN(now_us, p->clock_ms * 1000 + 999));
     return now_us;
 }
 
@@ -182,7 +182,7 @@ static void update_clock(struct process *p)
     uint64_t now_us = read_boot_clock_us() - p->suspended_us;
 
     if (now_us / 1000 == p->clock_ms && uv_now(&p->loop) == p->clock_ms) {
-        node_set_clock(&p->node, MAX(now_us, p->node.clock_us));
+        node_note_clock_reading(&p->node, MAX(now_us, p->node.clock_us));
     } else {
         now_us = read_all_clocks(p);
     }
@@ -282,7 +282,7 @@ static void on_deadline(uv_timer_t *timer)
     trim_caches(p);
     local_uv_read_before_timeout(&p->local_uv);
     if (p->phase == RUNNING) {
-        node_wall_clock(&p->node, process_wall_clock_ms());
+        node_wall_clock_observed(&p->node, process_wall_clock_ms());
         node_tick(&p->node, uv_now(&p->loop));
     }
     process_drain(p);

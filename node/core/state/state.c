@@ -35,13 +35,13 @@ void node_request_stop(struct node *n)
     checkpoint_drain(&n->checkpoint, node_now_us(n));
 }
 
-void node_set_time(struct node *n, uint64_t now_ms)
+void node_begin_control_event(struct node *n, uint64_t now_ms)
 {
     n->now_ms = now_ms;
     node_end_quiet(n);
 }
 
-void node_set_time_for_records(struct node *n, uint64_t now_ms)
+void node_begin_record_event(struct node *n, uint64_t now_ms)
 {
     n->now_ms = now_ms;
 }
@@ -56,7 +56,7 @@ void node_end_quiet(struct node *n)
     n->quiet_until_ms = 0;
 }
 
-void node_set_clock(struct node *n, uint64_t now_us)
+void node_note_clock_reading(struct node *n, uint64_t now_us)
 {
     n->clock_us = now_us;
     if (now_us / US_PER_MS > n->now_ms) {

@@ -140,7 +140,7 @@ struct node {
 
     /* state/state.c */
     uint64_t now_ms; /* The time of the latest event. */
-    uint64_t clock_us; /* The latest argument of node_clock, or 0. */
+    uint64_t clock_us; /* The latest reading of the monotonic clock, or 0. */
     /* While the node is quiet (node_next.c), the deadline of its control cores. Otherwise 0. */
     uint64_t quiet_until_ms;
     bool is_stopping; /* Shutdown was requested, but draining may not have begun yet. */
@@ -247,10 +247,12 @@ uint64_t node_now_us(const struct node *n);
 /* Starts the shutdown that node.h describes. Further calls have no effect. */
 void node_request_stop(struct node *n);
 
-/* Every event begins with one of these two calls. The first ends the quiet (node_next.c). The
- * second is for events that reach a control core only through actions of the pool or streams. */
-void node_set_time(struct node *n, uint64_t now_ms);
-void node_set_time_for_records(struct node *n, uint64_t now_ms);
+/* Every event begins with one of the next two calls, which set `now_ms`. A control event may change
+ * a control core, so it also ends the quiet (node_next.c). */
+void node_begin_control_event(struct node *n, uint64_t now_ms);
+
+/* A record event reaches a control core only through actions of the pool or the streams. */
+void node_begin_record_event(struct node *n, uint64_t now_ms);
 
 /* Notes that the control cores have nothing to do before that time. */
 void node_begin_quiet(struct node *n, uint64_t until_ms);
@@ -258,8 +260,9 @@ void node_begin_quiet(struct node *n, uint64_t until_ms);
 /* Notes that a control core may have changed. Events that carry no time call this directly. */
 void node_end_quiet(struct node *n);
 
-/* Records the time in microseconds. It may advance `now_ms`, but never sets it back. */
-void node_set_clock(struct node *n, uint64_t now_us);
+/* Stores the time in microseconds. It may advance `now_ms`, but never sets it back. Unlike
+ * node_clock_advanced, this does not check whether the process was paused. */
+void node_note_clock_reading(struct node *n, uint64_t now_us);
 
 /* Notes that members, sinks or placements have changed, so that a stage may have to move. */
 void node_note_placement_changed(struct node *n);

@@ -361,7 +361,7 @@ TEST(paused_node_asks_whether_it_was_declared_dead)
     struct world_node *n = world_node_at(w, 1);
 
     node_suspended(&n->core, 20 * INTERVAL_MS);
-    node_clock(&n->core, n->loop_us);
+    node_clock_advanced(&n->core, n->loop_us);
     world_settle(w, n);
     expect_health(w, 1, false,
             "this node was paused, and is checking whether the others declared "

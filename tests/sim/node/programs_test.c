@@ -445,7 +445,7 @@ TEST(after_a_pause_programs_wait_for_confirmation)
 
     world_set_cut(w, 2, 1, true);
     node_suspended(&n->core, 20 * INTERVAL_MS);
-    node_clock(&n->core, n->loop_us);
+    node_clock_advanced(&n->core, n->loop_us);
     world_settle(w, n);
     sink = attach_sink(w, 1, "words");
     world_run(w, 10);

@@ -88,7 +88,7 @@ static void send_laminar_frame(struct pair *p)
     uint8_t *arrow = xcalloc(1, size);
 
     memcpy(arrow, arrow_start, sizeof(arrow_start));
-    node_set_time(&sender->core, world_clock_ms(sender));
+    node_begin_control_event(&sender->core, world_clock_ms(sender));
     assert_int_equal(shuffle_pool_vnode_data(&sender->core.pool, world_clock_ms(sender), RECEIVER,
                              1, bytes_of(arrow, size), NULL, NULL),
             0);

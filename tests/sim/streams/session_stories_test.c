@@ -167,7 +167,7 @@ TEST(a_node_that_was_suspended_rejoins)
     struct world_node *n = world_node_at(w, 2);
 
     node_suspended(&n->core, 60000);
-    node_clock(&n->core, n->loop_us);
+    node_clock_advanced(&n->core, n->loop_us);
     move_to(w, 2, NODES + 1);
     assert_int_equal(n->core.state, NODE_JOINING);
     end_stream(w, source, 3000);
