@@ -348,7 +348,7 @@ typedef void node_crash_listener(struct node *n, uint64_t node, const char *name
 struct node_incidents {
     struct node_incident *items; /* The newest comes first. */
     size_t count;
-    uint64_t run; /* The first generation of this process. */
+    uint64_t first_generation; /* Identifies this process, and is the Unix time of its start. */
     uint64_t started_ms; /* When this process started, in the node's time. */
     uint64_t clock_offset_ms; /* Converts the node's time to Unix time. */
     node_crash_listener *on_crash;

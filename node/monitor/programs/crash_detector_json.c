@@ -150,7 +150,7 @@ static void publish_runs(struct node *n)
     if (n->state < NODE_DRAINING) {
         list_stages(names, n);
     }
-    json_add_digits(object, "run", n->incidents.run);
+    json_add_digits(object, "run", n->incidents.first_generation);
     text = json_finish(object);
     if (!bytes_equal_text(node_member_value(n->gossip.self, NODE_RUNS_KEY), text)) {
         node_publish(n, NODE_RUNS_KEY, text);
@@ -276,14 +276,16 @@ static void read_runs(struct node *n, const struct gossip_member *m, uint64_t id
     for (size_t i = runs->remote_count; i > 0; i--) {
         const struct node_remote_run *run = &runs->remote[i - 1];
 
-        if (run->crash.node == id && run->crash.run == process &&
+        if (run->crash.node == id && run->crash.first_generation == process &&
                 run->generation <= m->id.generation) {
             forget_remote_run(runs, i - 1);
         }
     }
     for (size_t i = 0; i < MIN(json_count(names), LISTED_STAGES_MAX); i++) {
-        struct node_remote_run run = {
-                .crash = {.run = process, .node = id, .kind = NODE_INCIDENT_CRASH, .count = 1},
+        struct node_remote_run run = {.crash = {.first_generation = process,
+                                              .node = id,
+                                              .kind = NODE_INCIDENT_CRASH,
+                                              .count = 1},
                 .generation = m->id.generation,
                 .expiry_ms = n->now_ms + NEW_PROCESS_MS};
 

@@ -15,7 +15,7 @@ enum {
 /* If a row does not say when its peer joined, the start of its node is the best estimate. */
 static uint64_t joined_ms(const struct node_incident *crash)
 {
-    return crash->joined_ms != 0 ? crash->joined_ms : crash->run;
+    return crash->joined_ms != 0 ? crash->joined_ms : crash->first_generation;
 }
 
 /* Peers that ran at the same time are copies of a job, and not its restarts. Planned ends under
@@ -250,7 +250,7 @@ void node_note_good_end(struct node *n, const char *stage, uint64_t ended_ms)
     for (size_t i = 0; i < n->incidents.count; i++) {
         struct node_incident *row = &n->incidents.items[i];
         /* The death of a node is dated at its return, and may have happened much earlier. */
-        uint64_t earliest_ms = row->origin == 0 ? row->run : row->unix_ms;
+        uint64_t earliest_ms = row->origin == 0 ? row->first_generation : row->unix_ms;
 
         if (earliest_ms <= ended_unix_ms && node_is_peer_crash(row, stage)) {
             close_crash(row);
@@ -263,7 +263,8 @@ void node_note_planned_end(struct node *n, const char *stage)
     for (size_t i = 0; i < n->incidents.count; i++) {
         struct node_incident *row = &n->incidents.items[i];
 
-        if (row->origin == n->options.id && row->run == n->incidents.run &&
+        if (row->origin == n->options.id &&
+                row->first_generation == n->incidents.first_generation &&
                 node_is_peer_crash(row, stage)) {
             close_crash(row);
             row->is_planned = true;

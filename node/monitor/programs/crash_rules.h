@@ -4,7 +4,36 @@
  * do without the crashed one. Three crashes in succession are a *loop*, whatever their nodes are
  * called, until a later run succeeds. A run that ends well also lets the next crash begin a new
  * series. A run that has merely lasted does not, so a program that crashes every few minutes is a
- * loop too. */
+ * loop too.
+ *
+ * Four fields of a row describe its latest crash. The first two give it one of four states:
+ *
+ *   open       `state` is NODE_CRASH_OPEN. After ten seconds, the crash is a fault.
+ *   closed     `state` is NODE_CRASH_CLOSED. The crash is a fault only if it ends a loop.
+ *   repaired   `state` is NODE_CRASH_REPAIRED. It is no fault, but counts towards a later loop.
+ *   settled    It is repaired, and `settled` equals `count`. It counts towards no loop.
+ *
+ * The other two add a fact to any state but the first. A crash with `is_planned` forms a series
+ * only with crashes under the same node name or id. `successor` is the node with that name or id on
+ * which the program ran again.
+ *
+ *   Event                                      New state          Function
+ *   The program crashes, or crashes again.     open               node_add_crashes
+ *   A later run begins.                        closed             node_note_later_run
+ *   It begins under the same name or id. (1)   closed, successor  node_note_later_run
+ *   A survivor ends well.                      closed             node_note_good_end
+ *   A survivor is not blocked a minute later.  closed             node_close_crashes
+ *   The end turns out to have been planned.    closed, planned    node_note_planned_end
+ *   A later run lasts or ends well. (2)        repaired           node_note_later_run
+ *   A later run ends well. (1)                 settled            node_note_later_run
+ *   The operator runs `weft forget stage`.     settled            node_forget_crashes
+ *
+ *   (1) The run's node must *replace* the node of the crash: it is the same node, or it has started
+ *       since the crash and the other node is gone. crash_rules.c has the exact rule.
+ *   (2) After three or more crashes under one name or id, this needs a replacement too.
+ *
+ * Only a new crash leads back to an earlier state. node_note_group_run closes, repairs and settles
+ * the row of a group in the same way, but needs no replacement. */
 #pragma once
 
 #include "node/monitor/programs/incidents.h"

@@ -63,7 +63,7 @@ const struct node_incident *node_latest_crash(
 void node_incidents_init(struct node *n, node_crash_listener *on_crash)
 {
     n->incidents.on_crash = on_crash;
-    n->incidents.run = n->options.generation;
+    n->incidents.first_generation = n->options.generation;
     n->incidents.started_ms = n->now_ms;
     n->incidents.clock_offset_ms = n->options.generation - n->now_ms;
 }
@@ -80,8 +80,9 @@ static size_t find(const struct node_incidents *table, const struct node_inciden
     for (size_t i = 0; i < table->count; i++) {
         const struct node_incident *known = &table->items[i];
 
-        if (known->origin == row->origin && known->run == row->run && known->node == row->node &&
-                known->kind == row->kind && strcmp(known->stage, row->stage) == 0) {
+        if (known->origin == row->origin && known->first_generation == row->first_generation &&
+                known->node == row->node && known->kind == row->kind &&
+                strcmp(known->stage, row->stage) == 0) {
             return i;
         }
     }
@@ -149,7 +150,7 @@ void node_incidents_set_clock(struct node *n, uint64_t unix_ms)
     for (size_t i = 0; i < n->incidents.count && unix_ms > before_ms; i++) {
         struct node_incident row = n->incidents.items[i];
 
-        if (row.origin == n->options.id && row.run == n->incidents.run) {
+        if (row.origin == n->options.id && row.first_generation == n->incidents.first_generation) {
             row.unix_ms += unix_ms - before_ms;
             row.joined_ms += row.joined_ms == 0 ? 0 : unix_ms - before_ms;
             node_store_incident(n, &row);
@@ -175,7 +176,7 @@ static void add_own(struct node *n, const char *stage, struct node_incident row)
     size_t at;
 
     row.origin = n->options.id;
-    row.run = n->incidents.run;
+    row.first_generation = n->incidents.first_generation;
     row.unix_ms = node_incidents_now_ms(n);
     (void)node_incident_set_names(
             &row, bytes_text(stage), node_value_of(n, row.node, NODE_NAME_KEY));

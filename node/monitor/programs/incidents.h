@@ -7,8 +7,8 @@
  * its oldest row. Times are Unix times, so clocks that differ show an incident for longer or
  * shorter. crash_detector_json.h decides what is a crash.
  *
- * The failed runs of a group count as crashes in a single row, whose `origin`, `run` and `node`
- * are 0. crash_rules.h decides which crashes are a fault. */
+ * The failed runs of a group count as crashes in a single row, whose `origin`, `node` and
+ * `first_generation` are 0. crash_rules.h decides which crashes are a fault. */
 #pragma once
 
 #include "api/request.h"
@@ -26,7 +26,7 @@ enum node_incident_kind {
     NODE_INCIDENT_GROUP, /* The failed runs of the group whose name is in `stage`. */
 };
 
-/* The state of a row's latest crash, which only rises. */
+/* The state of a row's latest crash, which only rises. crash_rules.h lists the transitions. */
 enum node_crash_state {
     NODE_CRASH_OPEN,
     NODE_CRASH_CLOSED,
@@ -36,7 +36,8 @@ enum node_crash_state {
 struct node_incident {
     /* The first five fields identify the row. */
     uint64_t origin; /* The reporting node, or 0 if other nodes have seen `node` die. */
-    uint64_t run; /* The first generation of the node's process, which is the time of its start. */
+    /* Identifies the node's process, and is the Unix time of its start. JSON calls it "run". */
+    uint64_t first_generation;
     char stage[SHUFFLE_STAGE_MAX + 1]; /* Empty for a program that has opened no stage. */
     uint64_t node; /* The receiver of the lost messages, or the node of a crash. */
     enum node_incident_kind kind;

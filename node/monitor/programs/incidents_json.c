@@ -37,7 +37,7 @@ static struct json_object *write_row(const struct node_incident *row)
         return object;
     }
     json_add_digits(object, "origin", row->origin);
-    json_add_digits(object, "run", row->run);
+    json_add_digits(object, "run", row->first_generation);
     json_add_text(object, "stage", row->stage);
     json_add_digits(object, "node", row->node);
     json_add_text(object, "name", row->name);
@@ -66,7 +66,7 @@ static bool read_subject(struct node_incident *row, struct json_object *object)
     row->kind = json_field(object, "crashes") != NULL ? NODE_INCIDENT_CRASH : NODE_INCIDENT_LOSS;
     row->count = json_number(object, row->kind == NODE_INCIDENT_CRASH ? "crashes" : "lost");
     return bytes_to_u64(json_text(object, "origin"), &row->origin) &&
-           bytes_to_u64(json_text(object, "run"), &row->run) &&
+           bytes_to_u64(json_text(object, "run"), &row->first_generation) &&
            bytes_to_u64(json_text(object, "node"), &row->node) && row->node != 0 &&
            node_incident_set_names(row, json_text(object, "stage"), json_text(object, "name"));
 }
@@ -94,8 +94,8 @@ static void merge_row(struct node *n, struct json_object *object)
     row.count = MIN(row.count, UINT32_MAX);
     row.settled = MIN(json_number(object, "settled"), row.count);
     (void)bytes_to_u64(json_text(object, "successor"), &row.successor);
-    if (row.origin == 0 && row.node == n->options.id && row.run == n->incidents.run &&
-            row.count > 0) {
+    if (row.origin == 0 && row.node == n->options.id &&
+            row.first_generation == n->incidents.first_generation && row.count > 0) {
         /* The row reports the death of this very process, so it is withdrawn. */
         row.count = 0;
         row.settled = 0;
