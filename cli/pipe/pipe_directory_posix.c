@@ -10,14 +10,11 @@
 
 #include "base/files/descriptor_posix.h"
 #include "base/files/directory_posix.h"
-#include "base/hash.h"
 #include "base/keyring.h"
-#include "base/macros.h"
 #include "base/text/format.h"
 #include "cli/common/cmd.h"
 #include "cli/pipe/pipe_files.h"
 #include "cli/recv/standby_posix.h"
-#include "cli/send/replay_posix.h"
 #include "clients/c/exactly_once/files/batch_files_posix.h"
 #include "clients/c/exactly_once/files/directory_lock_posix.h"
 #include "clients/c/exactly_once/job_list_posix.h"
@@ -26,7 +23,6 @@
 
 enum {
     DIRECTORY_MODE = 0777,
-    READ_BYTES = 32 << 10,
 };
 
 static int fail_in_directory(const struct pipe_directory *d, const char *action, const char *name)
@@ -205,76 +201,6 @@ int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
     *exit = job.end == RUN_ENDED_WITH_LOSS ? cmd_fail(CLI_EXIT_FAILURE, RUN_FILE_LOSS)
                                            : CLI_EXIT_DONE;
     return CLI_EXIT_DONE;
-}
-
-/* --- dead letters ---
- *
- * Counts dead letters: the records in a pipe's DIR/failed, for its reports to the node.
- *
- * An operator may edit, replay or delete these files at any time, so the count comes from the files
- * themselves. They are read again only after a name, a size or a timestamp has changed. A file that
- * is not empty counts as at least one record, even if it cannot be read. */
-
-/* One pass over the files. */
-struct pass {
-    const struct dead_letters *letters;
-    bool is_csv; /* Each file begins with a header, and a quoted field may contain line ends. */
-    uint64_t sum;
-};
-
-static void add_hash(void *context, const char *name, const struct file_status *file)
-{
-    struct pass *pass = context;
-    const uint64_t parts[] = {hash_xxh3(bytes_text(name)), file->size, file->changed_ns};
-
-    pass->sum += hash_words(parts, COUNT_OF(parts));
-}
-
-/* An edited file may lack the terminator of its last row. */
-static uint64_t count_rows(const struct pass *pass, int fd)
-{
-    char data[READ_BYTES];
-    bool is_quoted = false;
-    bool is_in_row = false;
-    uint64_t rows = 0;
-    ssize_t size;
-
-    while ((size = read(fd, data, sizeof(data))) > 0) {
-        for (ssize_t i = 0; i < size; i++) {
-            rows += !is_in_row;
-            is_quoted ^= pass->is_csv && data[i] == '"';
-            is_in_row = is_quoted || data[i] != pass->letters->terminator;
-        }
-    }
-    return rows;
-}
-
-static void add_records(void *context, const char *name, const struct file_status *file)
-{
-    struct pass *pass = context;
-    int fd = openat(pass->letters->fd, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    uint64_t rows = fd >= 0 ? count_rows(pass, fd) : 0;
-    uint64_t headers = pass->is_csv ? 1 : 0;
-
-    pass->sum += rows > headers ? rows - headers : file->size > 0;
-    descriptor_close(&fd);
-}
-
-uint64_t pipe_directory_count_failed(void *context)
-{
-    struct dead_letters *d = context;
-    struct directory directory = directory_posix(d->fd, "");
-    struct pass listing = {.letters = d};
-    struct pass count = {.letters = d};
-
-    pipe_files_visit_failed(&directory, d->stage, add_hash, &listing);
-    if (listing.sum != d->listing_hash) {
-        count.is_csv = faccessat(d->fd, REPLAY_HAS_HEADER, F_OK, 0) == 0;
-        pipe_files_visit_failed(&directory, d->stage, add_records, &count);
-        d->listing_hash = listing.sum;
-        d->records = count.sum;
-    }
-    return d->records;
 }
 
 /* --- opening --- */

@@ -49,16 +49,3 @@ int pipe_directory_finish_job(struct pipe_directory *d, int *exit);
 
 /* Converts the result of a core to an exit code, and prints the message of a failure. */
 int pipe_directory_exit_code(int rc, const struct error *err);
-
-/* The caller sets the first three fields, which are borrowed, and leaves the others zero. */
-struct dead_letters {
-    int fd; /* The open directory DIR. */
-    const char *stage; /* The stage of the pipe's input. */
-    char terminator; /* The byte that ends each record. */
-    uint64_t listing_hash; /* Identifies the files that `records` was counted in. */
-    uint64_t records;
-};
-
-/* Returns the number of records that are set aside now. `context` is a struct dead_letters, which
- * one thread at a time may use. */
-uint64_t pipe_directory_count_failed(void *context);

@@ -14,6 +14,7 @@
 #include "cli/common/executable_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/pipe/outdated_posix.h"
+#include "cli/pipe/dead_letters_posix.h"
 #include "cli/pipe/pipe_directory_posix.h"
 #include "cli/pipe/runner_posix.h"
 #include "cli/recv/standby_posix.h"
@@ -63,7 +64,7 @@ static struct status_subject subject_of(struct pipe *p)
             .batches = p->dir.in,
             .to = p->cli->arguments[1],
             .partition = standby_partition(p->cli),
-            .count_failed = pipe_directory_count_failed,
+            .count_failed = dead_letters_count,
             .context = &p->dead_letters};
 }
 
