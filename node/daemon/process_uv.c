@@ -176,7 +176,9 @@ static uint64_t read_all_clocks(struct process *p)
     return now_us;
 }
 
-/* Within a millisecond, one clock is enough, because it would show a pause or a suspension. */
+/* Reads only the boot clock if that clock is still in the millisecond of the latest full reading.
+ * The boot clock keeps running while the process is paused or the machine is suspended, so neither
+ * can have happened in that case. Otherwise this reads all clocks. */
 static void update_clock(struct process *p)
 {
     uint64_t now_us = read_boot_clock_us() - p->suspended_us;

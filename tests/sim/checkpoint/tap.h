@@ -12,33 +12,33 @@
 
 enum {
     TAP_NODES_MAX = 7,
-    TAP_HOP_MS = 1, /* delay of each link */
-    DETECTION_MS = 12 * 500, /* until a silent node is declared dead */
+    TAP_HOP_MS = 1, /* The delay of each link. */
+    DETECTION_MS = 12 * 500, /* A silent node is declared dead within this time. */
 };
 
-/* Faults of one node, also after its restarts. */
+/* The faults of one node. They remain in force when the node restarts. */
 struct tap {
-    /* Of the frames that it sends. */
-    bool drops_to[TAP_NODES_MAX + 1];
-    double loss; /* share */
-    double doubled; /* share */
+    /* These faults affect the frames that the node sends. */
+    bool drops_to[TAP_NODES_MAX + 1]; /* All frames to the node with this id are lost. */
+    double loss; /* The probability that a frame is lost. */
+    double doubled; /* The probability that a frame arrives twice. */
     uint64_t delay_ms;
-    /* added: 0 to this, so that frames overtake each other */
+    /* Each frame gets a further random delay of up to this, so that frames overtake each other. */
     uint64_t jitter_ms;
 
-    /* Of its cuts. */
-    uint64_t cut_ms; /* added to their duration */
-    bool is_stuck; /* they never end */
-    const char *cut_error; /* with which they fail, or NULL */
-    uint64_t cut_error_peer; /* that caused it, or 0 */
-    /* of a late one; no text: the real ones */
+    /* These faults affect the node's cuts. */
+    uint64_t cut_ms; /* Each cut takes this much longer. */
+    bool is_stuck; /* No cut ever ends. */
+    const char *cut_error; /* If this is not NULL, each cut fails with this message. */
+    uint64_t cut_error_peer; /* The node that is blamed for that failure, or 0. */
+    /* What a late cut reports as its blockers. If the text is empty, it reports the real ones. */
     struct shuffle_cut_blockers blockers;
 };
 
 struct tap *tap(uint64_t node);
 struct seen *seen(uint64_t node);
 
-/* A world whose nodes have not started yet. It replaces the previous one. */
+/* Returns a world whose nodes have not started yet, which replaces the previous world. */
 struct world *tap_open(size_t nodes, uint64_t seed, bool has_disks);
 int tap_close(void **unused);
 
@@ -46,20 +46,20 @@ int tap_close(void **unused);
 
 /* --- clusters --- */
 
-/* From the node's next start. */
+/* Returns the options that the node will use from its next start. */
 static inline struct checkpoint_options *settings(struct world *w, uint64_t node)
 {
     return &world_node_at(w, node)->settings.checkpoint;
 }
 
-/* Of a node that is up, with its clock set. Follow a call that changes it with `settle`. */
+/* Sets the clock of a running node, and returns its core. Call `settle` after changing the core. */
 static inline struct checkpoint *core(struct world *w, uint64_t node)
 {
     world_set_clock(w, world_node_at(w, node));
     return &world_node(w, node)->checkpoint;
 }
 
-/* On the node's clock. */
+/* Returns the time on the node's own clock. */
 static inline uint64_t now_us(struct world *w, uint64_t node)
 {
     return w->now_us + world_node_at(w, node)->clock_us;
@@ -162,7 +162,7 @@ static inline const struct seen_answer *request(struct world *w, uint64_t node, 
     return &seen(node)->answers[before];
 }
 
-/* As `request`; the checkpoint commits. Returns its epoch. */
+/* Requests a checkpoint, asserts that it commits, and returns its epoch. */
 static inline uint64_t expect_commit(struct world *w, uint64_t node, uint64_t ms)
 {
     const struct seen_answer *answer = request(w, node, ms);
@@ -172,7 +172,7 @@ static inline uint64_t expect_commit(struct world *w, uint64_t node, uint64_t ms
     return answer->epoch;
 }
 
-/* As `request`; the checkpoint aborts for this reason. */
+/* Requests a checkpoint, and asserts that it aborts for this reason. */
 static inline void expect_abort(struct world *w, uint64_t node, uint64_t ms, const char *reason)
 {
     const struct seen_answer *answer = request(w, node, ms);
@@ -181,7 +181,7 @@ static inline void expect_abort(struct world *w, uint64_t node, uint64_t ms, con
     assert_int_equal(answer->outcome, SHUFFLE_OUTCOME_ABORTED);
 }
 
-/* As `request`; no attempt begins, for this reason. */
+/* Requests a checkpoint, and asserts that the request is refused for this reason. */
 static inline void expect_refusal(struct world *w, uint64_t node, uint64_t ms, const char *reason)
 {
     const struct seen_answer *answer = request(w, node, ms);
@@ -198,8 +198,8 @@ static inline void expect_recovery(struct world *w)
     assert_int_equal(latest(w, w->options.nodes)->members_count, w->options.nodes);
 }
 
-/* Three nodes. Node 2 leads, since node 1 has returned to joining; it is active again
- * in 500 ms. */
+/* Returns three nodes, of which node 2 leads because node 1 has returned to joining. Node 1 becomes
+ * active again in 500 ms. */
 static inline struct world *cluster_with_joining_node_1(void)
 {
     struct world *w = cluster_with_disks(3);
