@@ -170,7 +170,7 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
         shuffle_instream_set_header(in, mark->header);
         if (in->is_from_handle) {
             in->incarnation = mark->cut_id;
-            in->is_patient = (mark->flags & SHUFFLE_FLAG_PATIENT) != 0;
+            in->asks_for_acks = (mark->flags & SHUFFLE_FLAG_ASKS_FOR_ACKS) != 0;
         } else if (mark->cut_id != 0) {
             in->exactly_once.first_epoch = mark->cut_id;
         }

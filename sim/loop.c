@@ -479,7 +479,7 @@ static void drain_one(struct world *w, struct world_node *n)
 
     if (!node_next(&n->core, &action)) {
         n->is_draining = false;
-        node_check_quiet(&n->core);
+        node_check_fast_path(&n->core);
         world_check_node(w, n);
         return;
     }
@@ -549,7 +549,7 @@ bool world_step_node(struct world *w, struct world_node *n)
 
 void world_settle(struct world *w, struct world_node *n)
 {
-    node_end_quiet(&n->core); /* The call may have gone straight to a control core. */
+    node_leave_fast_path(&n->core); /* The call may have gone straight to a control core. */
     drain(w, n);
     while (n->is_up && !n->is_paused && n->is_draining) {
         drain_one(w, n);

@@ -338,13 +338,13 @@ void node_clock_advanced(struct node *n, uint64_t now_us)
     node_note_clock_reading(n, now_us);
     if (before_ms != 0 && n->now_ms > before_ms + PAUSED_MS &&
             n->now_ms - PAUSED_MS > node_deadline_ms(n)) {
-        node_end_quiet(n);
+        node_leave_fast_path(n);
         shuffle_congestion_on_pause(&n->pool, n->now_ms);
         commit_on_pause(&n->commit, n->now_ms - before_ms);
     }
     gossip_update_clock(&n->gossip, n->now_ms);
     if (n->gossip.pause_ms != 0 && gossip_next(&n->gossip, &pause_event)) {
-        node_end_quiet(n);
+        node_leave_fast_path(n);
         node_on_gossip(n, &pause_event);
     }
 }
@@ -356,13 +356,13 @@ void node_wall_clock_observed(struct node *n, uint64_t unix_ms)
 
 void node_suspended(struct node *n, uint64_t away_ms)
 {
-    node_end_quiet(n);
+    node_leave_fast_path(n);
     gossip_paused(&n->gossip, away_ms);
 }
 
 void node_seeds(struct node *n, const struct addr *addrs, size_t count)
 {
-    node_end_quiet(n);
+    node_leave_fast_path(n);
     gossip_seeds(&n->gossip, addrs, count);
     if (n->state == NODE_JOINING) {
         node_gossip_early(n, GOSSIP_AUDIENCE_ALL);
@@ -371,7 +371,7 @@ void node_seeds(struct node *n, const struct addr *addrs, size_t count)
 
 void node_set_has_seeds(struct node *n, bool has_seeds, bool has_unresolved_seeds)
 {
-    node_end_quiet(n);
+    node_leave_fast_path(n);
     n->options.has_seeds = has_seeds;
     n->options.has_unresolved_seeds = has_unresolved_seeds;
 }
@@ -475,9 +475,9 @@ static void review_drain(struct node *n)
         return;
     }
     extend_drain(n);
-    if (n->life.slow_peer != 0 && !n->life.has_logged_extension &&
+    if (n->life.slow_peer != 0 && !n->life.has_logged_slow_drain &&
             n->now_ms >= n->stop_ms + SHUFFLE_DRAIN_MS) {
-        n->life.has_logged_extension = true;
+        n->life.has_logged_slow_drain = true;
         node_log(n, NODE_NOTICE,
                 "still draining, because records are crossing a slow link with %s; the node stops "
                 "at most %" PRIu64 " s after the request (node.stop_timeout)",
@@ -702,7 +702,8 @@ uint64_t node_control_deadline_ms(const struct node *n)
 
 uint64_t node_deadline_ms(const struct node *n)
 {
-    uint64_t cores = n->quiet_until_ms != 0 ? n->quiet_until_ms : node_control_deadline_ms(n);
+    uint64_t cores =
+            n->fast_path_until_ms != 0 ? n->fast_path_until_ms : node_control_deadline_ms(n);
 
     cores = deadline_earlier(cores, n->pool.deadline_ms);
     cores = deadline_earlier(cores, shuffle_streams_deadline_ms(&n->streams));
@@ -728,7 +729,7 @@ void node_restart_join_timer(struct node *n)
 
 void node_set_shuffle_addr(struct node *n, const struct addr *advertised)
 {
-    node_end_quiet(n);
+    node_leave_fast_path(n);
     n->shuffle_addr = *advertised;
     n->pool.listening = *advertised;
     node_reset_probes(n);

@@ -133,4 +133,4 @@ void node_wall_clock_observed(struct node *n, uint64_t unix_ms);
 
 /* Asserts that the cores which node_next has skipped had no action and no earlier deadline. The
  * simulator calls this whenever node_next has returned false. */
-void node_check_quiet(struct node *n);
+void node_check_fast_path(struct node *n);

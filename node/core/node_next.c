@@ -21,9 +21,9 @@
  *
  * Only the connections, the streams and the programs move records. The others are *control cores*,
  * and asking them after every record would be a large part of its cost. Once they have all been
- * found idle, the node is *quiet*, and skips them until their earliest deadline. Anything that is
- * not known to move only records ends the quiet: an event through node_begin_control_event, and an
- * action through the lists in this file. */
+ * found idle, the node is on its *fast path*, and skips them until their earliest deadline. It
+ * leaves the fast path for anything that is not known to move only records: for an event through
+ * node_begin_control_event, and for an action through the lists in this file. */
 #include "node/core/node_internal.h"
 
 #include <assert.h>
@@ -72,7 +72,7 @@ static enum step next_of_pool(struct node *n, struct node_action *action)
 
     while (has_room_to_log(n) && shuffle_pool_next(&n->pool, &action->pool)) {
         if (!pool_moves_only_records(&action->pool)) {
-            node_end_quiet(n);
+            node_leave_fast_path(n);
         }
         node_trace_connection(n, &action->pool);
         if (!node_perform_pool_action(n, &action->pool)) {
@@ -117,7 +117,7 @@ static enum step next_of_streams(struct node *n, struct node_action *action)
     }
     while (shuffle_streams_next(&n->streams, &next)) {
         if (!streams_move_only_records(&next)) {
-            node_end_quiet(n);
+            node_leave_fast_path(n);
         }
         node_perform_streams_action(n, &next);
         step = PASSED_ON;
@@ -175,7 +175,7 @@ static enum step next_of_local(struct node *n, struct node_action *action)
                 action->local.unread_bytes);
     }
     if (action->local.type == LOCAL_CLOSE) {
-        node_end_quiet(n);
+        node_leave_fast_path(n);
         node_remove_client(n, action->local.client);
     }
     return RETURNED;
@@ -209,19 +209,19 @@ static bool next_of_any(struct node *n, struct node_action *action)
     return false;
 }
 
-static bool is_quiet(const struct node *n)
+static bool is_on_fast_path(const struct node *n)
 {
-    return n->now_ms < n->quiet_until_ms && n->own.count == 0;
+    return n->now_ms < n->fast_path_until_ms && n->own.count == 0;
 }
 
 /* Asks only the cores that move records. Returns PASSED_ON if all cores have to be asked. */
-static enum step next_while_quiet(struct node *n, struct node_action *action)
+static enum step next_on_fast_path(struct node *n, struct node_action *action)
 {
-    while (is_quiet(n)) {
+    while (is_on_fast_path(n)) {
         if (shuffle_pool_may_have_actions(&n->pool) && next_of_pool(n, action) == RETURNED) {
             return RETURNED;
         }
-        if (is_quiet(n) && next_of_streams(n, action) == IDLE) {
+        if (is_on_fast_path(n) && next_of_streams(n, action) == IDLE) {
             return next_of_local(n, action);
         }
     }
@@ -230,29 +230,29 @@ static enum step next_while_quiet(struct node *n, struct node_action *action)
 
 bool node_next(struct node *n, struct node_action *action)
 {
-    enum step step = next_while_quiet(n, action);
+    enum step step = next_on_fast_path(n, action);
 
     if (step != PASSED_ON) {
         return step == RETURNED;
     }
-    node_end_quiet(n);
+    node_leave_fast_path(n);
     if (next_of_any(n, action)) {
         return true;
     }
     if (n->state == NODE_ACTIVE && !n->sinks_changed) {
-        node_begin_quiet(n, node_control_deadline_ms(n));
+        node_enter_fast_path(n, node_control_deadline_ms(n));
     }
     return false;
 }
 
-void node_check_quiet(struct node *n)
+void node_check_fast_path(struct node *n)
 {
     struct node_action action;
 
-    if (n->quiet_until_ms == 0) {
+    if (n->fast_path_until_ms == 0) {
         return;
     }
-    assert(node_control_deadline_ms(n) >= n->quiet_until_ms);
+    assert(node_control_deadline_ms(n) >= n->fast_path_until_ms);
     for (size_t i = 0; i < COUNT_OF(cores); i++) {
         enum step step = cores[i](n, &action);
 

@@ -4,14 +4,14 @@
 #include <stdlib.h>
 
 enum {
-    OTHER_BYTES = 16 << 20
+    OTHER_BYTES = 16 << 20,
 };
 
-static bool has_room_for_extension(const struct areas *all, size_t bytes)
+static bool has_room_for_annex(const struct areas *all, size_t bytes)
 {
     size_t share_bytes = all->budget->max_bytes / 8;
 
-    return all->extension_bytes + bytes <= share_bytes &&
+    return all->annex_bytes + bytes <= share_bytes &&
            budget_can_spare(all->budget, bytes + all->headroom->bytes + share_bytes);
 }
 
@@ -19,13 +19,12 @@ static bool has_room_for_extension(const struct areas *all, size_t bytes)
  * for the headroom, and for the OTHER_BYTES that even the smallest budget has besides. */
 static bool may_borrow(const struct areas *all, size_t bytes)
 {
-    size_t held_bytes = all->mapped_bytes + all->extension_bytes + bytes;
+    size_t held_bytes = all->mapped_bytes + all->annex_bytes + bytes;
 
     return held_bytes + all->headroom->bytes + OTHER_BYTES <= all->budget->max_bytes;
 }
 
-bool area_map(
-        struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t extension_bytes)
+bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t annex_bytes)
 {
     assert(a->state == AREA_WANTED);
     if (all->provider.map == NULL || all->mapped_bytes + bytes > all->budget->max_bytes / 3 ||
@@ -33,20 +32,19 @@ bool area_map(
             !budget_take(all->budget, bytes)) {
         return false;
     }
-    if (!has_room_for_extension(all, extension_bytes) ||
-            !budget_take(all->budget, extension_bytes)) {
-        extension_bytes = 0;
+    if (!has_room_for_annex(all, annex_bytes) || !budget_take(all->budget, annex_bytes)) {
+        annex_bytes = 0;
     }
-    a->memory = all->provider.map(all->provider.owner, client, bytes + extension_bytes);
+    a->memory = all->provider.map(all->provider.owner, client, bytes + annex_bytes);
     if (a->memory == NULL) {
-        budget_release(all->budget, bytes + extension_bytes);
+        budget_release(all->budget, bytes + annex_bytes);
         return false;
     }
     all->mapped_bytes += bytes;
-    all->extension_bytes += extension_bytes;
-    a->bytes = bytes + extension_bytes;
+    all->annex_bytes += annex_bytes;
+    a->bytes = bytes + annex_bytes;
     all->headroom->displacing_bytes += a->bytes;
-    a->extension_bytes = extension_bytes;
+    a->annex_bytes = annex_bytes;
     a->state = AREA_OFFERED;
     return true;
 }
@@ -58,8 +56,8 @@ void area_unmap(struct areas *all, struct area *a)
             block_materialize(a->aliases[i].block);
         }
         all->provider.unmap(a->memory, a->bytes);
-        all->mapped_bytes -= a->bytes - a->extension_bytes;
-        all->extension_bytes -= a->extension_bytes;
+        all->mapped_bytes -= a->bytes - a->annex_bytes;
+        all->annex_bytes -= a->annex_bytes;
         all->headroom->displacing_bytes -= a->bytes;
         budget_release(all->budget, a->bytes);
     }

@@ -7,8 +7,8 @@
  * together get at most a third of the budget. They may borrow from its headroom (base/headroom.h),
  * and are recalled if that is claimed.
  *
- * A source's area may get an *extension*, for the frames that stay in it until the receiver has
- * acknowledged them. Extensions are charged too. They get at most another eighth of the budget, and
+ * A source's area may get an *annex*, for the frames that stay in it until the receiver has
+ * acknowledged them. Annexes are charged too. They get at most another eighth of the budget, and
  * only while memory is plentiful, so that they take no area from a later connection. */
 #pragma once
 
@@ -32,8 +32,8 @@ struct areas {
     struct area_provider provider;
     struct budget *budget;
     struct headroom *headroom;
-    size_t mapped_bytes; /* This excludes the extensions. */
-    size_t extension_bytes;
+    size_t mapped_bytes; /* This excludes the annexes. */
+    size_t annex_bytes;
 };
 
 enum {
@@ -52,7 +52,7 @@ struct area {
     enum area_state state;
     uint8_t *memory; /* The program can change this memory at any time. */
     size_t bytes;
-    size_t extension_bytes; /* This is a part of `bytes`. */
+    size_t annex_bytes; /* This is a part of `bytes`. */
     bool may_keep; /* The program has sent SHUFFLE_AREA_MAY_KEEP. */
     bool lacks_room; /* The connection is busy, but the latest offer has found no memory. */
     uint64_t used_ms; /* When the connection last carried a large frame. */
@@ -75,9 +75,8 @@ struct area {
 };
 
 /* Gives a wanted area `bytes` of memory, and makes it OFFERED. Returns false if there is no room.
- * The extension is added only if there is room for it too. */
-bool area_map(
-        struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t extension_bytes);
+ * The annex is added only if there is room for it too. */
+bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t annex_bytes);
 
 /* Returns the area's memory, if it has any, and makes it WANTED. Blocks that refer to the memory
  * are materialized. */

@@ -13,7 +13,7 @@ enum {
     BUSY_FILLS = 4, /* A connection is busy after this many times the space for one sender. */
     BUSY_MAX_BYTES = 6 << 20, /* With large frames, this much is enough if it fills that space. */
     IDLE_MS = 2000,
-    EXTENSION_BYTES = 2 << 20, /* This holds a default window of unacknowledged frames. */
+    ANNEX_BYTES = 2 << 20, /* This holds a default window of unacknowledged frames. */
 };
 
 /* --- offering and recalling --- */
@@ -31,12 +31,12 @@ static void recall(struct local *l, uint32_t client)
 static void offer(struct local *l, uint32_t client, size_t bytes)
 {
     struct area *a = l->clients[client].area;
-    size_t extension_bytes = 0;
+    size_t annex_bytes = 0;
 
     if (a->may_keep) {
-        extension_bytes = MIN(EXTENSION_BYTES, SHUFFLE_AREA_MAX_BYTES - bytes);
+        annex_bytes = MIN(ANNEX_BYTES, SHUFFLE_AREA_MAX_BYTES - bytes);
     }
-    a->lacks_room = !area_map(&l->areas, a, client, bytes, extension_bytes);
+    a->lacks_room = !area_map(&l->areas, a, client, bytes, annex_bytes);
     if (!a->lacks_room) {
         local_push_encoded(l, client, SHUFFLE_TAG_AREA,
                 &(struct shuffle_wire_area){SHUFFLE_AREA_OFFER, (uint32_t)a->bytes});
@@ -56,7 +56,7 @@ static void note_frame(struct local *l, uint64_t now_ms, uint32_t client, size_t
         return;
     }
     a->used_ms = now_ms;
-    if (bytes <= (a->bytes - a->extension_bytes) / 2 * 3) {
+    if (bytes <= (a->bytes - a->annex_bytes) / 2 * 3) {
         return;
     }
     a->missed_bytes += frame_bytes;
@@ -333,8 +333,7 @@ static void note_read(struct local *l, uint32_t client, size_t frame_bytes)
     }
 }
 
-/* Fills an empty block with the waiting frame. An area has room for one alias beyond its
- * extension. */
+/* Fills an empty block with the waiting frame. An area has room for one alias beyond its annex. */
 static void take_waiting(struct local *l, uint32_t client, struct block *block)
 {
     struct area *a = l->clients[client].area;
@@ -345,10 +344,10 @@ static void take_waiting(struct local *l, uint32_t client, struct block *block)
     a->waiting.bytes = 0;
     block_append(block, bytes_of(frame.data, BLOCK_OWN_BYTES));
     wants_alias = a->may_keep && is_one_large_record(block_bytes(block), frame.size);
-    if (wants_alias && a->alias_bytes > a->extension_bytes) {
+    if (wants_alias && a->alias_bytes > a->annex_bytes) {
         collect_aliases(l, client, free_sent);
     }
-    if (wants_alias && a->alias_bytes <= a->extension_bytes + frame.size / 8 &&
+    if (wants_alias && a->alias_bytes <= a->annex_bytes + frame.size / 8 &&
             area_begin_alias(a, block, range)) {
         block_grow(block, frame.size - BLOCK_OWN_BYTES);
         return;

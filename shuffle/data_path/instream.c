@@ -303,7 +303,7 @@ bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *
         in->credit_limit -= returned;
         shuffle_window_fit_credit(st, in);
     }
-    if (bytes > 0 && in->is_patient) {
+    if (bytes > 0 && in->asks_for_acks) {
         in->hurried_until_ms = st->now_ms + HURRY_MS;
         hurry(in);
     }
@@ -364,7 +364,7 @@ static bool is_grant_small(const struct shuffle_instream *in)
 
 bool shuffle_instream_can_wait(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
-    if (!in->is_patient || in->has_end || in->sink->departure != SHUFFLE_DEPARTURE_NONE) {
+    if (!in->asks_for_acks || in->has_end || in->sink->departure != SHUFFLE_DEPARTURE_NONE) {
         return false;
     }
     /* A stream with rare messages would gain nothing, and a crash could cast doubt on them. */
@@ -383,7 +383,7 @@ void shuffle_instream_send_postponed(struct shuffle_streams *st)
 
     st->acks_ms = UINT64_MAX;
     while ((in = shuffle_instream_next(st, in)) != NULL) {
-        if (in->grant_time != SHUFFLE_GRANT_TIME_NONE && in->is_patient && in->link != 0) {
+        if (in->grant_time != SHUFFLE_GRANT_TIME_NONE && in->asks_for_acks && in->link != 0) {
             grant(st, in);
         }
     }

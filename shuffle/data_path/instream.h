@@ -76,7 +76,7 @@ struct shuffle_instream {
     bool has_end; /* MARK DRAIN has arrived */
     bool got_data; /* records have arrived in this iteration of the event loop */
     bool was_grant_due; /* The stream's previous flush left a due GRANT unsent. */
-    bool is_patient; /* The source has set SHUFFLE_FLAG_PATIENT. */
+    bool asks_for_acks; /* The source has set SHUFFLE_FLAG_ASKS_FOR_ACKS. */
     enum shuffle_grant_time grant_time;
     struct shuffle_mark mark; /* the mark of the latest cut */
     /* Delivery pauses at this record number, which is the position of a cut, until the sink has

@@ -540,8 +540,8 @@ static void ask_once(struct shuffle_streams *st, struct shuffle_outstream *out, 
 }
 
 /* A handle that lacks memory asks for the acknowledgements that would free some, because the
- * receiving node may have postponed them (SHUFFLE_FLAG_PATIENT). It asks once for each position,
- * however many records collect meanwhile. */
+ * receiving node may have postponed them (SHUFFLE_FLAG_ASKS_FOR_ACKS). It asks once for each
+ * position, however many records collect meanwhile. */
 static void ask_for_acks(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
     if (out->source->is_handle && out->needed_limit <= out->sent_bytes) {
@@ -835,14 +835,14 @@ void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_ou
 {
     const struct shuffle_source *source = out->source;
     uint64_t origin = source->is_handle ? source->incarnation : source->cut.first_epoch;
-    uint64_t patience = source->is_handle ? SHUFFLE_FLAG_PATIENT : 0;
+    uint64_t ack_flag = source->is_handle ? SHUFFLE_FLAG_ASKS_FOR_ACKS : 0;
 
     if ((source->input.header != NULL || origin != 0) &&
             shuffle_compat_accepts_header(st, out->sink.node)) {
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.stream = out->number,
                         .cut_id = origin,
-                        .flags = SHUFFLE_FLAG_COMMIT | patience,
+                        .flags = SHUFFLE_FLAG_COMMIT | ack_flag,
                         .header = bytes_of(source->input.header, source->input.header_bytes)});
     }
 }

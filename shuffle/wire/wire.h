@@ -140,7 +140,7 @@ enum {
     /* With DRAIN, to a stopping peer: send DONE only when its program has read everything. */
     SHUFFLE_FLAG_RECEIPT = 32,
     /* In the mark that introduces a handle: its node sends NEED if it waits for a small GRANT. */
-    SHUFFLE_FLAG_PATIENT = 64,
+    SHUFFLE_FLAG_ASKS_FOR_ACKS = 64,
 };
 
 struct shuffle_wire_barrier {

@@ -248,7 +248,7 @@ static void settle(struct fuzz *f, uint32_t client)
         local_written(&f->local, client, piece.size);
     }
     assert(f->local.areas.mapped_bytes <= BUDGET_BYTES / 3);
-    assert(f->local.areas.extension_bytes <= BUDGET_BYTES / 8);
+    assert(f->local.areas.annex_bytes <= BUDGET_BYTES / 8);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

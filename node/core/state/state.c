@@ -38,7 +38,7 @@ void node_request_stop(struct node *n)
 void node_begin_control_event(struct node *n, uint64_t now_ms)
 {
     n->now_ms = now_ms;
-    node_end_quiet(n);
+    node_leave_fast_path(n);
 }
 
 void node_begin_record_event(struct node *n, uint64_t now_ms)
@@ -46,14 +46,14 @@ void node_begin_record_event(struct node *n, uint64_t now_ms)
     n->now_ms = now_ms;
 }
 
-void node_begin_quiet(struct node *n, uint64_t until_ms)
+void node_enter_fast_path(struct node *n, uint64_t until_ms)
 {
-    n->quiet_until_ms = until_ms;
+    n->fast_path_until_ms = until_ms;
 }
 
-void node_end_quiet(struct node *n)
+void node_leave_fast_path(struct node *n)
 {
-    n->quiet_until_ms = 0;
+    n->fast_path_until_ms = 0;
 }
 
 void node_note_clock_reading(struct node *n, uint64_t now_us)

@@ -141,8 +141,8 @@ struct node {
     /* state/state.c */
     uint64_t now_ms; /* The time of the latest event. */
     uint64_t clock_us; /* The latest reading of the monotonic clock, or 0. */
-    /* While the node is quiet (node_next.c), the deadline of its control cores. Otherwise 0. */
-    uint64_t quiet_until_ms;
+    /* On the fast path (node_next.c), the deadline of the control cores. Otherwise 0. */
+    uint64_t fast_path_until_ms;
     bool is_stopping; /* Shutdown was requested, but draining may not have begun yet. */
     uint64_t stop_ms; /* When shutdown was requested. */
     bool placement_changed; /* The placement of some stages may be out of date. */
@@ -248,17 +248,17 @@ uint64_t node_now_us(const struct node *n);
 void node_request_stop(struct node *n);
 
 /* Every event begins with one of the next two calls, which set `now_ms`. A control event may change
- * a control core, so it also ends the quiet (node_next.c). */
+ * a control core, so the node also leaves its fast path (node_next.c). */
 void node_begin_control_event(struct node *n, uint64_t now_ms);
 
 /* A record event reaches a control core only through actions of the pool or the streams. */
 void node_begin_record_event(struct node *n, uint64_t now_ms);
 
 /* Notes that the control cores have nothing to do before that time. */
-void node_begin_quiet(struct node *n, uint64_t until_ms);
+void node_enter_fast_path(struct node *n, uint64_t until_ms);
 
 /* Notes that a control core may have changed. Events that carry no time call this directly. */
-void node_end_quiet(struct node *n);
+void node_leave_fast_path(struct node *n);
 
 /* Stores the time in microseconds. It may advance `now_ms`, but never sets it back. Unlike
  * node_clock_advanced, this does not check whether the process was paused. */

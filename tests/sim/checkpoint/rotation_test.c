@@ -225,7 +225,7 @@ TAP_TEST(a_lone_node_drains_without_an_attempt)
     for (int i = 0; i < 2; i++) { /* the second call changes nothing */
         checkpoint_drain(core(w, 1), now_us(w, 1));
     }
-    node_end_quiet(world_node(w, 1)); /* Settling would let the node exit. */
+    node_leave_fast_path(world_node(w, 1)); /* Settling would let the node exit. */
     stop(w, 1);
     assert_int_equal(seen(1)->drained, 1);
     assert_int_equal(seen(1)->cuts, 0);

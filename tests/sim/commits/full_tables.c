@@ -77,7 +77,7 @@ void full_tables_fill(struct world *w, size_t names)
 
         if (c != NULL) {
             fill_node(c, names);
-            node_end_quiet(world_node(w, i));
+            node_leave_fast_path(world_node(w, i));
         }
     }
     await_same_stored_state(w);

@@ -305,7 +305,7 @@ CLUSTER_TEST(name_that_is_evicted_during_the_job_still_counts)
         /* No epoch contains these entries, so only a snapshot can store them. */
         commit_journal_abandon_file(&commit->disk.journal);
         commit->disk.changed_version++;
-        node_end_quiet(world_node(w, node));
+        node_leave_fast_path(world_node(w, node));
     }
     run_source(w, 1, "west");
     expect_success(w, r);

@@ -97,7 +97,7 @@ TEST(records_of_a_killed_sender_arrive_intact_or_not_at_all)
             assert_true(ms < LIMIT_MS);
             pair_step(p, 0);
         }
-        assert_int_equal(world_node(p->w, SENDER)->local.areas.extension_bytes, 0);
+        assert_int_equal(world_node(p->w, SENDER)->local.areas.annex_bytes, 0);
         pair_close(p);
     }
 }
