@@ -55,6 +55,35 @@ static void send_until_held(struct pair *p)
     assert_true(has_waiting_alias(p));
 }
 
+/* Like send_until_held, but stops at the first record that waits. The sender's node then still has
+ * credit, which matters because it never recalls an area in which a frame waits for credit. */
+static void send_until_first_is_held(struct pair *p)
+{
+    for (int records = 0; !has_waiting_alias(p); records++) {
+        assert_true(records < 1000);
+        (void)pair_send(p);
+        for (int ms = 0; ms < 10; ms++) {
+            world_run(p->w, 1);
+            peer_handle_catch_up(&p->receiver->handle);
+        }
+    }
+}
+
+static size_t count_recalled_areas(const struct pair *p, uint64_t node)
+{
+    const struct local *local = &world_node(p->w, node)->local;
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < local->clients_count; i++) {
+        const struct area *area = local->clients[i].area;
+
+        if (area != NULL && area->state == AREA_RECALLED) {
+            count++;
+        }
+    }
+    return count;
+}
+
 TEST(records_are_resent_from_the_area_after_a_broken_connection)
 {
     for (struct seeds s = seeds_from(1, 6); seeds_next(&s);) {
@@ -78,9 +107,19 @@ TEST(undelivered_records_survive_the_recall_of_both_areas)
     for (struct seeds s = seeds_from(1, 6); seeds_next(&s);) {
         struct pair *p = begin(s.seed);
 
-        send_until_held(p);
+        pair_catch_up(p);
+        send_until_first_is_held(p);
         world_run(p->w, 3000);
-        library_tend(p->sender);
+        assert_int_equal(count_recalled_areas(p, SENDER), 1);
+        assert_int_equal(count_recalled_areas(p, RECEIVER), 1);
+        assert_true(has_waiting_alias(p));
+
+        /* The sender returns its area before the receiver reads the record that waits. */
+        for (int ms = 0; count_recalled_areas(p, SENDER) > 0; ms++) {
+            assert_true(ms < LIMIT_MS);
+            library_tend(p->sender);
+            world_run(p->w, 1);
+        }
         pair_catch_up(p);
         pair_close(p);
     }
