@@ -1,5 +1,5 @@
-/* Three peers shuffle numbers on libuv's event loop. Each has one task that sends, and one that
- * receives. Neither task ever blocks the loop, or waits for the other.
+/* Three peers shuffle numbers on libuv's event loop. Each peer has a sending task and a
+ * receiving task. Neither task ever blocks the loop, or waits for the other.
  *
  *     cc tasks.c -o tasks -lweft -luv
  *     weft dev -- ./tasks

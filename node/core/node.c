@@ -450,8 +450,8 @@ void node_begin_draining(struct node *n)
     (void)find_slow_peer(n); /* This takes the first samples. */
 }
 
-/* Rule: the drain goes on while a slow link is the bottleneck of records that advance, as long as
- * the whole shutdown still fits into `stop_timeout_ms`. */
+/* Extends the drain while records keep crossing a slow link, and that link is their bottleneck. The
+ * whole shutdown must still fit into `stop_timeout_ms`. */
 static void extend_drain(struct node *n)
 {
     uint64_t drain_max_ms =

@@ -32,8 +32,8 @@
  * to other nodes (checkpoint.h); any other member asks the leader for such a checkpoint. While
  * draining, the node accepts no new streams, and running streams must finish within six seconds of
  * the signal. Then it closes its connections and publishes `left` for three gossip rounds. The
- * whole shutdown takes at most eight seconds. While a slow link is the bottleneck and records
- * advance, the drain goes on, and the shutdown may take up to `stop_timeout_ms`.
+ * whole shutdown takes at most eight seconds. If records are still crossing a slow link, the node
+ * keeps draining, and the shutdown may take up to `stop_timeout_ms`.
  *
  * Pauses. After a pause (SIGSTOP, suspend, VM migration) that is long enough for
  * others to declare the node dead, it delivers no records until another member

@@ -11,7 +11,9 @@ enum {
     BASE_BYTES = 1 << 20, /* The space for one sender, in addition to two of its frames. */
     SINK_SENDERS = 4, /* The number of busy senders for which a sink's area has room. */
     BUSY_FILLS = 4, /* A connection is busy after this many times the space for one sender. */
-    BUSY_MAX_BYTES = 6 << 20, /* With large frames, this much is enough if it fills that space. */
+    /* A connection with large frames is busy sooner: after this many bytes, or after the space for
+     * one sender if that is larger. */
+    BUSY_MAX_BYTES = 6 << 20,
     IDLE_MS = 2000,
     ANNEX_BYTES = 2 << 20, /* This holds a default window of unacknowledged frames. */
 };

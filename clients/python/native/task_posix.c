@@ -1,8 +1,9 @@
 /* The calls of asyncio's tasks, each of which has one of the core's tasks (peer_tasks.h).
  *
- * No call sleeps, and one that is pending returns None. Instead of a wake
- * function, Python supplies a list, to which the ids of the ready tasks are appended. A receive
- * leaves that to the handle's descriptor, so that no other code runs while it returns a message. */
+ * These calls never block. A call that would have to wait returns None. Instead of a wake function,
+ * Python supplies a list, to which the ids of the ready tasks are appended. A receive appends no
+ * ids, so that no other code runs while it returns a message. Those tasks are woken later, through
+ * the handle's descriptor. */
 #include "clients/python/native/methods_posix.h"
 
 #include "base/macros.h"

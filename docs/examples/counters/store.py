@@ -1,4 +1,4 @@
-"""The counters that one copy owns, in SQLite."""
+"""Stores in SQLite the counters that this copy of the service owns."""
 
 import sqlite3
 import time

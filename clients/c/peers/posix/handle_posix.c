@@ -35,7 +35,8 @@ static void arm_timer(struct handle *h, uint64_t due_ms)
     h->timer_ms = due_ms;
 }
 
-/* Setting the timer takes a system call, so one that is too early for the tasks is left alone. */
+/* Setting the timer takes a system call. If it will fire before the tasks need it, it is therefore
+ * left as it is. */
 static void set_timer(struct handle *h)
 {
     uint64_t due_ms = MAX(peer_tasks_deadline_ms(&h->tasks), AT_ONCE_MS);

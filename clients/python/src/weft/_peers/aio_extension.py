@@ -3,9 +3,10 @@
 Each asyncio task gets a task of the library. A pending call awaits a future, which is resolved when
 the library lists that task as woken. The event loop stops watching the handle if no call waits.
 
-Most calls end without waiting, so two things are tied to the passes of the event loop instead. The
-records that one pass has sent are written together at the start of the next. And a task that has
-made calls for TURN_S without a pause lets the others run before its next call has any effect."""
+Most calls end without waiting, so two things are tied to the passes of the event loop instead.
+First, the records that are sent during a pass are written together when the next pass begins.
+Second, a task that has made calls for TURN_S without a pause lets the other tasks run before its
+next call has any effect."""
 
 from __future__ import annotations
 
