@@ -47,10 +47,16 @@ class DevTest(unittest.TestCase):
     def setUp(self):
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="weft-dev-"))
         self.addCleanup(shutil.rmtree, self.dir)
+        self.addCleanup(self.await_nodes)
         self.env = {name: value for name, value in os.environ.items()
                     if not name.startswith(("WEFT_", "XDG_"))}
         self.env["PATH"] = os.path.dirname(PROGRAM) + os.pathsep + self.env["PATH"]
         self.env["PYTHONPATH"] = PYTHON_LIBRARY
+
+    def await_nodes(self):
+        """The nodes of a killed `weft dev` need a moment to release the sockets and ports."""
+        pids = [int(path.read_text()) for path in self.dir.glob("weft-dev/*.pid")]
+        wait_until("the nodes have exited", lambda: not any(map(is_running, pids)), LIMIT_S)
 
     def spawn(self, *command, **variables):
         """Starts a command. Its `said()` returns what it has printed so far."""
