@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import copy
 import pathlib
 import pickle
 import random
@@ -114,6 +115,14 @@ class Alike(Shared, Handles):
             for handle in (peers, sink, source, changes, group,
                            lazy.peers(stage), lazy.sink(stage), lazy.source(stage)):
                 self.assertRaisesRegex(TypeError, "belongs to the process", pickle.dumps, handle)
+
+    def test_unopened_source_and_sink_can_be_copied(self):
+        node = weft.aio.Node(self.nodes[0].socket, LIMIT_S)
+        for handle in node.source(self.stage()), node.sink(self.stage()):
+            handle.timeout = 7
+            for duplicate in copy.copy(handle), copy.deepcopy(handle):
+                self.assertIsNot(duplicate, handle)
+                self.assertEqual((type(duplicate), duplicate.timeout), (type(handle), 7))
 
     def test_flush_covers_the_send_in_which_another_thread_is_blocked(self):
         one, two = self.open_all(self.nodes[:2])

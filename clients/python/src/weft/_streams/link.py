@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import errno
 import functools
 import mmap
@@ -285,6 +286,17 @@ class BoundToProcess:
     def __reduce__(self) -> NoReturn:
         raise TypeError("cannot pickle a Weft handle, because it belongs to the process that "
                         "opened it; pass the Node to the other process, and open a handle there")
+
+    # Without these two methods, the module `copy` would call __reduce__ and fail too.
+    def __copy__(self) -> BoundToProcess:
+        result = object.__new__(type(self))
+        vars(result).update(vars(self))
+        return result
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> BoundToProcess:
+        result = memo[id(self)] = object.__new__(type(self))
+        vars(result).update(copy.deepcopy(vars(self), memo))
+        return result
 
 
 class _LeftToParent:
