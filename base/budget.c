@@ -18,7 +18,7 @@ bool budget_take(struct budget *b, size_t bytes)
     return true;
 }
 
-static size_t reserve_bytes(const struct budget *b)
+size_t budget_reserve_bytes(const struct budget *b)
 {
     return MIN(b->max_bytes / RESERVE_SHARE, RESERVE_MAX_BYTES);
 }
@@ -27,14 +27,14 @@ bool budget_can_spare(const struct budget *b, size_t bytes)
 {
     size_t left = b->max_bytes - b->used_bytes;
 
-    return left >= reserve_bytes(b) && bytes <= left - reserve_bytes(b);
+    return left >= budget_reserve_bytes(b) && bytes <= left - budget_reserve_bytes(b);
 }
 
 size_t budget_spare_bytes(const struct budget *b)
 {
     size_t left = b->max_bytes - b->used_bytes;
 
-    return left - MIN(left, reserve_bytes(b));
+    return left - MIN(left, budget_reserve_bytes(b));
 }
 
 void budget_release(struct budget *b, size_t bytes)

@@ -13,8 +13,10 @@ struct budget {
 /* Charges `bytes` to the budget. If they do not fit, charges nothing and returns false. */
 bool budget_take(struct budget *b, size_t bytes);
 
-/* True if `bytes` fit and still leave a reserve of min(max_bytes / 32, 2 MiB). Check this before a
- * long-lived allocation, so that memory remains for short-lived allocations. */
+/* Returns the reserve for short-lived allocations, which is min(max_bytes / 32, 2 MiB). */
+size_t budget_reserve_bytes(const struct budget *b);
+
+/* True if `bytes` fit and still leave the reserve. Check this before a long-lived allocation. */
 bool budget_can_spare(const struct budget *b, size_t bytes);
 
 /* Returns the largest amount that budget_can_spare accepts, or 0 if it accepts none. */

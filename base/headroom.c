@@ -7,6 +7,16 @@ static bool is_claimed(const struct headroom *h)
     return h->state == HEADROOM_RECALLED || h->state == HEADROOM_KEPT;
 }
 
+size_t headroom_small_window_loan(const struct headroom *h)
+{
+    return budget_reserve_bytes(h->budget) + h->area_bytes + h->large_window_bytes;
+}
+
+size_t headroom_large_window_loan(const struct headroom *h)
+{
+    return MIN(budget_reserve_bytes(h->budget) + h->area_bytes / 3, h->bytes / 4);
+}
+
 bool headroom_admit(struct headroom *h, size_t bytes, size_t loan_max_bytes)
 {
     size_t loan_bytes = MIN(loan_max_bytes, h->bytes / 4 * 3);

@@ -16,6 +16,10 @@
 
 #include "base/budget.h"
 
+enum {
+    HEADROOM_MARGIN_BYTES = 16 << 20, /* The memory budget must exceed max_frame by this much. */
+};
+
 enum headroom_state {
     HEADROOM_UNUSED,
     HEADROOM_LENT,
@@ -27,10 +31,20 @@ struct headroom {
     const struct budget *budget;
     size_t bytes;
     enum headroom_state state;
-    /* What shared memory holds, and windows beyond the default size. Their owners keep this count,
-     * so that a smaller window can borrow as much as they have taken from it. */
-    size_t displacing_bytes;
+    /* What shared memory holds, and what windows hold beyond the default size. Their owners keep
+     * these counts, from which the loans of windows follow. */
+    size_t area_bytes;
+    size_t large_window_bytes;
 };
+
+/* Returns how much a window may borrow to grow up to the default size. That is all that shared
+ * memory, larger windows and the budget's reserve have taken from it. */
+size_t headroom_small_window_loan(const struct headroom *h);
+
+/* Returns how much a window may borrow to grow beyond the default size. That is the budget's
+ * reserve and a third of the shared memory, so that peers with large records do not slow a distant
+ * stream much. The limit of a quarter of the headroom leaves the rest to smaller windows. */
+size_t headroom_large_window_loan(const struct headroom *h);
 
 /* Returns true if the caller may take `bytes` of optional memory from the budget. Until the
  * headroom is claimed, up to `loan_max_bytes` of it may then be in use, but never its last

@@ -3,10 +3,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-enum {
-    OTHER_BYTES = 16 << 20,
-};
-
 static bool has_room_for_annex(const struct areas *all, size_t bytes)
 {
     size_t share_bytes = all->budget->max_bytes / 8;
@@ -16,12 +12,12 @@ static bool has_room_for_annex(const struct areas *all, size_t bytes)
 }
 
 /* A stalled program cannot return its area. Areas therefore borrow only while they alone leave room
- * for the headroom, and for the OTHER_BYTES that even the smallest budget has besides. */
+ * for the headroom, and for the margin that even the smallest budget has besides. */
 static bool may_borrow(const struct areas *all, size_t bytes)
 {
     size_t held_bytes = all->mapped_bytes + all->annex_bytes + bytes;
 
-    return held_bytes + all->headroom->bytes + OTHER_BYTES <= all->budget->max_bytes;
+    return held_bytes + all->headroom->bytes + HEADROOM_MARGIN_BYTES <= all->budget->max_bytes;
 }
 
 bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t annex_bytes)
@@ -43,7 +39,7 @@ bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes, 
     all->mapped_bytes += bytes;
     all->annex_bytes += annex_bytes;
     a->bytes = bytes + annex_bytes;
-    all->headroom->displacing_bytes += a->bytes;
+    all->headroom->area_bytes += a->bytes;
     a->annex_bytes = annex_bytes;
     a->state = AREA_OFFERED;
     return true;
@@ -58,7 +54,7 @@ void area_unmap(struct areas *all, struct area *a)
         all->provider.unmap(a->memory, a->bytes);
         all->mapped_bytes -= a->bytes - a->annex_bytes;
         all->annex_bytes -= a->annex_bytes;
-        all->headroom->displacing_bytes -= a->bytes;
+        all->headroom->area_bytes -= a->bytes;
         budget_release(all->budget, a->bytes);
     }
     *a = (struct area){.state = AREA_WANTED, .held_input = a->held_input};

@@ -29,8 +29,8 @@ static size_t excess_bytes(size_t reserved)
 
 static void note_reserved(struct shuffle_streams *st, struct shuffle_instream *in, size_t bytes)
 {
-    st->headroom.displacing_bytes -= excess_bytes(in->reserved_bytes);
-    st->headroom.displacing_bytes += excess_bytes(bytes);
+    st->headroom.large_window_bytes -= excess_bytes(in->reserved_bytes);
+    st->headroom.large_window_bytes += excess_bytes(bytes);
     in->reserved_bytes = bytes;
 }
 
@@ -291,14 +291,15 @@ static size_t update_limit(
     return MAX(usual, (size_t)stretched);
 }
 
-/* Grows the window to `window` bytes if memory is plentiful. Returns true if it has grown. To reach
- * the default size, a window may borrow as much headroom as larger windows and areas hold. */
+/* Grows the window to `window` bytes if memory is plentiful. Returns true if it has grown. */
 static bool grow_to(struct shuffle_streams *st, struct shuffle_instream *in, size_t window)
 {
     struct budget *budget = st->options.budget;
     size_t left = budget->max_bytes - budget->used_bytes;
     size_t more = reservation_bytes(window) - in->reserved_bytes;
-    size_t loan_max = window <= SHUFFLE_DEFAULT_WINDOW_BYTES ? st->headroom.displacing_bytes : 0;
+    size_t loan_max = window <= SHUFFLE_DEFAULT_WINDOW_BYTES
+                              ? headroom_small_window_loan(&st->headroom)
+                              : headroom_large_window_loan(&st->headroom);
 
     if (window <= in->window_bytes || 4 * more > left) {
         return false;

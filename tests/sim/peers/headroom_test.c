@@ -133,6 +133,22 @@ TEST(window_reaches_the_default_size_beside_an_area_that_has_taken_its_room)
     pair_close(p);
 }
 
+TEST(distant_window_grows_beyond_the_default_size_beside_large_areas)
+{
+    struct pair *p = open_distant();
+    struct headroom *headroom = &receiving_node(p)->streams.headroom;
+    size_t other_areas_bytes = 36 << 20;
+    size_t taken_bytes = leave_spare(p, 0);
+
+    headroom->area_bytes += other_areas_bytes;
+    stream_until(p, has_far_window);
+    assert_int_equal(headroom->state, HEADROOM_LENT);
+    pair_catch_up(p);
+    headroom->area_bytes -= other_areas_bytes;
+    budget_release(&receiving_node(p)->budget, taken_bytes);
+    pair_close(p);
+}
+
 TEST(area_borrows_nothing_from_the_smallest_budget)
 {
     struct pair *p = open_distant();

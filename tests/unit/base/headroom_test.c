@@ -17,6 +17,25 @@ TEST(loan_is_limited_by_the_caller_and_to_three_quarters)
     assert_int_equal(headroom_review_debt(&h), 0);
 }
 
+TEST(every_window_may_borrow_the_reserve)
+{
+    struct headroom h = {.budget = &BUDGET, .bytes = 800};
+
+    assert_int_equal(headroom_small_window_loan(&h), 100);
+    assert_int_equal(headroom_large_window_loan(&h), 100);
+}
+
+TEST(large_window_borrows_only_for_areas_and_at_most_a_quarter)
+{
+    struct headroom h = {
+            .budget = &BUDGET, .bytes = 800, .area_bytes = 150, .large_window_bytes = 200};
+
+    assert_int_equal(headroom_small_window_loan(&h), 450);
+    assert_int_equal(headroom_large_window_loan(&h), 150);
+    h.area_bytes = 600;
+    assert_int_equal(headroom_large_window_loan(&h), 200);
+}
+
 TEST(claimed_headroom_is_not_lent)
 {
     struct headroom h = {.budget = &BUDGET, .bytes = 800};
