@@ -24,6 +24,8 @@
  * the node raises its generation without restarting (node/core/cluster/session.c). */
 #define NODE_SESSION_KEY "weft:session"
 #define NODE_PORT_KEY "weft:port" /* Promises that the shuffle port is open until the node exits. */
+/* Present once a slow link has made the node drain for longer than usual. */
+#define NODE_LONG_DRAIN_KEY "weft:long-drain"
 #define NODE_CLUSTER_KEYS_KEY "weft:keys"
 #define NODE_KEYS_OBSTACLE_KEY "weft:keys-obstacle"
 #define NODE_FORGET_MEMBER_PREFIX "weft:forget:"

@@ -475,9 +475,10 @@ static void review_drain(struct node *n)
         return;
     }
     extend_drain(n);
-    if (n->life.slow_peer != 0 && !n->life.has_logged_slow_drain &&
+    if (n->life.slow_peer != 0 && !n->life.has_announced_slow_drain &&
             n->now_ms >= n->stop_ms + SHUFFLE_DRAIN_MS) {
-        n->life.has_logged_slow_drain = true;
+        n->life.has_announced_slow_drain = true;
+        node_publish(n, NODE_LONG_DRAIN_KEY, "1");
         node_log(n, NODE_NOTICE,
                 "still draining, because records are crossing a slow link with %s; the node stops "
                 "at most %" PRIu64 " s after the request (node.stop_timeout)",

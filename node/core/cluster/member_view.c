@@ -71,9 +71,17 @@ const char *node_peer_text(const struct node *n, uint64_t id, char text[static N
     return text;
 }
 
+struct bytes node_member_state(const struct gossip_member *m)
+{
+    if (!gossip_member_is_live(m) && node_member_value(m, NODE_LONG_DRAIN_KEY).size > 0) {
+        return bytes_text("left");
+    }
+    return node_member_value(m, NODE_STATE_KEY);
+}
+
 bool node_member_is_in_state(const struct gossip_member *m, const char *state)
 {
-    return bytes_equal_text(node_member_value(m, NODE_STATE_KEY), state);
+    return bytes_equal_text(node_member_state(m), state);
 }
 
 bool node_member_has_left(const struct gossip_member *m)

@@ -27,7 +27,10 @@ const char *node_stage_key(
 /* Returns the value of a KV entry of the node's newest generation, or an empty value. */
 struct bytes node_value_of(const struct node *n, uint64_t id, const char *key);
 
-/* Returns true if the member publishes this text as `node:state`. */
+/* Returns the state that the member publishes as `node:state`, or an empty value. A member that
+ * dies during an extended drain has the state `left`, because it was asked to stop, and has only
+ * outlasted its grace period. */
+struct bytes node_member_state(const struct gossip_member *m);
 bool node_member_is_in_state(const struct gossip_member *m, const char *state);
 bool node_member_has_left(const struct gossip_member *m);
 

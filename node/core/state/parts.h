@@ -448,7 +448,7 @@ struct node_life {
     uint64_t drain_until_ms; /* When the remaining programs fail. */
     uint64_t drain_review_ms; /* When the node next looks for a slow link. */
     uint64_t slow_peer; /* The node whose link has last extended the drain, or 0. */
-    bool has_logged_slow_drain;
+    bool has_announced_slow_drain;
     uint64_t left_round; /* The gossip round in which the node published `left`. */
     enum node_exit exit;
     int exit_code;

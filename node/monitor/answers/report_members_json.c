@@ -96,7 +96,7 @@ static void add_member(
     json_add_addr(object, "gossip_addr", &m->id.addr);
     json_add_text_or_null(object, "protocol", m->is_self ? "" : (is_v1 ? "v1" : "v0"));
     add_value(object, "name", m, NODE_NAME_KEY);
-    add_value(object, "state", m, NODE_STATE_KEY);
+    json_add_bytes_or_null(object, "state", node_member_state(m));
     add_value(object, "version", m, NODE_VERSION_KEY);
     add_zone(object, n, m);
     add_shuffle_addr(object, m);

@@ -164,7 +164,7 @@ enum {
 
 static size_t state_of(const struct node *n, const struct gossip_member *m)
 {
-    struct bytes value = node_member_value(m, NODE_STATE_KEY);
+    struct bytes value = node_member_state(m);
     size_t state = NODE_JOINING;
     uint64_t id;
 

@@ -1,5 +1,9 @@
 /* A stopping node keeps draining while a slow link is the bottleneck, and for no other reason. */
+#include <stdlib.h>
+
 #include "base/macros.h"
+#include "node/core/cluster/member_view.h"
+#include "node/monitor/answers/report_json.h"
 #include "tests/sim/expect.h"
 #include "tests/sim/stories.h"
 
@@ -12,6 +16,7 @@ enum {
     RECORD_BYTES = 16000,
     USUAL_STOP_MS = 8000,
     LONGEST_STOP_MS = 30000,
+    DOCKER_GRACE_MS = 10000,
 };
 
 struct flow {
@@ -95,6 +100,48 @@ TEST(endless_stream_delays_a_stop_no_longer_than_the_timeout)
         expect_exit(f.w, f.source, WORLD_FAILED, 1000);
         story_end(f.w);
     }
+}
+
+/* Kills a node this long after it was asked to stop, and returns the number of the other node. */
+static uint64_t kill_while_draining(struct flow f, uint64_t node, uint64_t grace_ms)
+{
+    uint64_t other = node == SOURCE_NODE ? SINK_NODE : SOURCE_NODE;
+
+    world_apply(f.w, node, WORLD_STOP);
+    assert_false(world_within(f.w, world_is_down, node, grace_ms));
+    assert_int_equal(world_node(f.w, node)->state, NODE_DRAINING);
+    world_apply(f.w, node, WORLD_KILL);
+    world_run(f.w, 10000);
+    assert_false(world_is_live(f.w, other, node));
+    return other;
+}
+
+TEST(node_that_is_killed_during_an_extended_drain_has_left)
+{
+    for (uint64_t node = SOURCE_NODE; node <= SINK_NODE; node++) {
+        struct flow f = start_flow(ENDLESS);
+        uint64_t other = kill_while_draining(f, node, DOCKER_GRACE_MS);
+        const struct node *survivor = world_node(f.w, other);
+        char *member = report_member(survivor, node_member(survivor, node));
+
+        assert_contains(member, "\"state\":\"left\"");
+        free(member);
+        assert_int_equal(node_dead_count(survivor), 0);
+        assert_int_equal(logged(other, "has left before it finished draining"), 1);
+        assert_int_equal(logged(other, "is dead"), 0);
+        expect_exit(f.w, f.source, WORLD_FAILED, 5000);
+        story_end(f.w);
+    }
+}
+
+TEST(node_that_is_killed_early_in_its_drain_is_dead)
+{
+    struct flow f = start_flow(ENDLESS);
+    uint64_t other = kill_while_draining(f, SINK_NODE, 3000);
+
+    assert_int_equal(node_dead_count(world_node(f.w, other)), 1);
+    assert_int_equal(logged(other, "is dead"), 1);
+    story_end(f.w);
 }
 
 static void have_shortest_timeout(struct node_options *options)
