@@ -163,7 +163,9 @@ class Libsodium(unittest.TestCase):
 
     def test_user_who_cannot_install_the_tools_gets_the_system_library(self):
         (self.tree / "packaging/static/libsodium").write_text("#!/bin/sh\nexit 1\n")
-        self.assertIn("warning", self.install("weft", MISSING="dpkg-dev", BROKEN="apt-get")[0])
+        messages, steps = self.install("weft", MISSING="dpkg-dev", BROKEN="apt-get")
+        self.assertIn("apt-get", steps)
+        self.assertIn("warning", messages)
 
     def test_tools_are_listed_and_required_only_if_the_library_is_wanted(self):
         for variables, listed in ({}, ["dpkg-dev"]), ({"DEV_SYSTEM_LIBSODIUM": "true"}, []):

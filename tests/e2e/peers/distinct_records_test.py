@@ -1,6 +1,8 @@
 """Large records, which the nodes do not copy, arrive intact whatever happens around them."""
 
 import os
+import pathlib
+import signal
 import subprocess
 
 from support import ROOT
@@ -16,6 +18,10 @@ from support.released import LATEST, released_libweft, released_weft
 SOURCE = os.path.join(ROOT, "tests/e2e/peers/distinct_records.c")
 # With this budget, the areas fit but their extensions do not, and the windows stay small.
 SMALL_BUDGET = {"shuffle.memory_budget": "24MiB", "shuffle.max_frame": "2MiB"}
+
+
+def has_mapped(program, name):
+    return name in pathlib.Path(f"/proc/{program.pid}/maps").read_text(encoding="utf-8")
 
 
 class Peers(ClusterTest):
@@ -74,6 +80,7 @@ class Unencrypted(Peers):
         self.await_warm(scribblers)
         for scribbler in scribblers:
             scribbler.kill()
+            self.assertEqual(scribbler.wait(LIMIT_S), -signal.SIGKILL)
         self.finish(programs)
         for node in nodes:
             self.assertTrue(self.connections(node))
@@ -101,7 +108,11 @@ class Mixed(Peers):
     def test_small_budget_and_node_without_shared_memory(self):
         nodes = [self.start_node(n, **FAST, **settings) for n, settings in enumerate(
             ({}, SMALL_BUDGET, {"shuffle.shared_memory": "no"}), 1)]
-        self.finish(self.await_warm([self.start(node, "check", "3") for node in nodes]))
+        programs = self.await_warm([self.start(node, "check", "3") for node in nodes])
+        for program in programs[:2]:
+            wait_until("the program has an area", lambda p=program: has_mapped(p, "weft-area"))
+        self.assertFalse(has_mapped(programs[2], "weft-area"))
+        self.finish(programs)
 
     @needs(*LATEST)
     def test_every_mix_of_libraries_and_nodes_with_the_previous_release(self):
@@ -110,5 +121,8 @@ class Mixed(Peers):
         nodes = [self.start_node(n, **FAST, **key) for n in (1, 2)]
         nodes += [self.start_node(n, weft=released_weft(LATEST[-1]), **FAST, **key) for n in (3, 4)]
         agree(nodes, [1, 2, 3, 4])
-        self.finish(self.await_warm([self.start(node, "check", "4", **library)
-                                     for node, library in zip(nodes, [older, {}] * 2)]))
+        programs = self.await_warm([self.start(node, "check", "4", **library)
+                                    for node, library in zip(nodes, [older, {}] * 2)])
+        self.assertEqual([has_mapped(program, "/older/libweft.so") for program in programs],
+                         [True, False] * 2)
+        self.finish(programs)

@@ -177,6 +177,7 @@ static struct world *begin_with_late_voters(struct cluster *c, uint32_t nodes)
         }
     }
     world_run(c->w, 30000);
+    assert_int_equal(commit_at(c->w, LEADER)->decided.roster.voters_count, nodes);
     assert_true(timeout_ms(c->w, nodes) > 2000);
     return c->w;
 }
@@ -209,8 +210,10 @@ static void expect_patience(struct world *w, uint64_t member)
 TEST_WITH(late_voter_is_awaited_once_it_has_a_source, cluster_set_up, cluster_tear_down)
 {
     struct world *w = begin_with_late_voters(*state, VOTER);
-    size_t source = start_source(w, VOTER, "orders");
+    size_t source;
 
+    assert_true(world_within(w, is_silent, VOTER, LIMIT_MS));
+    source = start_source(w, VOTER, "orders");
     world_run(w, 15000);
     expect_patience(w, VOTER);
     world_end_source(w, source);

@@ -81,6 +81,7 @@ TEST(sender_that_lacks_memory_asks_for_its_acknowledgements)
     struct budget *budget = &world_node(p->w, SENDER)->budget;
     size_t taken = budget->max_bytes - budget->used_bytes;
 
+    assert_int_equal(pair_sink(p)->streams->hurried_until_ms, 0);
     assert_true(budget_take(budget, taken));
     for (int i = 0; i < 10; i++) {
         uint64_t began_ms = world_now_ms(p->w);
@@ -89,6 +90,9 @@ TEST(sender_that_lacks_memory_asks_for_its_acknowledgements)
         pair_catch_up(p);
         assert_in_range(world_now_ms(p->w) - began_ms, 0, PROMPT_MS);
     }
+
+    /* Only a NEED from the sender sets this time. */
+    assert_true(pair_sink(p)->streams->hurried_until_ms > 0);
     budget_release(budget, taken);
     pair_close(p);
 }

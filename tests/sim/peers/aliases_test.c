@@ -19,6 +19,12 @@ static bool has_sent_alias(const struct pair *p)
     return pair_outstream(p)->kept.first != NULL && last->alias != NULL;
 }
 
+static bool has_unreceived_alias(const struct pair *p)
+{
+    return has_sent_alias(p) &&
+           pair_sink(p)->streams->received_records <= pair_outstream(p)->kept.last->first_record;
+}
+
 static bool has_waiting_alias(const struct pair *p)
 {
     const struct block *tail = pair_sink(p)->streams->waiting.blocks.tail;
@@ -92,8 +98,13 @@ TEST(records_are_resent_from_the_area_after_a_broken_connection)
         for (int breaks = 0, ms = 0; breaks < 3; ms++) {
             assert_true(ms < LIMIT_MS);
             pair_step(p, 16);
-            if (pair_outstream(p)->state == SHUFFLE_OUT_OPEN && has_sent_alias(p)) {
+            if (pair_outstream(p)->state == SHUFFLE_OUT_OPEN && has_unreceived_alias(p)) {
                 world_break(p->w, SENDER, RECEIVER);
+                world_run(p->w, 1);
+
+                /* The record was lost with the connection, and its body is still in the area. */
+                assert_int_not_equal(pair_outstream(p)->state, SHUFFLE_OUT_OPEN);
+                assert_true(has_unreceived_alias(p));
                 breaks++;
             }
         }
@@ -130,6 +141,8 @@ TEST(records_of_a_killed_sender_arrive_intact_or_not_at_all)
     for (struct seeds s = seeds_from(1, 6); seeds_next(&s);) {
         struct pair *p = begin(s.seed);
 
+        assert_true(has_unreceived_alias(p));
+        assert_true(world_node(p->w, SENDER)->local.areas.annex_bytes > 0);
         library_close(p->sender, true);
         p->sender = NULL;
         for (int ms = 0; p->message.kind != WEFT_MESSAGE_LOST; ms++) {

@@ -195,11 +195,25 @@ TEST(sinks_without_sources_cause_no_checkpoint)
     world_free(w);
 }
 
+/* A query has a back-off only after a member has rejected it because of a higher ballot. */
+static bool has_outbid_query(struct world *w, uint64_t nodes)
+{
+    for (uint64_t node = 1; node <= nodes; node++) {
+        const struct placement *p = &world_node(w, node)->placement;
+
+        if (p->queries_count > 0 && p->queries[0].back_off_ms > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The leader's answer takes longer than a gossip interval, so every node begins its own query. */
 static void start_distant_sources(uint64_t seed, uint64_t nodes, uint64_t round_trip_ms)
 {
     struct world *w = cluster(seed, nodes);
     size_t sources[DISTANT_NODES_MAX + 1];
+    uint64_t end_ms;
 
     (void)sink_at(w, 1);
     world_set_links(w, &(struct world_link){.delay_us = round_trip_ms * 1000 / 2});
@@ -207,7 +221,9 @@ static void start_distant_sources(uint64_t seed, uint64_t nodes, uint64_t round_
     for (uint64_t node = 2; node <= nodes; node++) {
         sources[node] = source_at(w, node, 1, 10000);
     }
-    world_run(w, 16 * round_trip_ms);
+    end_ms = world_now_ms(w) + 16 * round_trip_ms;
+    assert_true(world_within(w, has_outbid_query, nodes, 16 * round_trip_ms));
+    world_run(w, end_ms - world_now_ms(w));
     for (uint64_t node = 2; node <= nodes; node++) {
         assert_int_equal(world_program(w, sources[node])->state, WORLD_RUNNING);
     }
