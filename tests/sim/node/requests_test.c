@@ -246,3 +246,16 @@ TEST(voter_can_be_forgotten_only_after_it_has_stopped)
     assert_null(strstr(expect_reply(w, program, 0, "\"removed\":[\"3\"]"), "\"id\":\"3\""));
     story_end(w);
 }
+
+TEST(node_without_a_data_directory_forgets_a_member_only_after_it_has_stopped)
+{
+    struct world *w = story_begin(3, NULL);
+
+    expect_answer(w, 1, FORGET_3, 1, "node 3 is running; stop it first");
+    world_apply(w, 3, WORLD_KILL);
+    world_run(w, 20 * INTERVAL_MS);
+    expect_answer(w, 1, FORGET_3, 0, "\"removed\":[]");
+    world_run(w, 4 * INTERVAL_MS);
+    expect_answer(w, 2, "{\"cmd\":\"members\"}", 0, "\"dismissed\":true");
+    story_end(w);
+}
