@@ -232,11 +232,20 @@ def tolerated_kill(job):
     time.sleep(60)  # The survivors need this long to prove that they can do without the peer.
 
 
+def failed_runs(node):
+    return sum(group.get("crashes") or 0 for group in node.call("pipeline")[1]["groups"])
+
+
 def failing_group(job):
+    """A node whose member has not started yet learns of a failed run only through gossip. Until
+    then, it would continue the count from a lower number."""
     job.start_nodes()
-    for _ in range(3):
+    for runs in 1, 2, 3:
         for process in job.start_beside("group_member 0", "group_member 1"):
             assert process.wait(LIMIT_S) == 1
+        wait_until(f"all nodes have counted {runs} failed runs",
+                   lambda runs=runs: all(failed_runs(node) == runs for node in job.nodes),
+                   every=0.3, quiet=True)
 
 
 def hang_beside_busy_neighbour(job):
