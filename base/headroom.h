@@ -31,14 +31,14 @@ struct headroom {
     const struct budget *budget;
     size_t bytes;
     enum headroom_state state;
-    /* What shared memory holds, and what windows hold beyond the default size. Their owners keep
-     * these counts, from which the loans of windows follow. */
+    /* The total size of the shared memory, and the bytes by which windows exceed the default size.
+     * area.c and window.c update these counts, which determine how much a window may borrow. */
     size_t area_bytes;
     size_t large_window_bytes;
 };
 
-/* Returns how much a window may borrow to grow up to the default size. That is all that shared
- * memory, larger windows and the budget's reserve have taken from it. */
+/* Returns how much a window may borrow to grow up to the default size. The loan replaces the memory
+ * that is held by the budget's reserve, by shared memory and by larger windows. */
 size_t headroom_small_window_loan(const struct headroom *h);
 
 /* Returns how much a window may borrow to grow beyond the default size. That is the budget's

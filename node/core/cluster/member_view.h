@@ -28,8 +28,8 @@ const char *node_stage_key(
 struct bytes node_value_of(const struct node *n, uint64_t id, const char *key);
 
 /* Returns the state that the member publishes as `node:state`, or an empty value. A member that
- * dies during an extended drain has the state `left`, because it was asked to stop, and has only
- * outlasted its grace period. */
+ * dies during a long drain (NODE_LONG_DRAIN_KEY) has the state `left`, because its supervisor has
+ * probably killed it at the end of a grace period. */
 struct bytes node_member_state(const struct gossip_member *m);
 bool node_member_is_in_state(const struct gossip_member *m, const char *state);
 bool node_member_has_left(const struct gossip_member *m);
