@@ -93,7 +93,7 @@ from ._streams.producer import Producer
 # This is the version of all of Weft: CMake and the wheels read it from here. The name "weft" on
 # PyPI belongs to another project. PyPI rejects local versions such as "+cluster", so a requirement
 # written by `pip freeze` can never install that project by mistake.
-__version__ = "0.15.0+cluster"
+__version__ = "0.16.0+cluster"
 
 __all__ = ["AbsentPeerError", "Barrier", "Batch", "Batches", "Changes", "EndOfMessagesError",
            "Group", "GroupError", "Keys", "LeftOutError", "LostMessagesError", "Mark", "Message",
