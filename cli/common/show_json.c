@@ -219,6 +219,8 @@ static void cell_state(struct columns *c, struct json_object *member, const char
         columns_coloured(c, bytes_text("dead"), COLUMNS_BAD);
     } else if (json_flag(member, "suspended")) {
         columns_coloured(c, bytes_text("suspended"), COLUMNS_BAD);
+    } else if (bytes_equal_text(state, "refused")) {
+        columns_coloured(c, state, COLUMNS_BAD);
     } else {
         columns_coloured(
                 c, state, bytes_equal_text(state, "active") ? COLUMNS_GOOD : COLUMNS_FAINT);

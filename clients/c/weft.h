@@ -797,7 +797,7 @@ struct weft_member {
     uint64_t node; /* The node's id, or 0 for a gossip member that is not a Weft node. */
     /* Each of these texts is empty if the member has not announced it. */
     const char *name;
-    const char *state; /* "joining", "active", "draining" or "left" */
+    const char *state; /* "joining", "active", "draining", "left" or "refused" */
     const char *address; /* The host and port at which other nodes connect to it. */
     int is_live;
     int is_self;

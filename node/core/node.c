@@ -16,6 +16,7 @@
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/joining.h"
+#include "node/core/cluster/old_members.h"
 #include "node/core/cluster/session.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/encrypt.h"
@@ -575,6 +576,18 @@ void node_finish(struct node *n, int exit_code)
     }
 }
 
+static void finish_joining(struct node *n)
+{
+    struct error reason;
+
+    if (node_would_split_old_cluster(n, &reason)) {
+        node_log(n, NODE_ERROR, "%s", reason.text);
+        node_finish(n, 1);
+        return;
+    }
+    become_active(n);
+}
+
 bool node_advance(struct node *n)
 {
     enum node_state before = n->state;
@@ -589,7 +602,7 @@ bool node_advance(struct node *n)
             node_gossip_early(n, GOSSIP_AUDIENCE_ALL);
         }
         if (is_ready(n)) {
-            become_active(n);
+            finish_joining(n);
         }
         break;
     case NODE_ACTIVE:

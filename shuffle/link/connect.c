@@ -125,6 +125,7 @@ int shuffle_pool_peer(
     remote->is_member = true;
     remote->generation = facts->generation;
     remote->speaks_weft = facts->speaks_weft;
+    remote->is_too_old = facts->is_too_old;
     remote->key = facts->key;
     if (is_valid_target(pool, &facts->address)) {
         has_changed = has_changed || !addr_equal(&facts->address, &remote->tried);
@@ -134,6 +135,9 @@ int shuffle_pool_peer(
     }
     continue_resolving(pool, remote);
     drop_stale_link(pool, remote);
+    if (remote->is_too_old) {
+        shuffle_handshake_refuse_old_links(pool, remote->id);
+    }
     if (has_changed) {
         facts_changed(pool, remote);
     }
@@ -152,6 +156,7 @@ void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
     remote->is_member = false;
     remote->generation = 0;
     remote->speaks_weft = false;
+    remote->is_too_old = false;
     remote->key = 0;
     remote->discovered = (struct addr){.family = ADDR_NONE};
     if (remote->state == SHUFFLE_REMOTE_RESOLVING) {

@@ -373,6 +373,33 @@ static enum shuffle_close_reason check_compatible(const struct shuffle_wire_gree
     return reason;
 }
 
+/* Closes the link if gossip has shown that the generation at its other end is too old, and returns
+ * whether it did. A later generation may have been upgraded. */
+static bool refuse_if_old(struct shuffle_pool *pool, struct shuffle_link *link)
+{
+    static const struct shuffle_ending ending = {SHUFFLE_CLOSE_VERSION, SHUFFLE_DROP_GREET,
+            "version: this cluster needs Weft 0.15 or later; upgrade the older node"};
+    const struct shuffle_remote *remote = shuffle_link_remote(pool, link);
+
+    if (!remote->is_too_old || link->generation > remote->generation) {
+        return false;
+    }
+    shuffle_link_close(pool, link, &ending);
+    return true;
+}
+
+void shuffle_handshake_refuse_old_links(struct shuffle_pool *pool, uint64_t peer)
+{
+    for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
+        struct shuffle_link *link = pool->links[slot];
+
+        if (link != NULL && link->peer == peer &&
+                (link->state == SHUFFLE_LINK_UP || link->state == SHUFFLE_LINK_HELD)) {
+            (void)refuse_if_old(pool, link);
+        }
+    }
+}
+
 /* Checks a GREET or WELCOME and stores the peer's generation. Returns false after a rejection. */
 static bool check_greeting(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
@@ -393,7 +420,7 @@ static bool check_greeting(
         return false;
     }
     link->generation = greet.own_generation;
-    return true;
+    return !refuse_if_old(pool, link);
 }
 
 void shuffle_handshake_greet(

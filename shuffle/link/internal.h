@@ -181,6 +181,9 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link);
  * peer's new link, which has been waiting in state HELD. */
 void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t peer);
 
+/* Closes the links that a peer had opened before gossip showed that its release is too old. */
+void shuffle_handshake_refuse_old_links(struct shuffle_pool *pool, uint64_t peer);
+
 /* --- shuffle/link/input.c --- */
 
 /* Processes the next frame of the link `pool->reading`. Returns true if it has stored the frame in

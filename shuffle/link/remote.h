@@ -30,6 +30,7 @@ struct shuffle_remote_facts {
     uint64_t id;
     uint64_t generation;
     bool speaks_weft; /* The remote is a Weft node: it publishes weft:protocol 1. */
+    bool is_too_old; /* That generation runs a release of Weft with which this node cannot work. */
     struct addr address; /* from the gossip entry shuffle:addr, or ADDR_NONE */
     uint64_t key; /* the fingerprint of a cluster key that both nodes have, or 0 */
 };
@@ -70,6 +71,7 @@ struct shuffle_remote {
     uint64_t left_generation; /* the generation that announced it is leaving, or 0 */
     bool is_member; /* known from gossip */
     bool speaks_weft;
+    bool is_too_old;
     uint64_t key; /* see struct shuffle_remote_facts */
     bool is_registered; /* registered by the operator or a program */
     struct addr registered_addr;

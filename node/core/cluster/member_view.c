@@ -3,6 +3,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+enum {
+    OLDEST_MINOR_VERSION = 15,
+};
+
 const struct gossip_member *node_member(const struct node *n, uint64_t id)
 {
     char name[GOSSIP_NODE_NAME_BYTES];
@@ -15,7 +19,7 @@ const struct gossip_member *node_next_live_member(const struct node *n, size_t *
     while (*next < n->gossip.members.count) {
         const struct gossip_member *m = n->gossip.members.list[(*next)++];
 
-        if (gossip_member_is_live(m) &&
+        if (gossip_member_is_live(m) && !node_member_is_too_old(m) &&
                 gossip_members_newest(&n->gossip.members, m->id.node_id) == m) {
             return m;
         }
@@ -27,7 +31,8 @@ bool node_is_running(const struct node *n, uint64_t id)
 {
     const struct gossip_member *m = node_member(n, id);
 
-    return m != NULL && gossip_member_is_live(m) && !node_member_has_left(m);
+    return m != NULL && gossip_member_is_live(m) && !node_member_has_left(m) &&
+           !node_member_is_too_old(m);
 }
 
 bool node_is_alone(const struct node *n)
@@ -71,12 +76,28 @@ const char *node_peer_text(const struct node *n, uint64_t id, char text[static N
     return text;
 }
 
+bool node_member_is_too_old(const struct gossip_member *m)
+{
+    struct bytes version = node_member_value(m, NODE_VERSION_KEY);
+    uint64_t minor;
+
+    return bytes_equal_text(bytes_cut(&version, '.'), "0") &&
+           bytes_to_u64(bytes_cut(&version, '.'), &minor) && minor < OLDEST_MINOR_VERSION &&
+           node_member_value(m, NODE_PROTOCOL_KEY).size > 0;
+}
+
 struct bytes node_member_state(const struct gossip_member *m)
 {
-    if (!gossip_member_is_live(m) && node_member_value(m, NODE_LONG_DRAIN_KEY).size > 0) {
+    struct bytes state = node_member_value(m, NODE_STATE_KEY);
+    bool is_live = gossip_member_is_live(m);
+
+    if (!is_live && node_member_value(m, NODE_LONG_DRAIN_KEY).size > 0) {
         return bytes_text("left");
     }
-    return node_member_value(m, NODE_STATE_KEY);
+    if (bytes_equal_text(state, "left") || !node_member_is_too_old(m)) {
+        return state;
+    }
+    return bytes_text(is_live ? NODE_STATE_REFUSED : "left");
 }
 
 bool node_member_is_in_state(const struct gossip_member *m, const char *state)
@@ -127,14 +148,12 @@ size_t node_shown_active_count(const struct node *n)
 
 size_t node_live_count(const struct node *n)
 {
-    const struct gossip_members *members = &n->gossip.members;
+    const struct gossip_member *m;
+    size_t next = 0;
     size_t live = 0;
 
-    for (size_t i = 0; i < members->count; i++) {
-        const struct gossip_member *m = members->list[i];
-
-        if (m->is_live && !bytes_equal(m->id.node_id, n->gossip.self->id.node_id) &&
-                gossip_members_newest(members, m->id.node_id) == m) {
+    while ((m = node_next_live_member(n, &next)) != NULL) {
+        if (!bytes_equal(m->id.node_id, n->gossip.self->id.node_id)) {
             live++;
         }
     }

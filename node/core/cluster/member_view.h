@@ -6,6 +6,9 @@
 
 #include "node/core/state/state.h"
 
+/* The state that is shown for a running member whose release is too old. */
+#define NODE_STATE_REFUSED "refused"
+
 enum {
     /* Room for text such as "node 3 (loom)". A name that does not fit is omitted. */
     NODE_PEER_BYTES = 96,
@@ -27,9 +30,14 @@ const char *node_stage_key(
 /* Returns the value of a KV entry of the node's newest generation, or an empty value. */
 struct bytes node_value_of(const struct node *n, uint64_t id, const char *key);
 
+/* Returns true for a Weft node of a release before 0.15 (old_members.h). LaminarDB publishes a
+ * version too, but never `weft:protocol`. */
+bool node_member_is_too_old(const struct gossip_member *m);
+
 /* Returns the state that the member publishes as `node:state`, or an empty value. A member that
  * dies during a long drain (NODE_LONG_DRAIN_KEY) has the state `left`, because its supervisor has
- * probably killed it at the end of a grace period. */
+ * probably killed it at the end of a grace period. A member that is too old has the state
+ * NODE_STATE_REFUSED while it runs, and `left` afterwards. */
 struct bytes node_member_state(const struct gossip_member *m);
 bool node_member_is_in_state(const struct gossip_member *m, const char *state);
 bool node_member_has_left(const struct gossip_member *m);
@@ -38,10 +46,11 @@ bool node_member_has_left(const struct gossip_member *m);
 const struct gossip_member *node_member(const struct node *n, uint64_t id);
 
 /* Iterates over the members whose newest generation is live, including this node and members that
- * have no node id. Start with `*next` at 0. Returns NULL at the end. */
+ * have no node id, but not those that are too old. Start with `*next` at 0. Returns NULL at the
+ * end. */
 const struct gossip_member *node_next_live_member(const struct node *n, size_t *next);
 
-/* Returns true if the node is live and has not left. */
+/* Returns true if the node is live, has not left, and is not too old. */
 bool node_is_running(const struct node *n, uint64_t id);
 
 /* Returns true if no other member is live. */

@@ -460,6 +460,7 @@ struct node_member_checks {
     uint64_t check_ms; /* When the next periodic check is due. */
     size_t checked_index; /* The member that was last checked for a shared address. */
     uint64_t shared_logged_ms;
+    uint64_t old_logged_ms;
 };
 
 /* Warnings about other nodes with this node's identity (node_rejoin.c). */

@@ -8,6 +8,7 @@
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/member_view.h"
+#include "node/core/cluster/old_members.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/dead_members.h"
 #include "node/monitor/health/pressure.h"
@@ -164,7 +165,7 @@ void node_note_connected(struct node *n)
     n->health.probe_ms = n->now_ms + CONNECTED_MS;
 }
 
-/* Release 0.1, which publishes no session, does not answer probes. */
+/* Only Weft nodes publish a session and answer probes. */
 static bool can_probe(const struct node *n, const struct gossip_member *m)
 {
     return m->is_live && node_member_value(m, NODE_SESSION_KEY).size > 0 &&
@@ -513,6 +514,18 @@ static void log_limits(struct node *n)
 
 /* --- the verdict --- */
 
+/* Appends a clause about a member that is refused. `reason` may be NULL. */
+static void mention_old_member(const struct node *n, struct error *reason)
+{
+    struct error old;
+
+    if (reason != NULL && node_find_old_member(n, &old)) {
+        size_t size = strlen(reason->text);
+
+        (void)snprintf(reason->text + size, sizeof(reason->text) - size, "; %s", old.text);
+    }
+}
+
 /* Returns false, and sets the reason, if the node is not active. */
 static bool is_active(const struct node *n, struct error *reason)
 {
@@ -586,6 +599,7 @@ bool node_is_healthy(const struct node *n, struct error *reason)
     } else {
         (void)error_set(reason, 0, "active with %zu live members%s", node_live_count(n) + 1, more);
     }
+    mention_old_member(n, reason);
     mention_limits(n, reason);
     mention_slow_disks(n, reason);
     return true;

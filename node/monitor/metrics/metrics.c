@@ -158,7 +158,7 @@ static const char *const member_states[] = {
 enum {
     MEMBER_SUSPENDED = NODE_LEFT + 1,
     MEMBER_DEAD,
-    MEMBER_UNKNOWN, /* The member is not a Weft node, and publishes no known state. */
+    MEMBER_UNKNOWN, /* The member is refused, or is no Weft node and publishes no known state. */
     MEMBER_STATES,
 };
 

@@ -367,14 +367,14 @@ TEST(outcome_comes_with_the_latest_decided_epoch)
     assert_string_equal(ask(w, 1, json, &result),
             "{\"outcome\":\"committed\",\"decided\":\"7\",\"history\":null,\"node\":\"1\","
             "\"sinks\":\"shared\",\"partitions\":true,\"reports\":true,\"destinations\":true,"
-            "\"locations\":true,\"level\":\"13\"}");
+            "\"locations\":true,\"level\":\"14\"}");
     assert_string_equal(ask(w, 1,
                                 "{\"cmd\":\"outcome\",\"epoch\":\"6\","
                                 "\"checkpoint\":\"5\"}",
                                 &result),
             "{\"outcome\":\"unknown\",\"decided\":\"7\",\"history\":null,\"node\":\"1\","
             "\"sinks\":\"shared\",\"partitions\":true,\"reports\":true,\"destinations\":true,"
-            "\"locations\":true,\"level\":\"13\"}");
+            "\"locations\":true,\"level\":\"14\"}");
     story_end(w);
 }
 

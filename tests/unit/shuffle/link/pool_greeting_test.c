@@ -53,6 +53,44 @@ POOL_TEST(a_weft_connector_waits_for_welcome)
     assert_contains(peer_received(wire), "0000013d0501000000");
 }
 
+static void report_old_node_7(struct net *net, uint64_t generation)
+{
+    shuffle_pool_peer(pool_of(net, 0), net->now_ms,
+            &(struct shuffle_remote_facts){
+                    .id = 7, .generation = generation, .speaks_weft = true, .is_too_old = true});
+    net_run(net);
+}
+
+static void greet_as_node_7(struct net *net)
+{
+    struct wire *wire = peer_connects(net, 0);
+
+    peer_writes(net, wire, hello_7);
+    peer_writes(net, wire, greet_7_9);
+}
+
+POOL_TEST(link_is_closed_when_gossip_shows_that_its_node_is_too_old)
+{
+    const uint64_t generation_in_greet = UINT64_C(0x19b76daa800);
+    struct net *net = begin_9();
+
+    greet_as_node_7(net);
+    net_expect_log(net, 0, "up:7<weft");
+    report_old_node_7(net, generation_in_greet);
+    net_expect_log(net, 0, "down:7<version");
+    greet_as_node_7(net);
+    net_expect_log(net, 0, "");
+}
+
+POOL_TEST(later_generation_of_an_old_node_is_welcome)
+{
+    struct net *net = begin_9();
+
+    report_old_node_7(net, 5);
+    greet_as_node_7(net);
+    net_expect_log(net, 0, "up:7<weft");
+}
+
 struct greeting {
     const char *name;
     const char *hex; /* of GREET, to node 9 of generation 900 */

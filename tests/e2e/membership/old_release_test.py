@@ -1,0 +1,58 @@
+"""A node of a release before 0.15 never becomes a member, whichever side starts first."""
+
+import pathlib
+
+from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
+from support.machine import needs
+from support.released import V0_15, released_weft
+
+
+@needs(V0_15)
+class OldRelease(ClusterTest):
+    version = "0.14.0"
+
+    def old_weft(self):
+        """Other nodes can tell release 0.14 from 0.15 only by the version that it publishes."""
+        program = pathlib.Path(released_weft(V0_15)).read_bytes()
+        self.assertIn(b"0.15.0\0", program)
+        return self.path("weft-old", program.replace(b"0.15.0\0", b"0.14.0\0"), mode=0o700)
+
+    def sentence(self, number):
+        return f"node {number} (n{number}) runs Weft {self.version}, which cannot work with Weft 0."
+
+    def start_refused(self):
+        nodes = self.start_nodes(2)
+        old = self.start_node(3, weft=self.old_weft())
+        for node in nodes:
+            wait_until("the refusal is logged", lambda n=node: self.sentence(3) in n.log())
+        return nodes, old
+
+    def test_new_node_exits_instead_of_joining_an_old_cluster(self):
+        old = self.start_node(1, weft=self.old_weft())
+        new = self.cluster.node(2, **{"node.data_dir": self.data_dir(2)}).start(wait=False)
+        self.assertEqual(new.process.wait(LIMIT_S), 1, new.log())
+        self.assertEqual(new.log().count(self.sentence(1)), 1, new.log())
+        self.assertNotEqual(old.members().get("2", {}).get("state"), "active")
+
+    def test_old_node_gets_no_records_and_is_told_why(self):
+        nodes, old = self.start_refused()
+        self.assertEqual(nodes[0].members()["3"]["state"], "refused")
+        health = nodes[0].run("health")
+        self.assertEqual(health.returncode, 0)
+        self.assertIn("with 2 live members; " + self.sentence(3), health.stdout.decode())
+        wait_until("the old node is told", lambda: "needs Weft 0.15 or later" in old.log())
+
+        self.spawn(old, "recv", "words")
+        wait_until("the old sink is published", lambda: nodes[0].get("weft:sinks", node=3))
+        sink = self.spawn(nodes[1], "recv", "words")
+        lines = b"".join(b"%d\n" % i for i in range(1000))
+        self.assertEqual(nodes[0].run("send", "words", input=lines).returncode, 0)
+        self.assertEqual(sink.communicate(timeout=LIMIT_S)[0], lines)
+
+    def test_old_node_prevents_no_restart_and_joins_when_it_is_upgraded(self):
+        nodes, old = self.start_refused()
+        nodes[1].stop()
+        nodes[1].start()
+        agree(nodes, [1, 2])
+        old.kill()
+        agree([*nodes, self.start_node(3)], [1, 2, 3])
