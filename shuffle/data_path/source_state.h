@@ -176,8 +176,6 @@ struct shuffle_source {
     uint32_t want; /* how many sinks the source waits for */
     uint64_t to_node; /* The node that receives all records of a direct source, or 0. */
     bool is_handle; /* The source belongs to the handle of a peer. */
-    /* The handle responds to the node even while its program is busy (SHUFFLE_GRANT_REPORTS). */
-    bool always_answers;
     uint64_t incarnation; /* Distinguishes this handle from earlier ones on the node, or 0. */
     uint64_t attached_ms;
     uint8_t format;

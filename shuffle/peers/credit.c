@@ -100,9 +100,8 @@ static void renew_pace(struct shuffle_streams *st, const struct shuffle_sink *si
     }
 }
 
-void shuffle_credit_enable(struct shuffle_sink *sink, uint32_t flags)
+void shuffle_credit_on_flags(struct shuffle_sink *sink, uint32_t flags)
 {
-    sink->accounts.are_kept = true;
     sink->accounts.are_paced = (flags & SHUFFLE_GRANT_PACED) != 0;
     sink->accounts.start_small = (flags & SHUFFLE_GRANT_SMALL_START) != 0;
 }
@@ -124,7 +123,7 @@ void shuffle_credit_on_stream_added(struct shuffle_instream *in)
 
 void shuffle_credit_charge(struct shuffle_instream *in, size_t bytes)
 {
-    if (in->sink->accounts.are_kept) {
+    if (shuffle_sink_is_handle(in->sink)) {
         struct shuffle_wire_credit account = account_of(in->sink, in->source.node);
 
         in->pace.charged_bytes += bytes;
@@ -139,7 +138,8 @@ bool shuffle_credit_receive(
     struct shuffle_wire_credit credit;
     struct shuffle_wire_credit account;
 
-    if (!sink->accounts.are_kept || !shuffle_wire_decode(SHUFFLE_TAG_CREDIT, payload, &credit)) {
+    if (!shuffle_sink_is_handle(sink) ||
+            !shuffle_wire_decode(SHUFFLE_TAG_CREDIT, payload, &credit)) {
         return false;
     }
     account = account_of(sink, credit.node);

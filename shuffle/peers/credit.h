@@ -20,9 +20,8 @@
 
 #include "shuffle/data_path/sink_state.h"
 
-/* Starts tracking each sender's outstanding bytes. The handle must have promised to send CREDIT.
- * `flags` is the set of flags in the handle's GRANT. */
-void shuffle_credit_enable(struct shuffle_sink *sink, uint32_t flags);
+/* Notes how the handle paces its senders. `flags` is the set of flags in the handle's GRANT. */
+void shuffle_credit_on_flags(struct shuffle_sink *sink, uint32_t flags);
 
 void shuffle_credit_close(struct shuffle_sink *sink);
 

@@ -1,6 +1,6 @@
 /* Converts a peer's messages for an ordinary sink. A peer sends barriers and loss notices as
  * special records called *envelopes* (shuffle/wire/peer_frames.h), which only other peers
- * understand. The node removes the envelopes, so that even old clients can receive from a peer.
+ * understand. The node removes the envelopes, so that any sink can receive from a peer.
  * Blocks passed to these functions must contain well-formed records of format 1. */
 #pragma once
 

@@ -9,18 +9,15 @@
  * REASON 3 asks the sender to finish its stream. REASON 14 reports that the peer's handle
  * (handle.h) has received the whole stream, which completes a flush by the sender. DONE is a
  * *receipt*: it is sent only after PROGRESS has shown that the peer's program has read everything.
- * If the peer dies before that, its streams break as in any crash. If either program or either node
- * predates release 0.11, DONE is sent as soon as the peer's handle has received the messages.
+ * If the peer dies before that, its streams break as in any crash.
  *
  * If the peer's node shuts down, the senders are asked to finish in the same way. If a peer closes
  * its handle with no unread messages, the senders are not asked to finish. In both cases, a sender
- * receives FAIL instead of DONE, because programs of release 0.9 expect the RESET message that FAIL
- * causes. REASON 13 precedes the FAIL, and tells newer libraries that no message was lost.
+ * receives FAIL instead of DONE, so that its program gets a RESET message. REASON 13 precedes the
+ * FAIL, and reports that no message was lost.
  *
  * The sender must answer REASON 3 within ten seconds, or its stream breaks. If the program is busy,
- * its handle answers from a background thread. Older handles cannot do that, so their node ends the
- * stream itself after one idle second. A record that is sent at that very moment is lost, but the
- * sending handle detects the loss from the final record count. */
+ * its handle answers from a background thread. */
 #pragma once
 
 #include "shuffle/data_path/context.h"
@@ -31,8 +28,7 @@
 void shuffle_leave_announce(
         struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_departure departure);
 
-/* Fails each stream to a leaving peer if its sender cannot be asked to finish. Such senders are
- * ordinary sources, and handles on nodes of release 0.9. */
+/* Fails the streams from ordinary sources to a leaving peer, which cannot ask them to finish. */
 void shuffle_leave_break_endless(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* Handles the MARK that ends a stream, and records whether the sender wants a receipt. */

@@ -189,12 +189,8 @@ uint8_t shuffle_progress_wait(const struct shuffle_sink *sink, uint64_t now_ms)
     return sink->progress.latest.wait;
 }
 
-/* A handle that sends no reports acknowledges records only while its program calls it. */
 uint64_t shuffle_progress_read_ms(const struct shuffle_sink *sink)
 {
-    if (!sink->progress.is_reported) {
-        return MAX(sink->attached_ms, sink->output.progress_ms);
-    }
     return MAX(sink->attached_ms, sink->progress.taken_ms);
 }
 

@@ -9,7 +9,7 @@
 
 #include "shuffle/data_path/context.h"
 
-/* Asks a handle that supports progress reports to start sending them. This is idempotent. */
+/* Asks a handle to start sending progress reports. This is idempotent. */
 void shuffle_progress_invite(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Handles PROGRESS. Returns false if the frame is malformed, or if it claims that the program has
@@ -48,8 +48,7 @@ struct shuffle_process_progress {
     const struct shuffle_stage *waits_in; /* Another stage in which it waits for peers, or NULL. */
 };
 
-/* Combines the progress of all handles in the process of this one. Libraries before release 0.12 do
- * not identify their process, so their handles on a node count as one process. */
+/* Combines the progress of all handles in the process of this one. */
 struct shuffle_process_progress shuffle_progress_of_process(
         const struct shuffle_streams *st, const struct shuffle_sink *sink, uint64_t now_ms);
 

@@ -286,24 +286,29 @@ static void begin_end(struct shuffle_streams *st, struct shuffle_sink *sink)
     sink->state = SHUFFLE_SINK_ENDING;
 }
 
-void shuffle_sink_on_handle_flags(
-        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t flags)
+bool shuffle_sink_handle_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_grant *grant)
 {
+    const uint32_t required = SHUFFLE_GRANT_PER_SENDER | SHUFFLE_GRANT_REPORTS;
+    uint32_t flags = grant->flags;
+
+    if ((flags & required) != required) {
+        shuffle_sink_evict(st, sink,
+                "was refused, because its library is too old for this node; upgrade the library");
+        return true;
+    }
     shuffle_progress_on_flags(sink, flags);
     if ((flags & SHUFFLE_GRANT_ACK_PAGE) != 0) {
         shuffle_ack_page_offer(st, sink);
     }
-    if ((flags & SHUFFLE_GRANT_PER_SENDER) != 0) {
-        shuffle_credit_enable(sink, flags);
-    }
-    if ((flags & SHUFFLE_GRANT_REPORTS) != 0) {
-        shuffle_progress_invite(st, sink);
-    }
+    shuffle_credit_on_flags(sink, flags);
+    shuffle_progress_invite(st, sink);
     if ((flags & SHUFFLE_GRANT_LEAVING) != 0 && !shuffle_sink_is_ending(sink)) {
         begin_end(st, sink);
         shuffle_leave_announce(st, sink, SHUFFLE_DEPARTURE_LEAVE);
         shuffle_handle_update_peers(st, sink);
     }
+    return shuffle_sink_granted(st, sink, grant);
 }
 
 /* A handle may send DONE at any time. It means that the program has read `records` records, and is

@@ -29,9 +29,10 @@ bool shuffle_sink_on_echo(struct shuffle_streams *st, struct shuffle_sink *sink,
 bool shuffle_sink_done(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_done *done);
 
-/* Handles the flags in the GRANT of a handle, which enable credit or begin a leave. */
-void shuffle_sink_on_handle_flags(
-        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t flags);
+/* Like shuffle_sink_granted, for a handle. The flags of its GRANT may begin a leave. A handle that
+ * promises neither credit nor progress reports comes from an old library, and is evicted. */
+bool shuffle_sink_handle_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_grant *grant);
 
 /* Handles a client that has left before the end of its run: sends FAIL 2 on every stream, and frees
  * the sink. */

@@ -116,8 +116,8 @@ static inline bool shuffle_peer_owes_resume(uint64_t wait)
     return wait == SHUFFLE_PEER_WAIT_RESUME || wait == SHUFFLE_PEER_WAIT_ALIGNED;
 }
 
-/* PROGRESS tells the node what a handle's program has done. Older nodes would end the connection,
- * so the node invites these frames by sending one itself. */
+/* PROGRESS tells the node what a handle's program has done. The node invites these frames by
+ * sending one itself. */
 struct shuffle_wire_progress {
     uint64_t taken; /* The number of delivered records that the program has read. */
     uint8_t wait; /* An enum shuffle_peer_wait, or a value of a later release. */

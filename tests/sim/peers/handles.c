@@ -17,6 +17,7 @@ union message {
     struct shuffle_wire_grant grant;
     struct shuffle_wire_mark mark;
     struct shuffle_wire_outcome outcome;
+    struct shuffle_wire_progress progress;
     struct shuffle_wire_done done;
     struct shuffle_wire_fail fail;
     struct shuffle_wire_result result;
@@ -154,11 +155,13 @@ static void on_record(struct handle *h, struct bytes record)
 
 static void put_grant(const struct handle *h)
 {
+    uint32_t flags = h->is_ordinary ? 0 : SHUFFLE_GRANT_PER_SENDER | SHUFFLE_GRANT_REPORTS;
+
     world_put(h->all->w, h->program, SHUFFLE_TAG_GRANT,
             &(struct shuffle_wire_grant){.taken = h->program->taken,
                     .limit = h->program->taken_bytes + CREDIT_BYTES,
                     .record_max = SHUFFLE_RECORD_MAX,
-                    .flags = h->is_leaving ? SHUFFLE_GRANT_LEAVING : 0});
+                    .flags = h->is_leaving ? flags | SHUFFLE_GRANT_LEAVING : flags});
 }
 
 void handle_leave(struct handle *h)
@@ -183,6 +186,12 @@ static void on_data(struct handle *h, const struct shuffle_wire_data *data)
     expect(h, !records.failed && h->program->taken > data->first, "has malformed records");
     h->program->taken_bytes += data->records.size;
     put_grant(h);
+    if (!h->is_ordinary) {
+        world_put(h->all->w, h->program, SHUFFLE_TAG_CREDIT,
+                &(struct shuffle_wire_credit){.node = h->sender.node, .bytes = data->records.size});
+        world_put(h->all->w, h->program, SHUFFLE_TAG_PROGRESS,
+                &(struct shuffle_wire_progress){.taken = h->program->taken});
+    }
 }
 
 static void on_peers(struct handle *h, const struct shuffle_wire_peers *peers)
@@ -225,6 +234,7 @@ static bool on_sink_frame(struct handle *h, uint8_t tag, const union message *m)
 {
     switch (tag) {
     case SHUFFLE_TAG_ROSTER:
+    case SHUFFLE_TAG_PROGRESS:
         return true;
     case SHUFFLE_TAG_PEERS:
         on_peers(h, &m->peers);
@@ -263,9 +273,9 @@ static bool on_outlet_frame(struct outlet *o, uint8_t tag, const union message *
 {
     expect(o->sender, tag != SHUFFLE_TAG_MARK && tag != SHUFFLE_TAG_OUTCOME,
             "has a source that hears of a checkpoint");
-    /* The libraries send nothing more after this reason. The node must end the idle stream. */
-    if (tag == SHUFFLE_TAG_REASON && m->reason.code == SHUFFLE_REFUSED_SHUTTING_DOWN) {
-        o->is_finishing = true;
+    if (tag == SHUFFLE_TAG_REASON && m->reason.code == SHUFFLE_REFUSED_SHUTTING_DOWN &&
+            !o->is_finishing) {
+        outlet_finish(o);
     }
     if (tag == SHUFFLE_TAG_DONE) {
         expect(o->sender, m->done.taken == o->wire_records && o->received == o->sent,

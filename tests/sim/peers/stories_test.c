@@ -342,7 +342,8 @@ STORY(peer_that_hangs_is_named_and_its_loss_outlasts_it)
     expect_answer(w, 3, request, 0, "\"wait_percent\":100");
     handle_kill(receiver);
     world_run(w, GOSSIP_MS);
-    assert_contains(expect_answer(w, 3, request, 0, "\"state\":\"gone\""), "has lost");
+    assert_contains(
+            expect_answer(w, 3, request, 0, "\"state\":\"crashed\""), "\"lost_messages\":9");
     assert_true(exports(w, 1, "weft_stage_credit_wait_seconds_total{stage=\"mesh\"} 10."));
 }
 

@@ -95,8 +95,10 @@ void script_grant(struct script *sink, uint64_t limit)
 {
     sink->limit = limit;
     world_put(world, sink->program, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){
-                    .taken = sink->confirmed, .limit = limit, .record_max = SHUFFLE_RECORD_MAX});
+            &(struct shuffle_wire_grant){.taken = sink->confirmed,
+                    .limit = limit,
+                    .record_max = SHUFFLE_RECORD_MAX,
+                    .flags = sink->grant_flags});
 }
 
 static void step_sink(struct script *s)
@@ -240,6 +242,7 @@ static void on_frame(struct script *s, const struct frame *frame)
         struct shuffle_wire_outcome outcome;
         struct shuffle_wire_sender sender;
         struct shuffle_wire_peers peers;
+        struct shuffle_wire_progress progress;
         struct shuffle_wire_done done;
         struct shuffle_wire_fail fail;
         struct shuffle_wire_result result;
@@ -249,6 +252,10 @@ static void on_frame(struct script *s, const struct frame *frame)
     switch (frame->tag) {
     case SHUFFLE_TAG_DATA:
         on_data(s, &m.data);
+        if ((s->grant_flags & SHUFFLE_GRANT_PER_SENDER) != 0) {
+            world_put(world, s->program, SHUFFLE_TAG_CREDIT,
+                    &(struct shuffle_wire_credit){.node = s->sender, .bytes = m.data.records.size});
+        }
         break;
     case SHUFFLE_TAG_REASON:
         assert_int_not_equal(m.reason.code, SHUFFLE_REASON_UNKNOWN);
@@ -262,6 +269,9 @@ static void on_frame(struct script *s, const struct frame *frame)
         break;
     case SHUFFLE_TAG_PEERS:
         assert_int_equal(m.peers.self, s->program->node);
+        break;
+    case SHUFFLE_TAG_PROGRESS:
+        assert_true((s->grant_flags & SHUFFLE_GRANT_REPORTS) != 0);
         break;
     case SHUFFLE_TAG_STATE:
         on_state(s, &m.state);
@@ -368,11 +378,12 @@ struct script *script_sink(uint64_t node, const char *stage, uint32_t want)
     return s;
 }
 
-struct script *script_handle(uint64_t node, const char *stage)
+struct script *script_handle(uint64_t node, const char *stage, uint32_t flags)
 {
     struct script *s = attach(node, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 0, stage,
             bytes_text(SHUFFLE_HANDLE_OPTION));
 
+    s->grant_flags = flags;
     script_grant(s, CREDIT_BYTES);
     return s;
 }

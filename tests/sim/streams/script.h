@@ -59,6 +59,7 @@ struct script {
     uint64_t received_bytes;
     uint64_t confirmed;
     uint64_t limit; /* its credit, in bytes since the start */
+    uint32_t grant_flags;
     size_t echoed; /* marks */
     bool is_mute; /* echoes no mark */
     unsigned lost; /* sources that were reported lost */
@@ -74,8 +75,8 @@ extern struct script *scripts;
 struct script *script_attach(
         uint64_t node, uint8_t role, uint8_t format, uint32_t want, const char *stage);
 struct script *script_sink(uint64_t node, const char *stage, uint32_t want);
-/* The sink of a peer's handle, for the records of ordinary sources. */
-struct script *script_handle(uint64_t node, const char *stage);
+/* The sink of a peer's handle, for the records of ordinary sources. Its GRANTs have `flags`. */
+struct script *script_handle(uint64_t node, const char *stage, uint32_t flags);
 struct script *script_source(uint64_t node, const char *stage, uint32_t want, uint64_t total);
 /* An endless source for the node whose id is `to`. A valid one has an empty `name`. */
 struct script *script_direct_source(
