@@ -7,8 +7,8 @@ groups:
   - name: weft
     rules:
       # Peers with long rounds can look stalled at every scrape. The three minutes therefore begin
-      # again if the present stall is not the one of a minute ago. Stages without peers, and nodes
-      # of release 0.11 or earlier, do not report the age of a stall.
+      # again if the present stall is not the one of a minute ago. Stages without peers do not
+      # report the age of a stall.
       - alert: WeftStageStalled
         expr: >-
           max by (job, cluster, stage) (weft_stage_state{state="stalled"}) == 1 unless (
@@ -44,12 +44,12 @@ groups:
             The peer of {{ $labels.stage }} on node {{ $labels.id }} ({{ $labels.name }}) is
             {{ $labels.state }}; run `weft stages` to see why
       # A container returns with a new id, and its node cannot be scraped in the meantime. The
-      # range is twice Kubernetes' longest back-off. Nodes of release 0.11 report only the count.
-      # The last clause finds a loop in which each replacement has a new name.
+      # range is twice Kubernetes' longest back-off. The last clause finds a loop in which each
+      # replacement has a new name.
       - alert: WeftPeerCrashLoop
         expr: >-
           max by (job, cluster, stage, name) (max_over_time(weft_stage_peer_crashes[10m])) >= 3
-          unless max by (job, cluster, stage, name) (max_over_time(weft_crash_loop[10m])) == 0
+          and max by (job, cluster, stage, name) (max_over_time(weft_crash_loop[10m])) == 1
           or on (job, cluster, stage)
           max by (job, cluster, stage) (max_over_time(weft_crash_loop[10m])) == 1
         labels: {severity: critical}
@@ -167,7 +167,7 @@ groups:
             Stage {{ $labels.stage }} is falling behind at {{ $labels.instance }}, where the oldest
             batch has waited for {{ $value | humanizeDuration }}; run `weft stages` to see why
       # All nodes report the same backlog of a database. The delay leaves out the records of failing
-      # keys. Stopped workers, and those of release 0.6 or earlier, report only the age.
+      # keys. Stopped workers report only the age.
       - alert: WeftDatabaseBacklogGrowing
         expr: >-
           (max by (job, cluster, stage) (weft_database_delay_seconds) or

@@ -354,10 +354,8 @@ static void put_fault(FILE *out, struct json_object *fault)
     }
 }
 
-/* A node of release 0.5 or earlier has no list of faults, but only a cause for each stage. */
 static void put_notes(FILE *out, struct json_object *answer)
 {
-    struct json_object *stages = json_field(answer, "stages");
     struct json_object *unanswered = json_field(answer, "unanswered");
     struct json_object *faults = json_field(answer, "faults");
     struct json_object *crashed = json_field(answer, "crashed_programs");
@@ -374,14 +372,6 @@ static void put_notes(FILE *out, struct json_object *answer)
     if (json_text(answer, "trouble").size > 0) {
         begin_note(out, &has_notes, bytes_text("cluster"));
         end_note(out, ": ", json_text(answer, "trouble"));
-    }
-    for (size_t i = 0; faults == NULL && i < json_count(stages); i++) {
-        struct json_object *stage = json_item(stages, i);
-
-        if (json_text(stage, "cause").size > 0) {
-            begin_note(out, &has_notes, json_text(stage, "name"));
-            end_note(out, ": ", json_text(stage, "cause"));
-        }
     }
     for (size_t i = 0; i < json_count(dead); i++) {
         begin_note(out, &has_notes, bytes_text("node "));
@@ -425,7 +415,7 @@ static void put_members(FILE *out, struct json_object *group, const struct colum
     struct columns c;
 
     if (json_count(members) == 0) {
-        return; /* A node of release 0.8 lists no members. */
+        return;
     }
     columns_init(&c, columns, COUNT_OF(columns), style);
     for (size_t i = 0; i < json_count(members); i++) {
@@ -673,7 +663,6 @@ static void put_workers(FILE *out, struct json_object *sinks, const struct colum
     columns_finish(&c, out);
 }
 
-/* A node of an earlier release reports no state. */
 static void put_source_state(struct columns *c, struct json_object *source)
 {
     struct bytes state = json_text(source, "state");

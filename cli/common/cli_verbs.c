@@ -316,7 +316,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .timeout_ms = 5000,
         .request = {REQUEST_HEALTH, "state", show_health, CLI_NAMES_NEVER},
         .uses_variant = has_argument,
-        /* A node of release 0.10 or earlier ignores the stage, so its answer must not pass. */
         .variant = {REQUEST_HEALTH, "stage", show_health, CLI_NAMES_NEVER},
         .section = CLI_SECTION_INSPECT,
         .summary = "check whether the node is ready",

@@ -29,7 +29,7 @@ function health(member) {
     return ["warn", "no answer", `${who} does not answer, so the state of its stages is unknown`];
   }
   if (info && info.error) return ["warn", "no answer", `${who} does not answer: ${info.error}`];
-  const verdict = info && info.info && info.info.health; // Earlier releases report none.
+  const verdict = info?.info?.health;
   if (verdict && !verdict.healthy) {
     return ["bad", "unhealthy", `${who} is not healthy: ${verdict.reason}`];
   }

@@ -11,7 +11,7 @@ const hasFault = (stage) => !["ok", "idle"].includes(stage.state);
 const stageTone = (stage) => STAGE_TONES[stage.state] ?? "warn";
 const stageBadge = (stage) => badge(stageTone(stage), stage.state);
 const hasWorkers = (stage) => stage.sink_rows.some((row) => row.kind === "postgres");
-// The workers of earlier releases report only their batches.
+// Sinks that are not PostgreSQL workers report only their batches.
 const countsRecords = (stage) => "waiting_records" in stage || "processed_per_minute" in stage;
 const arrivalRate = (stage) =>
   fromMinutes(stage.stored_per_minute) ?? stageRate(stage, "records_out");

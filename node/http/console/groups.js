@@ -4,9 +4,7 @@
 const GROUP_LONG_WAIT_MS = 5000;
 const GROUP_TONES = {running: "good", failing: "bad"};
 
-/* A node of release 0.8 does not report the length of a wait. */
-const hasLongWait = (group) =>
-  group.wait !== null && (group.wait_ms === null || group.wait_ms >= GROUP_LONG_WAIT_MS);
+const hasLongWait = (group) => group.wait !== null && group.wait_ms >= GROUP_LONG_WAIT_MS;
 
 const isFailing = (group) => group.state === "failing";
 

@@ -92,8 +92,8 @@ static size_t add_sinks(struct json_object *rows, const struct node *n,
     return stage->sinks_count - MIN(stage->sinks_count, limit);
 }
 
-/* A node of an earlier release reports no sources, so the table of names is all that is known about
- * them. That table cannot show a crash. */
+/* If no node has reported the source, the table of names is all that is known about it. That table
+ * cannot show a crash. */
 static struct pipeline_source describe_name(const struct node *n, const struct pipeline_view *view,
         const struct pipeline_stage *stage, const struct shuffle_name *name)
 {

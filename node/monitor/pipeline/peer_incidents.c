@@ -24,7 +24,7 @@ static bool has_caused(const struct node_incident *crash, const struct node_inci
 
 /* Updates the peer's count of lost messages. It already holds the total that the senders' nodes
  * reported, but a node forgets its losses when it restarts. The incident table survives restarts,
- * but nodes of release 0.10 do not write to it. Either total may be too low, so use the larger. */
+ * but arrives later through gossip. Either total may be too low, so use the larger. */
 static void add_loss(
         struct pipeline_peer *peer, const struct node *n, const struct node_incident *loss)
 {

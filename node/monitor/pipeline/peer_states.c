@@ -75,13 +75,13 @@ static struct link wait_of(const struct pipeline_stage *stage, const struct pipe
 /* Lets the peer's progress count in the other stages of its process. */
 static void share_progress(const struct pipeline_view *view, const struct pipeline_peer *peer)
 {
-    if (peer == NULL || !peer->has_process) {
+    if (peer == NULL || !peer->is_attached) {
         return;
     }
     for (size_t i = 0; i < view->stages_count; i++) {
         struct pipeline_peer *sibling = pipeline_find_peer(view->stages[i], peer->node);
 
-        if (sibling != NULL && sibling->has_process && sibling->process == peer->process) {
+        if (sibling != NULL && sibling->is_attached && sibling->process == peer->process) {
             sibling->quiet_ms = MIN(sibling->quiet_ms, peer->quiet_ms);
         }
     }
@@ -257,7 +257,7 @@ static void find_stall(struct pipeline_stage *stage)
     }
     if (longest.waiter != 0) {
         blame(stage, longest);
-    } else if (awaited != NULL && awaited->progress.is_known) {
+    } else if (awaited != NULL && awaited->is_attached) {
         stage->wait = (struct pipeline_wait){.node = 0};
     }
 }

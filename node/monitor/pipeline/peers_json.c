@@ -100,10 +100,8 @@ static void write_peer(
     if (process.waits_in != NULL) {
         json_add_text(peer, "waits_in", process.waits_in->name);
     }
-    if (sink->progress.is_reported) {
-        write_progress(peer, n, sink);
-        write_late_peers(json_add_array(peer, "late"), n, &sink->stage->pairs);
-    }
+    write_progress(peer, n, sink);
+    write_late_peers(json_add_array(peer, "late"), n, &sink->stage->pairs);
 }
 
 void pipeline_peers_write(
@@ -192,23 +190,12 @@ static void read_progress(struct pipeline_peer *peer, struct json_object *own)
                     .wait_ms = json_number(own, "wait_ms"),
                     .alignments = json_number(own, "alignments"),
                     .alignment_ms = json_number(own, "alignment_ms")};
-    peer->progress.is_known = bytes_to_u64(json_text(own, "awaited"), &peer->progress.awaited);
+    (void)bytes_to_u64(json_text(own, "awaited"), &peer->progress.awaited);
     peer->wait = json_number(own, "wait");
     peer->silent_ms = json_number(own, "silent_ms");
     peer->read_ms = json_number(own, "read_ms");
-    peer->has_process = bytes_to_u64(json_text(own, "process"), &peer->process);
-    if (json_field(own, "quiet_ms") != NULL) {
-        /* Release 0.12 has only `quiet_ms`, which counts any work in other stages. */
-        peer->quiet_ms = MAX(json_number(own, "quiet_ms"), json_number(own, "worked_ms"));
-        return;
-    }
-    /* A node before release 0.12 reports only whether its peer is reading. */
-    if (!peer->progress.is_known) {
-        peer->read_ms = peer->silent_ms;
-    } else if (peer->progress.taken_per_minute == 0) {
-        peer->read_ms = UINT64_MAX;
-    }
-    peer->quiet_ms = peer->read_ms;
+    peer->quiet_ms = MAX(json_number(own, "quiet_ms"), json_number(own, "worked_ms"));
+    (void)bytes_to_u64(json_text(own, "process"), &peer->process);
 }
 
 static void keep_smallest(uint64_t *smallest, struct json_object *row, const char *field)
@@ -230,9 +217,7 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
     if (own == NULL) {
         return;
     }
-    /* Release 0.12 has only `read_ms`, which also counts the opening of the stage. */
-    keep_smallest(&stage->last_read_ms, own,
-            json_field(own, "worked_ms") != NULL ? "last_read_ms" : "read_ms");
+    keep_smallest(&stage->last_read_ms, own, "last_read_ms");
     keep_smallest(&stage->last_alignment_ms, own, "last_alignment_ms");
     receiver = read_credit_wait(view, stage, row);
     if (json_number(own, "wait") == SHUFFLE_PEER_WAIT_BARRIER) {
@@ -374,7 +359,7 @@ static void add_peer(
     json_add_number(row, "wait_percent", peer->awaited_percent);
     json_add_number(row, "lost_messages", peer->lost_messages);
     json_add_number_or_null(row, "lost_ms", peer->lost_messages > 0, peer->lost_ms);
-    json_add_number_or_null(row, "taken_per_minute", p->is_known, p->taken_per_minute);
+    json_add_number_or_null(row, "taken_per_minute", peer->is_attached, p->taken_per_minute);
     json_add_number_or_null(row, "alignment_ms", p->alignments > 0, p->alignment_ms);
     json_add_number(row, "crashes", peer->crashes);
     json_add_number_or_null(row, "crashed_ms", peer->crashes > 0, peer->crashed_ms);

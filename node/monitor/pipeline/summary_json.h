@@ -1,8 +1,7 @@
 /* A node's summary: the part of its `info` from which the cluster's view is assembled.
  *
- * The summary has the fields `generation`, `stages` and `programs` under the same names as `info`,
- * so one reader handles both the summary and the whole `info` of an earlier release. The format is
- * in docs/internals/queries.md, "Queries". */
+ * The summary has the fields `generation`, `stages` and `programs` under the same names as `info`.
+ * The format is in docs/internals/queries.md, "Queries". */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -12,8 +11,8 @@
  * `bytes_max`, rows are left out, beginning with those that show no fault, and it says so. */
 char *pipeline_summary_write(const struct node *n, size_t bytes_max);
 
-/* Adds the summary or `info` of a node to the view. The text is not trusted. Returns false, and adds
- * nothing, if it is neither. */
+/* Adds the summary of a node to the view. The text is not trusted. Returns false, and adds nothing,
+ * if it is no summary. */
 bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct bytes text);
 
 /* Adds the reports that a member has gossiped, in place of the summary that it has not sent. */

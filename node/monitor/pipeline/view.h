@@ -83,7 +83,6 @@ enum pipeline_peer_state {
 
 /* What follows from the progress reports of a peer's handle. */
 struct pipeline_progress {
-    bool is_known;
     uint64_t taken_per_minute;
     uint64_t awaited; /* See enum shuffle_peer_wait. */
     uint64_t wait_ms;
@@ -104,8 +103,7 @@ struct pipeline_peer {
     uint64_t silent_ms; /* How long the peer has left its delivered messages unread. */
     uint64_t read_ms; /* How long ago it last read a message of this stage. */
     uint64_t quiet_ms; /* How long ago it last made progress, as peer_states.h defines that. */
-    bool has_process; /* Nodes before release 0.13 do not report `process`. */
-    uint64_t process; /* The same for the peers of one process, and 0 for libraries before 0.12. */
+    uint64_t process; /* The same for the peers of one process. */
     uint64_t receiver; /* The node for whose credit it is waiting, or 0. */
     const struct pipeline_stage *waits_in; /* Another stage in which its process waits, or NULL. */
     bool has_sender;
@@ -193,7 +191,7 @@ struct pipeline_member {
 
 struct pipeline_group_member {
     uint64_t node;
-    uint64_t rank; /* ROW_UNKNOWN while the member is joining, and for a node of release 0.8. */
+    uint64_t rank; /* ROW_UNKNOWN while the member is joining. */
     uint64_t
             barrier; /* The latest barrier that it has reached. Valid only if has_barrier is set. */
     bool has_barrier;

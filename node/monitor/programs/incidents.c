@@ -99,7 +99,7 @@ static void notify_listener(struct node *n, const struct node_incident *row)
     }
 }
 
-/* Details are never removed, because nodes of release 0.11 pass a row on without them. */
+/* Details are never removed, because another node may still pass on the row without them. */
 static void merge_details(
         struct node *n, struct node_incident *known, const struct node_incident *row)
 {

@@ -12,8 +12,6 @@
 #include "node/core/state/output.h"
 #include "node/monitor/programs/rows_json.h"
 
-/* Earlier releases would take a group for a stage of peers, but they skip a row that has neither
- * `stage` nor `crashes`. */
 static struct json_object *write_row(const struct node_incident *row)
 {
     struct json_object *object = json_object_new_object();

@@ -3,7 +3,7 @@
  * A node cannot tell from a closed connection whether a source was stopped or has crashed. A source
  * therefore reports with the request `source_status` (docs/internals/local.md) that it is
  * running, and later that it has stopped or failed. A source that disappears between the two has
- * crashed. A client of an earlier release reports nothing, so it never appears to have crashed.
+ * crashed. A source that reports nothing never appears to have crashed.
  *
  *   granted ──"running"──► watched ──"stopped", or the end of the input──► no fault
  *                             └──"failed", or its program or node exits──► crashed

@@ -3,7 +3,7 @@
  * The state of a stage follows from the summaries of all nodes (gather.h). If every node gathered
  * them, the cost would grow with the square of the cluster's size. One node, the *sampler*,
  * therefore gathers them every SAMPLE_INTERVAL_MS, and sends the resulting sample (sample_json.h)
- * to each member that answered. Earlier releases ignore it.
+ * to each member that answered.
  *
  * A healthy node that knows of a stage is a *candidate*, and publishes NODE_SAMPLING_KEY. The
  * sampler is the live candidate with the lowest id, which is usually the leader and is then

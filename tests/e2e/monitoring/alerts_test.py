@@ -217,10 +217,11 @@ class AlertRules(unittest.TestCase):
                         for name in values for node in "ab"},
                        WeftKeysFailing=(5, 6), WeftDatabaseBacklogGrowing=minutes)
 
-    def test_peer_of_release_0_11_is_reported_if_it_stays_stuck_or_keeps_crashing(self):
+    def test_peer_is_reported_if_it_stays_stuck_or_keeps_crashing(self):
         self.check({'weft_stage_peer_stuck{id="1"}': "1 stale 1 1 1 1 stale",
                     'weft_stage_peer_crashes{id="2",name="b"}': "1 2 2 stale",
-                    'weft_stage_peer_crashes{id="3",name="b"}': "_ _ _ 3 3 3 3"},
+                    'weft_stage_peer_crashes{id="3",name="b"}': "_ _ _ 3 3 3 3",
+                    'weft_crash_loop{id="3",name="b"}': "_ _ _ 1 1 1 1"},
                    WeftPeerStuck=(5,), WeftPeerCrashLoop=range(3, 7))
 
     def check_stalls(self, ages, minutes):
@@ -246,7 +247,6 @@ class AlertRules(unittest.TestCase):
         for crashes, is_loop in (("3 stale _ _ _ _ ", "1 stale _ _ _ _ "),
                                  ("3 3 3 2 2 2 ", "1 1 1 0 0 0 ")):
             count = {'weft_stage_peer_crashes{name="b"}': (4 * crashes).strip()}
-            self.check(count, WeftPeerCrashLoop=range(24))
             self.check({**count, 'weft_crash_loop{name="b"}': (4 * is_loop).strip()},
                        WeftPeerCrashLoop=range(24))
 

@@ -58,7 +58,7 @@ static void report(struct world *w, uint64_t node, const char *name, const char 
     expect_answer(w, node, json, 0, "state");
 }
 
-/* Starts a source that reports nothing, like a client of an earlier release. */
+/* Starts a source that reports nothing. */
 static size_t start_silent_source(struct world *w, uint64_t node)
 {
     size_t source = world_source(w, &(struct world_source_options){.node = node,

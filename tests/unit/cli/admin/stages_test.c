@@ -55,7 +55,7 @@ TEST(sink_rates_span_the_time_between_two_reports)
     expect_rates(first, ANSWER(2200, SINK(null, null)), "\"rate\":null");
 }
 
-TEST(stage_table_tells_unknown_values_from_zero_and_ends_with_the_causes)
+TEST(stage_table_tells_unknown_values_from_zero_and_ends_with_notes)
 {
     expect_shown(stages_show_all,
             "{\"trouble\":\"no "
@@ -75,7 +75,6 @@ TEST(stage_table_tells_unknown_values_from_zero_and_ends_with_the_causes)
             "c      failing        1      3  4.1k/s   800 ms ago  41+ (88.0 MiB)\n"
             "\n"
             "cluster: no majority\n"
-            "c: node 3\\x0a\\x1b\n"
             "nodes 4, 5 did not answer, so the figures may be incomplete\n"
             "the cluster has too many stages or sinks");
 }
