@@ -28,7 +28,7 @@
 #include "base/bytes.h"
 
 enum {
-    CONF_SETTINGS = 50, /* The number of rows in conf_table. */
+    CONF_SETTINGS = 48, /* The number of rows in conf_table. */
     /* Buffer sizes, including the NUL. The first four are small enough to fit on a line of the
      * file. */
     CONF_NAME_BYTES = 129,
@@ -174,8 +174,6 @@ struct conf {
         uint64_t patience;
         uint64_t expect;
         uint64_t voters_max;
-        enum conf_yesno partial_jobs;
-        enum conf_yesno mixed_jobs;
     } checkpoint;
     struct {
         struct conf_listen bind;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/edit_distance.h"
+#include "base/macros.h"
 #include "conf/text.h"
 
 enum {
@@ -19,7 +20,7 @@ enum {
 #define AT(field) offsetof(struct conf, field)
 
 /* clang-format off */
-const struct conf_setting conf_table[CONF_SETTINGS] = {
+const struct conf_setting conf_table[] = {
     {"node", "id", CONF_ID, AT(node.id), 1, UINT64_MAX, "", "7",
      "This node's unique id. By default, it is generated randomly and kept in data_dir. Without data_dir, it is derived from the node's name."},
     {"node", "name", CONF_TEXT, AT(node.name), 0, CONF_NAME_BYTES - 1, "", "alpha",
@@ -114,10 +115,6 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "The expected number of nodes in the cluster. More than half of them must be present for a checkpoint, and for the cluster's first commit. With 0, new nodes that cannot reach each other may begin to commit as separate clusters."},
     {"checkpoint", "voters_max", CONF_COUNT, AT(checkpoint.voters_max), 1, 5, "5", "",
      "The maximum number of nodes that vote on commits. An even number is rounded down to 1 or 3. With 1, the leader commits alone, and commits stop while it is down."},
-    {"checkpoint", "partial_jobs", CONF_YESNO, AT(checkpoint.partial_jobs), 0, 0, "no", "",
-     "Whether an exactly-once sink on this node may exit with 0 although a source has stopped without finishing. The sink still fails if an unnamed source crashes while sending to it. Sinks that list their sources by name are unaffected."},
-    {"checkpoint", "mixed_jobs", CONF_YESNO, AT(checkpoint.mixed_jobs), 0, 0, "no", "",
-     "Whether jobs may share a stage. With yes, a sink on this node accepts sources outside its --sources list, and starts even while another job is running. A job can then succeed although another job has received its records."},
 
     {"admin", "bind", CONF_LISTEN, AT(admin.bind), 0, 0, "auto", "",
      "The HTTP address of the web console, health checks, metrics and JSON API. The value auto selects 127.0.0.1:7743, and lets the node run without the server if that port is taken. An empty value disables the server."},
@@ -129,6 +126,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"log", "format", CONF_FORMAT, AT(log.format), 0, 0, "auto", "",
      "The format of the log. The value auto selects text on a terminal, and json otherwise."},
 };
+static_assert(COUNT_OF(conf_table) == CONF_SETTINGS, "CONF_SETTINGS must count the rows");
 /* clang-format on */
 
 bool conf_is_list(const struct conf_setting *setting)

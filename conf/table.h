@@ -44,7 +44,7 @@ struct conf_setting {
     const char *help; /* The description for the manual, in complete sentences. */
 };
 
-extern const struct conf_setting conf_table[CONF_SETTINGS];
+extern const struct conf_setting conf_table[];
 
 bool conf_is_list(const struct conf_setting *setting);
 bool conf_is_text(const struct conf_setting *setting); /* True for CONF_TEXT and CONF_PATH. */

@@ -145,7 +145,7 @@ bool node_admit_job(struct node *n, uint32_t client, const struct shuffle_wire_a
     struct shuffle_job_names names;
     struct bid obstacle;
 
-    if (n->streams.options.allows_mixed_jobs || !attach->options.has_sources) {
+    if (!attach->options.has_sources) {
         return true;
     }
     if (program->stage[0] == '\0' || !shuffle_role_commits(attach->role) ||

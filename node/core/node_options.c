@@ -52,8 +52,6 @@ static struct shuffle_streams_options streams_of(const struct conf *conf)
     o.connect_timeout_ms = conf->shuffle.connect_timeout_ms;
     o.peer_timeout_ms = conf->shuffle.peer_timeout_ms;
     o.align_timeout_ms = conf->checkpoint.align_timeout_ms;
-    o.allows_partial_jobs = conf->checkpoint.partial_jobs == CONF_YES;
-    o.allows_mixed_jobs = conf->checkpoint.mixed_jobs == CONF_YES;
     return o;
 }
 

@@ -43,8 +43,6 @@ struct shuffle_streams_options {
     uint64_t align_timeout_ms;
     uint32_t streams_max; /* the limit on incoming streams */
     bool can_commit; /* the node takes part in commits */
-    bool allows_partial_jobs; /* a job may succeed even if a source has not finished */
-    bool allows_mixed_jobs; /* A job that lists its sources also accepts other names. */
     /* Returns the title of the job that runs at a stage, or an empty string if there is none. This
      * callback may be NULL. */
     struct bytes (*find_job_title)(const void *owner, const char *stage);

@@ -24,12 +24,10 @@ enum {
     INTERRUPTED_MAX = 4096,
 };
 
-/* True if the job must track its unfinished sources. Only a counted job (job.h) does so, and only
- * if partial jobs are not allowed. */
-static bool tracks_sources(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+/* True if the job must track its unfinished sources. Only a counted job (job.h) does so. */
+static bool tracks_sources(const struct shuffle_sink *sink)
 {
-    return shuffle_sink_has_job(sink) && sink->stage->job.listed == NULL &&
-           !st->options.allows_partial_jobs;
+    return shuffle_sink_has_job(sink) && sink->stage->job.listed == NULL;
 }
 
 /* True if `stage` is the sink's stage and `epoch` falls within its job. If the client did not say
@@ -150,8 +148,7 @@ bool shuffle_job_is_held_by(
 enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_source_id *source)
 {
-    if (sink->stage->job.listed == NULL || st->options.allows_mixed_jobs ||
-            !shuffle_source_has_name(source)) {
+    if (sink->stage->job.listed == NULL || !shuffle_source_has_name(source)) {
         return SHUFFLE_OPENED_OK;
     }
     for (size_t i = 0; i < st->options.names->count; i++) {
@@ -190,7 +187,7 @@ bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuff
 {
     const struct shuffle_job *job = &stage->job;
 
-    if (job->listed == NULL || st->options.allows_mixed_jobs) {
+    if (job->listed == NULL) {
         return false;
     }
     if (stage->sink == NULL) {
@@ -298,7 +295,7 @@ static bool may_have_overlooked_source(const struct shuffle_sink *sink)
 void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         uint64_t cut_id, struct shuffle_names *list)
 {
-    size_t room = tracks_sources(st, sink) ? NEW_SOURCES_MAX : 0;
+    size_t room = tracks_sources(sink) ? NEW_SOURCES_MAX : 0;
 
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         char text[SHUFFLE_NOTE_NAME_BYTES];
@@ -350,7 +347,7 @@ static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_
 {
     const struct shuffle_name *entry = find(st->options.unfinished, note);
 
-    return tracks_sources(st, in->sink) && in->commits_count <= 1 && entry != NULL &&
+    return tracks_sources(in->sink) && in->commits_count <= 1 && entry != NULL &&
            is_in_job(in->sink, entry->stage, entry->began) &&
            entry->began < in->sink->stage->job.first_epoch;
 }
@@ -369,7 +366,7 @@ void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle
     if (!shuffle_source_has_name(&in->source) && !is_left_over(st, in, &note)) {
         stage->job.ended_count++;
     }
-    if (tracks_sources(st, in->sink)) {
+    if (tracks_sources(in->sink)) {
         shuffle_unfinished_apply(
                 &stage->job.lost_sources, st->options.names, &note, in->sink->placement.epoch);
         wake(st, in->sink);
@@ -421,7 +418,7 @@ void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffl
     shuffle_unfinished_remove(&stage->job.watch.interrupted, name);
     if (stage->sink != NULL && stage->job.named_count > 0 && name->ended > stage->job.names_since) {
         stage->job.named_count--;
-        if (shuffle_sink_is_ending(stage->sink) || st->options.allows_partial_jobs ||
+        if (shuffle_sink_is_ending(stage->sink) ||
                 !shuffle_unfinished_has_tombstone(st->options.unfinished, name)) {
             stage->job.ended_count++;
         }
@@ -537,7 +534,7 @@ void shuffle_job_on_placed(
     if (job->first_epoch == 0) {
         job->first_epoch = sink->placement.epoch;
     }
-    if (!tracks_sources(st, sink)) {
+    if (!tracks_sources(sink)) {
         job->watch.placement_epoch = 0;
         return;
     }
@@ -582,7 +579,7 @@ void shuffle_job_on_sink_left(const struct shuffle_streams *st, struct shuffle_s
     struct shuffle_job *job = &sink->stage->job;
 
     job->had_running_source = job->may_lack_sources || shuffle_sink_has_open_stream(sink);
-    if (tracks_sources(st, sink)) {
+    if (tracks_sources(sink)) {
         suspend_watch(st, sink);
     }
 }
@@ -658,8 +655,7 @@ struct shuffle_job_survey shuffle_job_survey(
     size_t tables_count = COUNT_OF(tables);
     struct shuffle_job_survey survey = {.awaited = NULL};
 
-    if (!tracks_sources(st, sink) || job->is_left_unfinished ||
-            shuffle_sink_has_open_stream(sink)) {
+    if (!tracks_sources(sink) || job->is_left_unfinished || shuffle_sink_has_open_stream(sink)) {
         return survey;
     }
     /* An interrupted source may have finished elsewhere, so prefer a table that is complete. */
@@ -757,7 +753,7 @@ enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *s
  * complete. */
 void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    bool must_finish = tracks_sources(st, sink) || sink->stage->job.listed != NULL;
+    bool must_finish = tracks_sources(sink) || sink->stage->job.listed != NULL;
 
     if (must_finish && !sink->placement.is_removed && !shuffle_sink_is_ending(sink)) {
         read_names(st, sink);
@@ -776,7 +772,7 @@ bool shuffle_job_awaits_commit(const struct shuffle_sink *sink)
 
 static bool has_incomplete_source(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    for (size_t i = 0; tracks_sources(st, sink) && i < st->options.names->count; i++) {
+    for (size_t i = 0; tracks_sources(sink) && i < st->options.names->count; i++) {
         const struct shuffle_name *name = &st->options.names->items[i];
 
         if (is_in_job(sink, name->stage, name->ended) && is_incomplete(name)) {
@@ -811,7 +807,7 @@ static int find_failure(
                 " was lost earlier in this job, so the output is incomplete",
                 survey.unnamed->number, survey.unnamed->node);
     }
-    if (tracks_sources(st, sink) && may_have_overlooked_source(sink)) {
+    if (tracks_sources(sink) && may_have_overlooked_source(sink)) {
         return error_set(why, ERR_INVALID,
                 "the output may be incomplete: the cluster had more than %d unfinished sources, so "
                 "this node cannot tell whether a source was lost earlier in this job; check the "
