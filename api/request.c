@@ -181,9 +181,7 @@ char *request_format(const struct request *r)
     json_write(&w, ",\"wait\":");
     json_write_number(&w, r->wait);
     add_flag(&w, ",\"ttl\":", r->ttl);
-    if (r->keep) { /* Nodes of earlier releases do not know this field. */
-        add_flag(&w, ",\"keep\":", r->keep);
-    }
+    add_flag(&w, ",\"keep\":", r->keep);
     add_flag(&w, ",\"all\":", r->all);
     add_flag(&w, ",\"dead\":", r->dead);
     json_write(&w, "}");

@@ -74,8 +74,8 @@ static bool is_in_audience(const struct gossip *g, const struct gossip_member *m
 }
 
 /* Adds an address to the new list `peers`, and carries over its state from the current list. Skips
- * duplicates, this node, and peers that run chitchat or an older Weft release. If the list is full,
- * the address is left to regular rounds. */
+ * duplicates, this node, and peers that run chitchat. If the list is full, the address is left to
+ * regular rounds. */
 static void list_peer(const struct gossip *g, const struct addr *addr,
         struct gossip_early_peer peers[static GOSSIP_EARLY_PEERS_MAX], size_t *count)
 {

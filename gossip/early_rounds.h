@@ -16,7 +16,7 @@
  * `is_in_sync` in its SynAck. This means that the peer considers this node live, has all of this
  * node's entries, and has no entries left to send.
  *
- * Only a joining node waits for that confirmation. Earlier releases never confirm, so the node also
+ * Only a joining node waits for that confirmation. A peer may withhold it, so the node also
  * stops contacting a peer that has answered GOSSIP_EARLY_TRIES times. A node that has already
  * joined stops as soon as the peer's reply shows that the urgent entries have arrived, or after
  * GOSSIP_EARLY_TRIES rounds. Peers that are known to run chitchat get no early Syns, because their

@@ -1,8 +1,8 @@
 /* Sending Syns and replies, either as whole messages or divided into small datagrams.
  *
- * chitchat and older Weft nodes expect each message in one datagram of up to 65,507 bytes. However,
- * a network that drops IP fragments loses every datagram above about 1,472 bytes. Weft nodes
- * therefore send each other datagrams of at most GOSSIP_SMALL_BYTES:
+ * chitchat nodes expect each message in one datagram of up to 65,507 bytes. However, a network that
+ * drops IP fragments loses every datagram above about 1,472 bytes. Weft nodes therefore send each
+ * other datagrams of at most GOSSIP_SMALL_BYTES:
  *
  *   initiator                               responder
  *     Syn(members 1 to 40)     --->

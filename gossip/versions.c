@@ -372,7 +372,7 @@ static bool is_state_incomplete(
     return entry != NULL && entry->max_version > 0;
 }
 
-/* A message without a trailer may come from chitchat or from an older Weft node. The two cannot be
+/* A message without a trailer may come from chitchat or from a Weft node. The two cannot be
  * told apart until the sender's entries have arrived. An empty digest is inconclusive too: chitchat
  * always lists itself, so the sender may be a Weft node in passive mode. */
 enum gossip_reader gossip_versions_reader(

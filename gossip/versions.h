@@ -22,22 +22,22 @@
  * that address for GOSSIP_FALLBACK_MS. There is no fallback for a Weft node whose heartbeat keeps
  * rising. Such a node supports V1, so its replies must have been delayed or lost.
  *
- * Form. Weft nodes send each other small datagrams (gossip/send.h), which chitchat and older Weft
- * nodes would misinterpret. An address supports small datagrams if its latest message had a trailer
+ * Form. Weft nodes send each other small datagrams (gossip/send.h), which chitchat would
+ * misinterpret. An address supports small datagrams if its latest message had a trailer
  * (gossip/wire/message.h), or if its owner has published the entry weft:gossip. A Weft node writes
  * that entry first. So if other entries have arrived without it, the member does not support small
  * datagrams.
  *
  * Compact digests (gossip/digest.h). A member supports them if its weft:gossip entry has the value
  * GOSSIP_COMPACT_LEVEL. Even so, the member is sent full digests if it is not live, has a newer
- * generation, or has not answered the previous Syn. In those cases, older software may have taken
+ * generation, or has not answered the previous Syn. In those cases, chitchat may have taken
  * over its address. A *mismatch* occurs when the receiver cannot expand a compact digest. After a
  * mismatch, all members are sent full digests for a few rounds.
  *
  * What this node learns is stored in one record per address, because a datagram identifies its
  * sender in no other way. Only seeds and known members have records. Any other address is sent V0,
  * because there is nowhere to count its unanswered Syns. When another member takes over an address,
- * the record is reset, since the new member may run older software.
+ * the record is reset, since the new member may run chitchat.
  *
  * The table has a fixed size and is allocated at init. Lookups take logarithmic time. */
 #pragma once

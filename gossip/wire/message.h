@@ -14,12 +14,12 @@
  * gossip/wire/decode.h and gossip/wire/encode.h convert between these values
  * and bytes.
  *
- * Weft nodes append a *trailer* after the last field. chitchat and older Weft nodes ignore it. The
- * trailer shows that the sender supports *spans* (gossip/send.h), which are digests that cover only
- * a range of the sorted members. A span ends with the digest's last entry. If `reaches_start` is
- * set, the span starts at the beginning of the member table. Otherwise the digest's first entry
- * repeats the end of the previous span, and the span starts after that entry. See
- * docs/internals/gossip.md, "Gossip: spans". */
+ * Weft nodes append a *trailer* after the last field. chitchat ignores it. The trailer shows that
+ * the sender supports *spans* (gossip/send.h), which are digests that cover only a range of the
+ * sorted members. A span ends with the digest's last entry. If `reaches_start` is set, the span
+ * starts at the beginning of the member table. Otherwise the digest's first entry repeats the end
+ * of the previous span, and the span starts after that entry. See docs/internals/gossip.md,
+ * "Gossip: spans". */
 #pragma once
 
 #include "gossip/wire/id.h"

@@ -77,7 +77,7 @@ static void on_laminar_frame(struct node *n, const struct shuffle_pool_action *a
 }
 
 /* Returns the member if it is live and promises to keep its port open while its process runs,
- * and otherwise NULL. Earlier releases make no such promise. */
+ * and otherwise NULL. LaminarDB makes no such promise. */
 static const struct gossip_member *find_member_with_port(const struct node *n, uint64_t id)
 {
     const struct gossip_member *m = node_member(n, id);

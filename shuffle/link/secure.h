@@ -10,10 +10,10 @@
  * connection at once. The preamble and the cluster name form the prologue of the Noise handshake
  * (shuffle/link/noise.h). Each message is preceded by its length as a big-endian u16.
  *
- * The cipher is negotiated with empty transport messages, which earlier releases ignore. The first
- * empty message that a node sends is an offer to use AEGIS. Once both nodes have made the offer,
- * each sends a second empty message and encrypts everything after it with AEGIS. Empty messages are
- * authenticated and numbered like all messages, so nobody can remove an offer.
+ * The cipher is negotiated with empty transport messages. The first empty message that a node sends
+ * is an offer to use AEGIS. Once both nodes have made the offer, each sends a second empty message
+ * and encrypts everything after it with AEGIS. Empty messages are authenticated and numbered like
+ * all messages, so nobody can remove an offer.
  *
  * Message boundaries are independent of frame boundaries. Each message contains up to
  * SHUFFLE_SECURE_PLAIN_BYTES, which are encrypted directly from the outbox. Received messages are

@@ -29,8 +29,8 @@ struct stage_reasons {
 void stage_reasons_add(
         struct stage_reasons *list, struct bytes stage, const struct shuffle_reason *reason);
 
-/* Adds a copy of the item, without its times. An item without a code comes from an earlier release
- * or is a resting stage in a message, so its code and node are derived from its text. */
+/* Adds a copy of the item, without its times. An item without a code and without a text is a
+ * resting stage. */
 void stage_reasons_copy(struct stage_reasons *list, const struct stage_reason *item);
 
 /* Replaces the list with copies of the items. */

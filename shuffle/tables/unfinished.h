@@ -13,12 +13,10 @@
  *
  * A dropped entry leaves a *trace*: an entry of a reserved stage, whose name is the stage of the
  * dropped entry, and whose `began` is the latest that was dropped there. If there are too many
- * traces, the oldest is dropped in the same way, into a trace that stands for every stage. Earlier
- * releases take traces for the sources of an unused stage.
+ * traces, the oldest is dropped in the same way, into a trace that stands for every stage.
  *
  * The decided state has such a table, which changes through *notes*: the nodes of sinks add them to
- * the names of a cut. A note has the form of the removal of a name that does not exist, so releases
- * 0.4 to 0.6 pass it on unchanged and otherwise ignore it. */
+ * the names of a cut. A note has the form of the removal of a name that does not exist. */
 #pragma once
 
 #include "shuffle/tables/name_list.h"

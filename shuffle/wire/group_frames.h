@@ -65,6 +65,6 @@ struct shuffle_wire_group_grant {
 struct shuffle_wire_group_fail {
     uint64_t run;
     /* In UTF-8. It is empty if the sender does not know the run. It ends with a NUL byte if a
-     * member had started the run. Releases before 0.10 ignore that byte. */
+     * member had started the run. */
     struct bytes text;
 };

@@ -267,7 +267,7 @@ struct shuffle_wire_data {
 void shuffle_wire_encode_data_head(struct writer *w, uint32_t stream, uint64_t first);
 
 /* The `limit` of the GRANT that precedes STATE 0 tells a source's program the delivery mode of its
- * stage. Earlier releases send 0. */
+ * stage. */
 enum shuffle_grant_mode {
     SHUFFLE_GRANT_AT_MOST_ONCE = 1,
     SHUFFLE_GRANT_EXACTLY_ONCE = 2,
@@ -334,7 +334,7 @@ struct shuffle_wire_grant {
     uint32_t record_max;
     /* The commit interval that an exactly-once sink wants. 0 means SHUFFLE_DEFAULT_INTERVAL_MS. */
     uint32_t interval_ms;
-    uint32_t flags; /* A set of enum shuffle_grant_flag. Releases up to 0.5 send none. */
+    uint32_t flags; /* A set of enum shuffle_grant_flag. */
     /* Between the nodes of peers: how many records beyond `taken` the sink's node has received. */
     uint32_t stored;
     /* Between the nodes of peers: the size of the stream at which the sending handle should wait.
@@ -464,9 +464,7 @@ struct shuffle_wire_state {
     struct bytes text; /* UTF-8 */
 };
 
-/* REASON precedes each STATE that reports a wait or a refusal, and carries the code of its text.
- * It is a frame of its own, because older clients take the whole rest of STATE as text, and
- * ignore unknown frames. */
+/* REASON precedes each STATE that reports a wait or a refusal, and carries the code of its text. */
 struct shuffle_wire_reason {
     uint8_t code; /* enum shuffle_reason_code, or a code of a later release */
     uint64_t node; /* The node that the reason concerns, or 0. */

@@ -11,6 +11,4 @@ enum {
     NODE_REGISTERED_MAX = 1024,
 };
 
-/* Refuses with the exit code 1, because clients recognize a node before release 0.9 by the code
- * 2. */
 node_handler node_request_register_peer;

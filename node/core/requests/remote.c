@@ -18,7 +18,7 @@
 #include "shuffle/data_path/network.h"
 
 enum {
-    ANSWER_MS = 3000, /* A query needs a timeout, because earlier releases never answer. */
+    ANSWER_MS = 3000,
 };
 
 static const char error_head[] = "{\"error\"";
@@ -101,7 +101,7 @@ static const char *explain_silence(const struct node *n, uint64_t peer)
     if (shuffle_streams_condition(&n->streams, peer).answers == SHUFFLE_PATH_FULL) {
         return "the connection with it is full, so the network was too slow";
     }
-    return "it is busy or down, or runs an older version of Weft";
+    return "it is busy or down";
 }
 
 void node_expire_queries(struct node *n)

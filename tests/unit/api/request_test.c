@@ -330,13 +330,12 @@ TEST(invalid_lists_of_nodes_are_rejected)
     }
 }
 
-TEST(keep_is_sent_only_if_it_is_set)
+TEST(keep_survives_a_round_trip)
 {
     for (int keep = 0; keep <= 1; keep++) {
         char *json = request_format(&(struct request){.command = REQUEST_KV_SET, .keep = keep});
         struct request r;
 
-        assert_int_equal(strstr(json, "\"keep\"") != NULL, keep);
         assert_int_equal(request_parse(&r, bytes_text(json), NULL), 0);
         assert_int_equal(r.keep, keep);
         request_close(&r);
