@@ -137,7 +137,6 @@ struct world_store {
     /* How often `commits` has changed, and how often a new file has replaced it. */
     uint64_t commits_writes;
     uint64_t commits_files;
-    uint64_t closed_life; /* The latest process that has made its last write to `commits`. */
     char *values;
     bool was_lost; /* The contents have been lost at least once. */
 };
@@ -506,8 +505,8 @@ void world_write_commits(struct world_store *s, const struct commit_write *write
 /* Ends a write that was not synced. It is lost, torn or complete. */
 void world_interrupt_commits(
         struct world *w, struct world_node *n, const struct commit_write *write);
-/* Checks the file of a process that ends, and makes the last write if it stops cleanly. */
-void world_close_commits(struct world *w, struct world_node *n, enum world_fault why);
+/* Checks the file of a process that ends. */
+void world_check_commits(const struct world *w, struct world_node *n);
 
 /* --- loop.c --- */
 

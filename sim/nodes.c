@@ -226,7 +226,7 @@ static void drop_programs(struct world *w, struct world_node *n)
 
 void world_end_process(struct world *w, struct world_node *n, enum world_fault why)
 {
-    world_close_commits(w, n, why);
+    world_check_commits(w, n);
     node_close(&n->core);
     n->is_up = false;
     n->is_paused = false;
@@ -398,7 +398,7 @@ static void on_written(struct world *w, const struct world_event *event)
     }
     /* If the process has died in the meantime, the write may or may not have completed. */
     if (write.type == NODE_STORE_COMMITS && !(event->is_good && is_running)) {
-        if (is_same_process && n->store.closed_life != n->life) {
+        if (is_same_process) {
             world_interrupt_commits(w, n, &write.commits);
         }
     } else if (event->is_good && w->options.has_disk && is_same_process &&

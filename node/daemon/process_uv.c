@@ -16,8 +16,6 @@ enum {
     PRESSURE_INTERVAL_MS = 500,
     /* Time allowed for handles and threads to finish, after which the process exits anyway. */
     CLOSE_MS = 150,
-    /* The time allowed if the file `commits` is rewritten, which may have to wait for four syncs. */
-    LAST_WRITE_MS = 25000,
 };
 
 void process_fail(struct process *p, const struct error *err)
@@ -128,7 +126,6 @@ static void perform_action(struct process *p, const struct node_action *action)
         notify("STOPPING=1");
         break;
     case NODE_STOPPED:
-        p->has_stopped = true;
         stop_process(p, action->exit_code);
         break;
     }
@@ -466,10 +463,6 @@ void process_on_signal(uv_signal_t *handle, int number)
         return;
     }
     if (p->phase == CLOSING) {
-        /* The node has left, but its last write may hang on the disk. */
-        if (p->has_stopped && p->stop_requests.count > 1) {
-            exit_immediately(p, 1);
-        }
         return;
     }
     if (p->phase == RESOLVING) {
@@ -522,29 +515,6 @@ static void close_signals(struct process *p)
     }
 }
 
-/* Leaves the file `commits` in the format that earlier releases read. A failure loses nothing. */
-static void finish_commits(struct process *p)
-{
-    const struct store_writer *writer = &p->store_writer;
-    struct node_action action = {.type = NODE_STORE_COMMITS};
-
-    if (!p->has_stopped || !commit_last_write(&p->node.commit, &action.write)) {
-        return;
-    }
-    store_writer_queue(&p->store_writer, &action);
-    uv_update_time(&p->loop);
-    uv_timer_start(&p->retry, on_close_timeout, LAST_WRITE_MS, 0);
-    while (writer->count > 0 && uv_is_active((uv_handle_t *)&p->retry)) {
-        (void)uv_run(&p->loop, UV_RUN_ONCE);
-    }
-    if (writer->count > 0 || writer->code != 0) {
-        log_line(&p->log, LOG_WARN,
-                "the file \"commits\" in node.data_dir stays in a format that releases before 0.5 "
-                "cannot read: %s",
-                writer->count > 0 ? "the disk does not respond" : writer->err.text);
-    }
-}
-
 /* Closes all handles and runs the loop until they are closed. Returns false if a thread is still
  * resolving a name or writing to disk, in which case the process's memory must not be freed. */
 static bool close_loop(struct process *p)
@@ -552,7 +522,6 @@ static bool close_loop(struct process *p)
     /* This clears a uv_stop that was called before the loop ran. */
     (void)uv_run(&p->loop, UV_RUN_NOWAIT);
     close_handles(p);
-    finish_commits(p);
     close_signals(p);
     uv_timer_start(&p->retry, on_close_timeout, CLOSE_MS, 0);
     uv_unref((uv_handle_t *)&p->retry);

@@ -64,7 +64,6 @@ struct process {
     uv_signal_t signals[PROCESS_SIGNALS];
     size_t signals_count; /* The number of signal handles that are initialised. */
     struct stop_requests stop_requests;
-    bool has_stopped; /* The node has shut down in an orderly way. */
     bool has_loop; /* The has_ flags record which parts must be closed. */
     bool has_gossip;
     bool has_node; /* This also covers the shuffle, `turn_end` and the store writer. */

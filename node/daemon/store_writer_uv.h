@@ -53,6 +53,5 @@ void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store 
 void store_writer_queue(struct store_writer *self, const struct node_action *action);
 
 /* Drops the waiting jobs. The loop ends once the running job has finished. It may be called
- * twice. A job that is queued afterwards still runs. Its result is not reported, but is in `code`
- * and `err` once `count` is 0. */
+ * twice. No job may be queued afterwards. */
 void store_writer_close(struct store_writer *self);

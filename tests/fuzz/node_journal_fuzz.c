@@ -5,6 +5,7 @@
  *   - as lines, of which the first is a snapshot and the others are values. A line that begins with
  *     'D' is decided, and any other line is accepted. The journal must return them unchanged, and a
  *     node must recover or reject them too. This gets past the checksums. */
+#include "agreement/commit/acceptor/messenger.h"
 #include "agreement/commit/commit.h"
 #include "agreement/commit/tables/delta.h"
 #include "tests/fuzz/fuzz.h"
@@ -17,13 +18,12 @@ static void recover(struct bytes file)
     const struct shuffle_members members = {.count = 0};
     struct commit *c = xmalloc(sizeof(*c));
     struct commit_action action;
-    struct commit_write write;
 
     if (commit_init(c, &options, &members, NULL) == 0) {
         assert(!commit_next(c, &action));
         assert(!c->startup.has_lost_entries || c->decided.roster.history != 0);
         commit_partition_table_check(&c->decided.partitions);
-        (void)commit_last_write(c, &write);
+        (void)commit_messenger_encode_state(c);
     }
     commit_close(c);
     free(c);

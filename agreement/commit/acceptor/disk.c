@@ -106,7 +106,6 @@ static bool encode_snapshot(struct commit *c, struct commit_write *write)
     }
     *write = commit_journal_snapshot(&c->disk.journal, hash_words(parts, 3) | 1,
             bytes_text(c->text), room_bytes != 0 ? room_bytes : COMMIT_JOURNAL_ROOM_BYTES);
-    c->disk.has_journal = true;
     return true;
 }
 
@@ -330,7 +329,6 @@ bool commit_disk_restore(struct commit *c, struct bytes file)
     control_memory_init(&memory);
     ok = commit_journal_reader_init(&reader, file) &&
          restore_snapshot(c, &memory, reader.snapshot) && restore_entries(c, &memory, &reader);
-    c->disk.has_journal = reader.file_bytes != 0;
     c->startup.may_be_stale =
             c->decided.placements_count > 0 || c->decided.partitions.changed_epoch != 0;
     commit_self(c)->epochs->history = c->decided.roster.history;

@@ -20,7 +20,8 @@
  *              then:           'A', round, leader, keeper, keeper's epoch (each u64), delta */
 static const char MAGIC[] = "weft commits 5\n";
 
-/* A state that is stored alone ends with this field, which covers the text before it. */
+/* A state that releases 0.5 to 0.15 have stored alone ends with this field, which covers the text
+ * before it. */
 #define SEAL_KEY "\"weft:checksum\""
 #define SEAL_FORMAT "," SEAL_KEY ":\"%016" PRIx64 "\"}"
 
@@ -101,21 +102,6 @@ struct commit_write commit_journal_snapshot(
     writer_u32le(&j->output, (uint32_t)j->file_bytes);
     writer_put(&j->output, state);
     return end_frame(j, MAGIC_BYTES);
-}
-
-struct commit_write commit_journal_seal(struct commit_journal *j, struct bytes state)
-{
-    struct bytes fields = bytes_of(state.data, state.size - 1);
-    char seal[SEAL_BYTES + 1];
-
-    assert(state.data[fields.size] == '}');
-    (void)snprintf(seal, sizeof(seal), SEAL_FORMAT, hash_xxh3(fields));
-    commit_journal_abandon_file(j);
-    j->output.size = 0;
-    reserve(&j->output, fields.size + SEAL_BYTES);
-    writer_put(&j->output, fields);
-    writer_put(&j->output, bytes_text(seal));
-    return (struct commit_write){.data = writer_bytes(&j->output), .file_bytes = j->output.size};
 }
 
 static void begin_item(struct commit_journal *j, uint8_t tag, struct bytes value)
@@ -235,7 +221,7 @@ static bool has_later_entry(const struct commit_journal_reader *r)
     return false;
 }
 
-/* Returns true if the state has the right checksum, or none because an earlier release wrote it. */
+/* Returns true if the state has the right checksum, or has none. */
 static bool is_seal_intact(struct bytes file)
 {
     char seal[SEAL_BYTES + 1];

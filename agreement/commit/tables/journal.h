@@ -16,8 +16,8 @@
  * a new sector, so a torn write cannot harm earlier ones, and contains the file's random id, so
  * the remains of another file are never taken for an entry.
  *
- * A file without the header is a STATE message alone. Releases up to 0.4 store nothing else, and a
- * node leaves such a file when it stops, with a checksum in a field that they ignore.
+ * The reader also accepts a file without the header, which is a STATE message alone. Releases up to
+ * 0.4 store nothing else, and releases up to 0.15 leave one, with a checksum, when they stop.
  *
  * This is a core. It encodes and decodes bytes, and treats states and values as opaque texts. */
 #pragma once
@@ -73,9 +73,6 @@ void commit_journal_close(struct commit_journal *j);
  * valid until the next call with `j`. */
 struct commit_write commit_journal_snapshot(
         struct commit_journal *j, uint64_t file_id, struct bytes state, size_t room_bytes);
-
-/* Returns the write that replaces the file with the state alone, which must be a JSON object. */
-struct commit_write commit_journal_seal(struct commit_journal *j, struct bytes state);
 
 /* Adds a decided value to the next entry. */
 void commit_journal_add_decided(struct commit_journal *j, struct bytes value);

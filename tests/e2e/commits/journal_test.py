@@ -1,7 +1,6 @@
 """The file `commits` of real nodes: what a commit costs, and what survives a crash or damage."""
 
 import json
-import os
 import pathlib
 
 from support.cluster import ClusterTest, wait_until
@@ -10,6 +9,7 @@ from support.voters import Voters, commits_of, voters_are
 
 HEADER = b"weft commits 5\n"
 SECTOR = 512
+SNAPSHOT_HEAD = 32
 INCOMPLETE = 'the file "commits" in node.data_dir is incomplete after epoch'
 
 
@@ -29,12 +29,18 @@ class Journal(ClusterTest, Stories, Voters):
     def file(self, number):
         return pathlib.Path(self.data_dir(number), "commits")
 
+    def snapshot(self, number):
+        data = self.file(number).read_bytes().decode("latin-1")
+        return json.JSONDecoder().raw_decode(data, len(HEADER) + SNAPSHOT_HEAD)[0]
+
     def test_a_small_commit_writes_at_most_8_kib_in_a_cluster_that_remembers_much(self):
         node = self.start_node(1)
         self.commit_record(node, b"first", "--name", "first")
         node.stop()
-        state = json.loads(self.file(1).read_bytes())
-        del state["weft:checksum"]
+        node = self.start_node(1)
+        self.commit_record(node, b"second")  # The first write after a start is a snapshot.
+        node.stop()
+        state = self.snapshot(1)
         state["names"] = [{**state["names"][0], "name": f"export-{n}.csv"} for n in range(1000)]
         state["place"] = {f"the-nightly-export-of-day-{n}": state["place"][self.stage()]
                           for n in range(250)}
@@ -58,14 +64,13 @@ class Journal(ClusterTest, Stories, Voters):
             self.assertLessEqual(now - then, 20 * 8192)
         self.assertEqual(len(commits_of(node)["names"]), 1000)
 
-    def test_a_crash_leaves_a_journal_and_a_clean_stop_turns_it_into_json(self):
+    def test_a_crash_and_a_clean_stop_both_leave_a_complete_journal(self):
         node = self.start_node(1)
         self.commit_record(node, b"first", "--name", "first")
         node.kill()
         self.assertTrue(self.file(1).read_bytes().startswith(HEADER))
         self.start_node(1).stop()
-        self.assertEqual(json.loads(self.file(1).read_bytes())["step"], "state")
-        self.assertFalse(os.path.exists(f"{self.file(1)}.new"))
+        self.assertTrue(self.file(1).read_bytes().startswith(HEADER))
         node = self.start_node(1)
         self.commit_record(node, b"second", "--name", "second")
         self.assertEqual((records_of(node, "first"), records_of(node, "second")), (1, 1))
