@@ -101,7 +101,7 @@ __all__ = ["AbsentPeerError", "Barrier", "Batch", "Batches", "Changes", "EndOfMe
            "Peers", "Producer", "SendTimeoutError", "Sink", "Source", "StreamError", "WeftError",
            "connect", "partition_of"]
 
-# Pickles from releases up to 0.10 refer to these modules by other names.
+# Pickles from releases up to 0.15 refer to these modules by other names.
 _sys.modules.update({f"{__name__}.{old}": _sys.modules[f"{__name__}.{new}"] for old, new in (
     ("_batch", "_batches.batch"),
     ("_committing", "_exactly_once.committing"),

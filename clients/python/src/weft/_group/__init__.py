@@ -1,4 +1,6 @@
-"""Groups, whose fixed set of members exchanges records in rounds."""
+"""Groups, whose fixed set of members exchanges records in rounds.
+
+Stored pickles look for GroupError in this module."""
 
 from .group import Group, GroupError
 
