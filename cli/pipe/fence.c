@@ -37,7 +37,7 @@ static int check(const struct fence *f, struct directory *d)
     int rc = root.ops->read(&root, f->owner, &nothing, 0, &size);
 
     if (rc == 0 || rc == ERR_DENIED) {
-        return f->is_lock_lost(&root) ? ERR_DENIED : 0;
+        return 0;
     }
     d->error = root.error;
     return rc == ERR_NOT_FOUND ? ERR_DENIED : ERR_IO;

@@ -25,14 +25,11 @@ enum {
     FENCE_TOKEN_DIGITS = 16,
 };
 
-/* The caller sets `directory` and `is_lock_lost`. */
+/* The caller sets `directory`. */
 struct fence {
     /* The operations of fence_guard. They come first, so that they lead back to their fence. */
     struct directory_ops guarded;
     struct directory directory; /* The pipe's directory, which the caller has locked. */
-    /* Returns true if another process has locked the directory. A pipe of release 0.4 or earlier
-     * leaves the marker alone, so only its lock reveals it. */
-    bool (*is_lock_lost)(const struct directory *directory);
     char token[FENCE_TOKEN_DIGITS + 1];
     char owner[FENCE_NAME_BYTES];
     char output[FENCE_NAME_BYTES]; /* The file that a run writes, output-TOKEN. */

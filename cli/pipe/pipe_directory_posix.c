@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -37,11 +36,6 @@ int pipe_directory_exit_code(int rc, const struct error *err)
 }
 
 /* --- what the cores call --- */
-
-static bool is_lock_lost(const struct directory *directory)
-{
-    return flock(directory->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
-}
 
 static int remove_batches(void *context, uint64_t epoch, struct error *err)
 {
@@ -226,7 +220,7 @@ static int lock_directory(struct pipe_directory *d, struct status_reporter *repo
     struct standby standby;
 
     standby_init(&standby, d->cli, d->path, cmd_deadline_ms(d->cli));
-    while (directory_lock(d->fd, d->fd, &d->lock_fd) != 0) {
+    while (directory_lock(d->fd, &d->lock_fd) != 0) {
         if (errno != EWOULDBLOCK) {
             return fail_in_directory(d, "lock", DIRECTORY_LOCK_FILE);
         }
@@ -254,7 +248,7 @@ static int take_over(struct pipe_directory *d, struct error *err)
     uint64_t token;
     int rc;
 
-    d->fence = (struct fence){.directory = directory, .is_lock_lost = is_lock_lost};
+    d->fence = (struct fence){.directory = directory};
     d->files = (struct pipe_files){.directory = directory,
             .fence = &d->fence,
             .stage = d->cli->arguments[0],

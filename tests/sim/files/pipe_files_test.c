@@ -16,11 +16,6 @@ struct fixture {
     struct error err;
 };
 
-static bool is_lock_lost(const struct directory *directory)
-{
-    return false;
-}
-
 static int remove_batches(void *context, uint64_t epoch, struct error *err)
 {
     return 0;
@@ -42,7 +37,7 @@ static int set_up(void **state)
     f->root = disk_directory(&f->disk, ".");
     assert_int_equal(f->root.ops->make_directory(&f->root, PIPE_IN), 0);
     assert_int_equal(f->root.ops->make_directory(&f->root, PIPE_OUT), 0);
-    f->fence = (struct fence){.directory = f->root, .is_lock_lost = is_lock_lost};
+    f->fence = (struct fence){.directory = f->root};
     f->files = (struct pipe_files){.directory = f->root,
             .fence = &f->fence,
             .stage = "s",
@@ -256,7 +251,7 @@ PIPE_TEST(end_of_the_input_is_kept_until_the_input_reopens)
 PIPE_TEST(pipe_that_was_replaced_leaves_the_markers_of_its_successor)
 {
     struct fixture *f = *state;
-    struct fence successor = {.directory = f->root, .is_lock_lost = is_lock_lost};
+    struct fence successor = {.directory = f->root};
 
     assert_int_equal(fence_raise(&successor, 2, NULL), 0);
     put(f, PIPE_ENDED, "");

@@ -275,12 +275,6 @@ static int send_output(struct pipe *p, size_t lag)
 
 /* --- a pipe --- */
 
-/* On shared storage, a pipe cannot tell that its lock has expired. */
-static bool is_lock_lost(const struct directory *directory)
-{
-    return false;
-}
-
 static void on_set_aside(void *context, const char *name, uint64_t records)
 {
 }
@@ -291,7 +285,7 @@ static void pipe_init(struct pipe *p, struct world *w)
 
     *p = (struct pipe){.world = w,
             .number = ++w->pipes,
-            .fence = {.directory = root, .is_lock_lost = is_lock_lost},
+            .fence = {.directory = root},
             .files = {.directory = root,
                     .fence = &p->fence,
                     .stage = STAGE,

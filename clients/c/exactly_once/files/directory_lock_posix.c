@@ -31,37 +31,37 @@ static int open_file(int parent_fd)
 
 static bool is_lock_file(int parent_fd, int fd)
 {
-    return fd >= 0 && descriptor_has_name(fd, parent_fd, DIRECTORY_LOCK_FILE, AT_SYMLINK_NOFOLLOW);
+    return descriptor_has_name(fd, parent_fd, DIRECTORY_LOCK_FILE, AT_SYMLINK_NOFOLLOW);
 }
 
-static bool lock_file(int parent_fd, int *lock_fd)
+static bool try_lock(int fd)
 {
-    if (!is_lock_file(parent_fd, *lock_fd)) {
-        descriptor_close(lock_fd);
-        *lock_fd = open_file(parent_fd);
+    return fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0;
+}
+
+int directory_lock(int parent_fd, int *lock_fd)
+{
+    bool is_locked = try_lock(*lock_fd);
+
+    if (!is_locked && *lock_fd >= 0 && errno == EWOULDBLOCK) {
+        return -1;
     }
-    if (*lock_fd < 0 || flock(*lock_fd, LOCK_EX | LOCK_NB) != 0) {
-        return false;
+    if (!is_locked || !is_lock_file(parent_fd, *lock_fd)) {
+        int fd = open_file(parent_fd);
+
+        is_locked = try_lock(fd);
+        directory_unlock(lock_fd);
+        *lock_fd = fd;
     }
-    if (!is_lock_file(parent_fd, *lock_fd)) {
+    if (is_locked && !is_lock_file(parent_fd, *lock_fd)) {
+        directory_unlock(lock_fd);
         errno = EWOULDBLOCK; /* Its holder has just removed it, so the caller must try again. */
-        return false;
+        return -1;
     }
-    return true;
+    return is_locked ? 0 : -1;
 }
 
-/* Some network file systems cannot lock a directory at all, so only a conflict counts there. */
-int directory_lock(int dir_fd, int parent_fd, int *lock_fd)
-{
-    if ((flock(dir_fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) &&
-            lock_file(parent_fd, lock_fd)) {
-        return 0;
-    }
-    directory_unlock(dir_fd, lock_fd);
-    return -1;
-}
-
-void directory_unlock(int dir_fd, int *lock_fd)
+void directory_unlock(int *lock_fd)
 {
     int reason = errno;
 
@@ -70,6 +70,5 @@ void directory_unlock(int dir_fd, int *lock_fd)
         (void)flock(*lock_fd, LOCK_UN);
     }
     descriptor_close(lock_fd);
-    (void)flock(dir_fd, LOCK_UN);
     errno = reason;
 }

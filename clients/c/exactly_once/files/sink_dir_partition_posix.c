@@ -132,7 +132,7 @@ static int try_lock(struct sink_dir *dir, struct error *err)
     const char *name =
             is_output(dir) ? SINK_DIR_HIDDEN "/" DIRECTORY_LOCK_FILE : DIRECTORY_LOCK_FILE;
 
-    if (directory_lock(dir->fd, marker_directory(dir), &dir->lock_fd) == 0) {
+    if (directory_lock(marker_directory(dir), &dir->lock_fd) == 0) {
         return SINK_LOCKED;
     }
     return errno == EWOULDBLOCK ? SINK_HELD : sink_dir_fail(dir, "lock", name, err);
@@ -183,7 +183,7 @@ void sink_dir_give_up(struct sink_dir *dir)
     for (size_t i = 0; i < dir->tracked_count; i++) {
         sink_dir_release(dir->tracked[i]);
     }
-    directory_unlock(dir->fd, &dir->lock_fd);
+    directory_unlock(&dir->lock_fd);
     sink_dir_close(dir);
     dir->is_claimed = false;
     dir->latest = (struct commit_file){.epoch = 0};

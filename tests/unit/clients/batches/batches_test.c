@@ -302,6 +302,24 @@ static void expect_wait(struct weft_batches *batches, const char *reason)
     weft_batches_set_timeout(batches, 5000);
 }
 
+TEST_WITH(waiting_process_cannot_overtake_a_holder_whose_lock_file_is_deleted, begin, end)
+{
+    int parent = open(directory, O_RDONLY | O_DIRECTORY);
+    int holder = -1;
+    int waiter = -1;
+
+    assert_int_equal(directory_lock(parent, &holder), 0);
+    assert_int_equal(directory_lock(parent, &waiter), -1);
+    assert_int_equal(unlinkat(parent, DIRECTORY_LOCK_FILE, 0), 0);
+    assert_int_equal(directory_lock(parent, &waiter), -1);
+    assert_int_equal(directory_lock(parent, &holder), 0);
+    assert_int_equal(directory_lock(parent, &waiter), -1);
+    directory_unlock(&holder);
+    assert_int_equal(directory_lock(parent, &waiter), 0);
+    directory_unlock(&waiter);
+    assert_int_equal(close(parent), 0);
+}
+
 TEST_WITH(standby_reads_its_number_only_after_it_has_the_lock, begin, end)
 {
     struct stored stored = {.after = 0};
@@ -312,20 +330,20 @@ TEST_WITH(standby_reads_its_number_only_after_it_has_the_lock, begin, end)
     put(".words.2-of-3.partition", BYTES(""));
     put("words-000000000001-1", BYTES(HEAD "\1\0\0\0a"));
     put("words-000000000002-1", BYTES(HEAD "\1\0\0\0b"));
-    assert_int_equal(directory_lock(holder, holder, &lock_fd), 0);
+    assert_int_equal(directory_lock(holder, &lock_fd), 0);
     standby = open_partition(2, 3, &stored);
     expect_wait(standby, "waiting for the worker that is using");
     assert_int_equal(stored.reads, 0);
 
     stored.after = 1;
-    directory_unlock(holder, &lock_fd);
+    directory_unlock(&lock_fd);
     expect_wait(standby, "/nonexistent/s"); /* Batch 2 waits until a node grants the partition. */
     assert_int_equal(stored.reads, 1);
     assert_false(exists("words-000000000001-1"));
     assert_true(exists("words-000000000002-1"));
     /* Without a node, the standby has given up the lock again. */
-    assert_int_equal(directory_lock(holder, holder, &lock_fd), 0);
-    directory_unlock(holder, &lock_fd);
+    assert_int_equal(directory_lock(holder, &lock_fd), 0);
+    directory_unlock(&lock_fd);
     assert_int_equal(close(holder), 0);
     weft_batches_close(standby);
 }

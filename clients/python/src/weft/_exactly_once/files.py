@@ -95,16 +95,9 @@ class Directory:
     def lock(self) -> bool:
         """Locks the directory. Returns False if another program holds the lock.
 
-        NFS shares only locks on files between machines. Releases up to 0.4 lock the directory
-        itself, so this method takes both locks. The holder may call it again, to check that a file
-        server has not taken the lock away."""
+        The lock is on a file, because NFS shares only such locks between machines. The holder may
+        call this method again, to check that a file server has not taken the lock away."""
         try:
-            try:
-                fcntl.flock(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                raise
-            except OSError:
-                pass  # Some network file systems cannot lock a directory.
             if self._lock_fd < 0:
                 self._lock_fd = self._open_lock_file()
             fcntl.flock(self._lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -140,12 +133,11 @@ class Directory:
         os.unlink(LOCK, dir_fd=self.fd)
 
     def unlock(self) -> None:
-        """Closing is not enough, because a forked child may have copies of the descriptors."""
+        """Closing is not enough, because a forked child may have a copy of the descriptor."""
         lock_fd, self._lock_fd = self._lock_fd, -1
-        for fd in (lock_fd, self.fd):
-            with contextlib.suppress(OSError, ValueError):
-                fcntl.flock(fd, fcntl.LOCK_UN)
         if lock_fd >= 0:
+            with contextlib.suppress(OSError):
+                fcntl.flock(lock_fd, fcntl.LOCK_UN)
             os.close(lock_fd)
 
     def sync(self) -> None:
