@@ -115,9 +115,8 @@ int committer_begin_run(struct committer *c, struct client *client, struct error
 
 /* --- the files of earlier runs --- */
 
-static int offer_file(void *settle, const char *name, bool is_legacy)
+static int offer_file(void *settle, const char *name)
 {
-    (void)is_legacy;
     settle_offer(settle, name);
     return 0;
 }
@@ -177,24 +176,17 @@ static int finish_file(struct committer *c, enum shuffle_outcome_code code, stru
     return rc;
 }
 
-static int leave_file(struct committer *c, struct error *err)
+static void leave_file(struct committer *c)
 {
     struct settle *s = &c->lifecycle.settle;
-    struct sink_dir *dir = c->earlier_files.dir;
-    struct sink_file *file = &c->earlier_files.marked;
+    const struct sink_dir *dir = c->earlier_files.dir;
 
-    /* A legacy file that stays for good must not remain among the committed files. A file whose
-     * outcome is pending is not moved, because an older recv may be waiting for it. */
-    if (s->reason == SETTLE_LEFT_FORGOTTEN && sink_dir_restore(dir, file, err) != 0) {
-        return ERR_IO;
-    }
     (void)error_set(&c->left, 0, "%.300s/%s%s is still unfinished: %s", dir->path,
-            sink_dir_prefix(dir, file), file->name,
+            sink_dir_prefix(dir), c->earlier_files.marked.name,
             s->reason == SETTLE_LEFT_BUSY
                     ? "another program has it open, or another user owns it"
                     : "the node does not know whether its epoch was committed");
     settle_performed(s, client_now_ms());
-    return 0;
 }
 
 static int perform_settle_step(struct committer *c, struct error *err)
@@ -216,7 +208,8 @@ static int perform_settle_step(struct committer *c, struct error *err)
     case SETTLE_REMOVE:
         return finish_file(c, SHUFFLE_OUTCOME_ABORTED, err);
     case SETTLE_LEAVE:
-        return leave_file(c, err);
+        leave_file(c);
+        break;
     case SETTLE_IDLE:
         break;
     }

@@ -56,11 +56,10 @@ void job_list_update(struct job_list *list, struct bytes text)
     sink_dir_store_sources(list->dir, text);
 }
 
-static int is_run_marker(void *stage, const char *name, bool is_legacy)
+static int is_run_marker(void *stage, const char *name)
 {
     struct commit_file marker;
 
-    (void)is_legacy;
     return commit_files_parse_marker(&marker, *(struct bytes *)stage, name);
 }
 

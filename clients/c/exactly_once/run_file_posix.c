@@ -23,19 +23,17 @@ void run_file_init(struct run_file *r, struct sink_dir *dir)
 struct marker_search {
     struct run_file *run;
     uint64_t node; /* 0 matches every node */
-    bool is_legacy_only;
     struct error *err;
 };
 
 /* Returns 1 if the entry is a wanted marker and is now locked. */
-static int lock_marker(void *context, const char *name, bool is_legacy)
+static int lock_marker(void *context, const char *name)
 {
     const struct marker_search *search = context;
     struct run_file *r = search->run;
     int rc;
 
-    if ((search->is_legacy_only && !is_legacy) ||
-            !commit_files_parse_marker(&r->file, r->dir->stage, name) ||
+    if (!commit_files_parse_marker(&r->file, r->dir->stage, name) ||
             (search->node != 0 && r->file.node != search->node)) {
         return 0;
     }
@@ -43,39 +41,16 @@ static int lock_marker(void *context, const char *name, bool is_legacy)
     return rc < 0 ? rc : rc == SINK_LOCKED;
 }
 
-/* Takes over the marker of a program that has exited. Returns 1, or 0 if there is none. */
-static int take_marker(struct marker_search *search)
-{
-    struct run_file *r = search->run;
-    int rc = sink_dir_follow(r->dir, search->err);
-
-    if (rc == 0) {
-        rc = sink_dir_list(r->dir, lock_marker, search, search->err);
-    }
-    if (rc == 1 && sink_dir_restore(r->dir, &r->marker, search->err) != 0) {
-        return ERR_IO;
-    }
-    return rc;
-}
-
-int run_file_migrate(struct run_file *r, uint64_t node, struct error *err)
-{
-    struct marker_search search = {r, node, true, err};
-    int rc;
-
-    while ((rc = take_marker(&search)) == 1) {
-        sink_dir_release(&r->marker);
-    }
-    return rc;
-}
-
 /* Resumes the run of a program that has exited, if there is one. */
 static int resume_run(struct run_file *r, uint64_t node, struct error *err)
 {
-    struct marker_search search = {r, node, false, err};
+    struct marker_search search = {r, node, err};
     struct stat marker;
-    int rc = take_marker(&search);
+    int rc = sink_dir_follow(r->dir, err);
 
+    if (rc == 0) {
+        rc = sink_dir_list(r->dir, lock_marker, &search, err);
+    }
     if (rc != 1) {
         return rc;
     }

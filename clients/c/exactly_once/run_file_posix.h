@@ -14,8 +14,7 @@
  * A program that lists its sources opens such a run again.
  *
  * A marker is locked while its program is running, because several programs of a node may share the
- * directory, each with its own marker. A node of release 0.2 does not count ended sources, so its
- * programs have no marker.
+ * directory, each with its own marker.
  *
  * Functions return 0, or ERR_IO with a message that names the file and the cause. */
 #pragma once
@@ -47,7 +46,7 @@ struct run_file {
     struct sink_file marker; /* closed until a run has begun */
     bool is_resumed; /* The marker was created by an earlier program. */
     enum run_end end; /* The state in which an earlier program left the run. */
-    bool is_counting; /* the node counts ended sources */
+    bool is_counting; /* The node has a data directory, and therefore counts ended sources. */
     /* The epoch that the node must know before a new run begins, or 0 if none is chosen yet. */
     uint64_t next;
     uint64_t deadline_ms; /* The end of the wait for `next`. */
@@ -55,10 +54,6 @@ struct run_file {
 
 /* `dir` tracks the marker from now on. Closing `dir` leaves the marker for the next program. */
 void run_file_init(struct run_file *r, struct sink_dir *dir);
-
-/* For a program that begins no run: moves the markers that an earlier release left for `node`
- * into the subdirectory of an output directory. */
-int run_file_migrate(struct run_file *r, uint64_t node, struct error *err);
 
 /* Begins a run, or resumes the run of a program that has exited. That program must have used the
  * same node, unless the directory belongs to a single program (`is_exclusive`). `node` has

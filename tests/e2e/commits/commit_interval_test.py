@@ -100,9 +100,9 @@ class Intervals(OneNode):
 
     def test_sinks_outlast_a_locked_file_of_an_earlier_run(self):
         node, stages, planted = self.nodes[0], ("recv", "python", "c"), []
-        for stage in stages:
-            os.mkdir(self.path(stage))
-            planted.append(open(self.path(f"{stage}/.{stage}-000000000001-1.7"), "wb"))
+        for stage, folder in zip(stages, ("recv/.weft", "python", "c")):
+            os.makedirs(self.path(folder))
+            planted.append(open(self.path(f"{folder}/.{stage}-000000000001-1.7"), "wb"))
             self.addCleanup(planted[-1].close)
             fcntl.flock(planted[-1], fcntl.LOCK_EX)
         first = Program(self, node, "recv", "first", "--commit-to", self.path("first"))
@@ -122,7 +122,7 @@ class Intervals(OneNode):
                 source.write([b"%d" % number])
         for stage, file in zip(stages, planted):
             self.assertEqual(self.files(stage), [])
-            self.assertLess(len(os.listdir(self.path(stage))), 64, stage)
+            self.assertLess(len(os.listdir(os.path.dirname(file.name))), 64, stage)
             file.close()
         for source in sources:
             source.stdin.close()

@@ -16,13 +16,13 @@ int sink_dir_create(struct sink_dir *dir, struct sink_file *file, const char *na
 {
     int rc = SINK_GONE;
 
-    sink_dir_name_file(file, name, false);
+    sink_dir_name_file(file, name);
     for (int i = 0; i < ATTEMPTS_MAX && rc == SINK_GONE; i++) {
         if (sink_dir_follow(dir, err) != 0) {
             return ERR_IO;
         }
         rc = sink_dir_open_locked(dir, file, O_CREAT | O_EXCL, waits, err);
-        if (rc < 0 && errno == EEXIST && unlinkat(parent_of(dir, file), name, 0) == 0) {
+        if (rc < 0 && errno == EEXIST && unlinkat(work_directory(dir), name, 0) == 0) {
             rc = SINK_GONE;
         }
     }
@@ -35,10 +35,10 @@ int sink_dir_rename(
     for (int i = 0; i < ATTEMPTS_MAX; i++) {
         int parent;
 
-        if (sink_dir_refresh(dir, file, err) != 0) {
+        if (sink_dir_restore(dir, file, err) != 0) {
             return ERR_IO;
         }
-        parent = parent_of(dir, file);
+        parent = work_directory(dir);
         if (renameat(parent, file->name, parent, name) == 0) {
             (void)snprintf(file->name, sizeof(file->name), "%s", name);
             return 0;
@@ -52,7 +52,7 @@ int sink_dir_rename(
 
 int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct error *err)
 {
-    if (unlinkat(parent_of(dir, file), file->name, 0) != 0 && !is_missing(errno)) {
+    if (unlinkat(work_directory(dir), file->name, 0) != 0 && !is_missing(errno)) {
         return sink_dir_fail_file(dir, "remove", file, err);
     }
     sink_dir_release(file);
@@ -64,7 +64,7 @@ int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct e
 struct bytes sink_dir_read_sources(const struct sink_dir *dir, char *text, size_t size)
 {
     char name[SINK_DIR_NAME_BYTES];
-    int fd = openat(marker_directory(dir), sink_dir_name_sources(dir, name),
+    int fd = openat(work_directory(dir), sink_dir_name_sources(dir, name),
             O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     ssize_t count = fd < 0 ? 0 : read(fd, text, size);
 
@@ -82,9 +82,9 @@ void sink_dir_store_sources(struct sink_dir *dir, struct bytes text)
         return;
     }
     if (write(file.fd, text.data, text.size) != (ssize_t)text.size || fsync(file.fd) != 0 ||
-            renameat(marker_directory(dir), file.name, marker_directory(dir),
+            renameat(work_directory(dir), file.name, work_directory(dir),
                     sink_dir_name_sources(dir, name)) != 0 ||
-            sync_directory(marker_directory(dir)) != 0) {
+            sync_directory(work_directory(dir)) != 0) {
         (void)sink_dir_remove(dir, &file, NULL);
         sink_dir_remove_sources(dir);
     }
@@ -95,8 +95,8 @@ void sink_dir_remove_sources(const struct sink_dir *dir)
 {
     char name[SINK_DIR_NAME_BYTES];
 
-    if (unlinkat(marker_directory(dir), sink_dir_name_sources(dir, name), 0) == 0) {
-        (void)sync_directory(marker_directory(dir));
+    if (unlinkat(work_directory(dir), sink_dir_name_sources(dir, name), 0) == 0) {
+        (void)sync_directory(work_directory(dir));
     }
 }
 
@@ -125,13 +125,12 @@ struct duplicate_search {
     struct error *err;
 };
 
-static int reject_duplicate(void *context, const char *name, bool is_legacy)
+static int reject_duplicate(void *context, const char *name)
 {
     const struct duplicate_search *search = context;
     char bare_name[COMMIT_NAME_BYTES];
     struct commit_file file;
 
-    (void)is_legacy;
     if (!commit_files_parse_output(&file, search->dir->stage, name)) {
         return 0;
     }
@@ -164,12 +163,11 @@ struct link_search {
     const struct sink_file *file;
 };
 
-static int find_link(void *context, const char *name, bool is_legacy)
+static int find_link(void *context, const char *name)
 {
     const struct link_search *search = context;
     struct commit_file parsed;
 
-    (void)is_legacy;
     return commit_files_parse_output(&parsed, search->dir->stage, name) &&
            descriptor_has_name(search->file->fd, search->dir->fd, name, AT_SYMLINK_NOFOLLOW);
 }
@@ -192,7 +190,7 @@ int sink_dir_publish(
 
     add_suffix(dir, name, full_name);
     for (int i = 0; i < ATTEMPTS_MAX; i++) {
-        if (sink_dir_refresh(dir, file, err) != 0) {
+        if (sink_dir_restore(dir, file, err) != 0) {
             return ERR_IO;
         }
         if (is_published(dir, file)) {
@@ -202,7 +200,7 @@ int sink_dir_publish(
             return ERR_IO;
         }
         /* The name contains stage, epoch and node, so no other process creates it. */
-        if (descriptor_rename_exclusive(parent_of(dir, file), file->name, dir->fd, full_name)) {
+        if (descriptor_rename_exclusive(work_directory(dir), file->name, dir->fd, full_name)) {
             dir->needs_sync = true;
             sink_dir_release(file);
             return 0;
@@ -222,7 +220,7 @@ void sink_dir_note_latest(struct sink_dir *dir, const struct commit_file *file)
     if (file->epoch > dir->latest.epoch) {
         dir->latest = *file;
     }
-    epoch_marker_advance(marker_directory(dir), EPOCH_MARKER_LATEST, file);
+    epoch_marker_advance(work_directory(dir), EPOCH_MARKER_LATEST, file);
 }
 
 void sink_dir_hide_latest(const struct sink_dir *dir)
@@ -248,7 +246,7 @@ int sink_dir_read_latest(struct sink_dir *dir, struct commit_file *marker, struc
     if (sink_dir_follow(dir, err) != 0) {
         return ERR_IO;
     }
-    if (!epoch_marker_read(marker_directory(dir), dir->stage, EPOCH_MARKER_LATEST, marker)) {
+    if (!epoch_marker_read(work_directory(dir), dir->stage, EPOCH_MARKER_LATEST, marker)) {
         return sink_dir_fail(dir, "list", is_output(dir) ? SINK_DIR_HIDDEN : "", err);
     }
     if (marker->epoch == 0 && sink_dir_read_attribute(dir, &hidden)) {

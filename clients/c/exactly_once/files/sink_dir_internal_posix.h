@@ -25,12 +25,8 @@ static inline bool is_output(const struct sink_dir *dir)
     return dir->suffix != NULL;
 }
 
-static inline int parent_of(const struct sink_dir *dir, const struct sink_file *file)
-{
-    return is_output(dir) && !file->is_legacy ? dir->hidden_fd : dir->fd;
-}
-
-static inline int marker_directory(const struct sink_dir *dir)
+/* Returns the directory that holds the unfinished files and the markers. */
+static inline int work_directory(const struct sink_dir *dir)
 {
     return is_output(dir) ? dir->hidden_fd : dir->fd;
 }
@@ -52,10 +48,9 @@ static inline int sync_directory(int fd)
     return fsync(fd) != 0 && errno != EINVAL ? -1 : 0;
 }
 
-/* Works like sink_dir_list, but lists only `fd`: the directory or its subdirectory. */
+/* Works like sink_dir_list, but lists `fd`, which is the directory or its subdirectory. */
 int sink_dir_list_entries(const struct sink_dir *dir, int fd,
-        int (*visit)(void *context, const char *name, bool is_legacy), void *context,
-        struct error *err);
+        int (*visit)(void *context, const char *name), void *context, struct error *err);
 
 /* Opens the subdirectory again, and creates it if it is missing. */
 int sink_dir_open_hidden(struct sink_dir *dir, struct error *err);
@@ -64,7 +59,7 @@ int sink_dir_open_hidden(struct sink_dir *dir, struct error *err);
 void sink_dir_close_directories(struct sink_dir *dir);
 
 /* Sets the name of a closed file. */
-void sink_dir_name_file(struct sink_file *file, const char *name, bool is_legacy);
+void sink_dir_name_file(struct sink_file *file, const char *name);
 
 /* Opens and locks a file whose name is set. Returns enum sink_lock, or ERR_IO. */
 int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int flags, bool waits,
@@ -86,6 +81,3 @@ const char *sink_dir_name_sources(
 /* Creates and locks a temporary file. Its name is that of a file whose records belong to no cut yet,
  * because recovery deletes such files after a crash. */
 int sink_dir_create_temporary(struct sink_dir *dir, struct sink_file *file, struct error *err);
-
-/* Follows a rotation, and restores the file if it has been deleted. */
-int sink_dir_refresh(struct sink_dir *dir, struct sink_file *file, struct error *err);

@@ -43,7 +43,7 @@ static bool parse_marker(
 static int create_marker(struct sink_dir *dir, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
-    int fd = openat(marker_directory(dir), name_marker(dir, dir->partition, name),
+    int fd = openat(work_directory(dir), name_marker(dir, dir->partition, name),
             O_RDONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, FILE_MODE);
 
     if (fd < 0) {
@@ -73,13 +73,12 @@ static bool shows_commit(struct bytes stage, const char *name)
            (commit_files_parse(&file, stage, name) && file.epoch != 0);
 }
 
-static int survey_entry(void *context, const char *name, bool is_legacy)
+static int survey_entry(void *context, const char *name)
 {
     struct survey *survey = context;
     const struct sink_dir *dir = survey->dir;
     struct commit_partition found;
 
-    (void)is_legacy;
     if (!parse_marker(dir, name, &found)) {
         survey->has_commits |= shows_commit(dir->stage, name);
     } else if (found.index == dir->partition.index && found.count == dir->partition.count) {
@@ -95,7 +94,10 @@ static int survey_directory(const struct sink_dir *dir, struct survey *survey, s
     struct commit_file hidden;
 
     *survey = (struct survey){.dir = dir, .has_commits = sink_dir_read_attribute(dir, &hidden)};
-    return sink_dir_list(dir, survey_entry, survey, err);
+    if (is_output(dir) && sink_dir_list(dir, survey_entry, survey, err) != 0) {
+        return ERR_IO;
+    }
+    return sink_dir_list_entries(dir, dir->fd, survey_entry, survey, err);
 }
 
 int sink_dir_check_partition(const struct sink_dir *dir, struct error *err)
@@ -132,7 +134,7 @@ static int try_lock(struct sink_dir *dir, struct error *err)
     const char *name =
             is_output(dir) ? SINK_DIR_HIDDEN "/" DIRECTORY_LOCK_FILE : DIRECTORY_LOCK_FILE;
 
-    if (directory_lock(marker_directory(dir), &dir->lock_fd) == 0) {
+    if (directory_lock(work_directory(dir), &dir->lock_fd) == 0) {
         return SINK_LOCKED;
     }
     return errno == EWOULDBLOCK ? SINK_HELD : sink_dir_fail(dir, "lock", name, err);
@@ -204,7 +206,7 @@ int sink_dir_restore_partition(struct sink_dir *dir, struct error *err)
         return ERR_IO;
     }
     if (dir->latest.epoch != 0) {
-        epoch_marker_advance(marker_directory(dir), EPOCH_MARKER_LATEST, &dir->latest);
+        epoch_marker_advance(work_directory(dir), EPOCH_MARKER_LATEST, &dir->latest);
     }
     return sink_dir_sync(dir, err);
 }
@@ -218,10 +220,10 @@ bool sink_dir_unclaim_unused(struct sink_dir *dir)
         return false;
     }
     dir->is_claimed = false;
-    return unlinkat(marker_directory(dir), name_marker(dir, dir->partition, name), 0) == 0;
+    return unlinkat(work_directory(dir), name_marker(dir, dir->partition, name), 0) == 0;
 }
 
 void sink_dir_remove_lock(const struct sink_dir *dir)
 {
-    (void)unlinkat(marker_directory(dir), DIRECTORY_LOCK_FILE, 0);
+    (void)unlinkat(work_directory(dir), DIRECTORY_LOCK_FILE, 0);
 }

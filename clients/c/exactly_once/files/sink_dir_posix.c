@@ -28,9 +28,9 @@ static int fail_path(const struct sink_dir *dir, const char *action, const char 
     return ERR_IO;
 }
 
-const char *sink_dir_prefix(const struct sink_dir *dir, const struct sink_file *file)
+const char *sink_dir_prefix(const struct sink_dir *dir)
 {
-    return is_output(dir) && !file->is_legacy ? SINK_DIR_HIDDEN "/" : "";
+    return is_output(dir) ? SINK_DIR_HIDDEN "/" : "";
 }
 
 int sink_dir_fail(
@@ -42,17 +42,15 @@ int sink_dir_fail(
 int sink_dir_fail_file(const struct sink_dir *dir, const char *action, const struct sink_file *file,
         struct error *err)
 {
-    return fail_path(dir, action, sink_dir_prefix(dir, file), file->name, err);
+    return fail_path(dir, action, sink_dir_prefix(dir), file->name, err);
 }
 
 /* --- listing --- */
 
 int sink_dir_list_entries(const struct sink_dir *dir, int fd,
-        int (*visit)(void *context, const char *name, bool is_legacy), void *context,
-        struct error *err)
+        int (*visit)(void *context, const char *name), void *context, struct error *err)
 {
-    bool is_top = fd == dir->fd;
-    const char *name = is_top ? "" : SINK_DIR_HIDDEN;
+    const char *name = fd == dir->fd ? "" : SINK_DIR_HIDDEN;
     DIR *list = descriptor_list(fd);
     const struct dirent *entry;
     int rc = 0;
@@ -61,7 +59,7 @@ int sink_dir_list_entries(const struct sink_dir *dir, int fd,
         return is_output(dir) && is_missing(errno) ? 0 : sink_dir_fail(dir, "list", name, err);
     }
     while (rc == 0 && (errno = 0, entry = readdir(list)) != NULL) {
-        rc = visit(context, entry->d_name, is_top && is_output(dir));
+        rc = visit(context, entry->d_name);
     }
     if (rc == 0 && errno != 0) {
         rc = sink_dir_fail(dir, "list", name, err);
@@ -70,17 +68,10 @@ int sink_dir_list_entries(const struct sink_dir *dir, int fd,
     return rc;
 }
 
-/* The directory is listed before its subdirectory. Unfinished files only ever move into the
- * subdirectory, so this order cannot miss a file that is being moved. */
-int sink_dir_list(const struct sink_dir *dir,
-        int (*visit)(void *context, const char *name, bool is_legacy), void *context,
-        struct error *err)
+int sink_dir_list(const struct sink_dir *dir, int (*visit)(void *context, const char *name),
+        void *context, struct error *err)
 {
-    int rc = sink_dir_list_entries(dir, dir->fd, visit, context, err);
-
-    return rc == 0 && is_output(dir)
-                   ? sink_dir_list_entries(dir, dir->hidden_fd, visit, context, err)
-                   : rc;
+    return sink_dir_list_entries(dir, work_directory(dir), visit, context, err);
 }
 
 const char *sink_dir_name_sources(const struct sink_dir *dir, char name[static SINK_DIR_NAME_BYTES])
@@ -180,12 +171,60 @@ int sink_dir_open_hidden(struct sink_dir *dir, struct error *err)
     return sync_directory(dir->fd) == 0 ? 0 : sink_dir_fail(dir, "sync", "", err);
 }
 
-static int note_highest_epoch(void *context, const char *name, bool is_legacy)
+static bool is_in_use(int parent, const char *name)
 {
-    struct sink_dir *dir = context;
+    int fd = openat(parent, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    bool is_locked = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK &&
+                     descriptor_has_name(fd, parent, name, AT_SYMLINK_NOFOLLOW);
+
+    descriptor_close(&fd);
+    return is_locked;
+}
+
+/* Durably moves an unfinished file into the subdirectory. Other processes may move it first, or
+ * remove the empty subdirectory. If a power failure has left the file with both names, the rename
+ * does nothing, so the old name is also removed explicitly. */
+static int migrate_file(struct sink_dir *dir, const char *name, struct error *err)
+{
+    if (is_in_use(dir->fd, name)) {
+        return error_set(err, ERR_IO,
+                "another program is writing %.300s/%s; stop it, or choose another directory",
+                dir->path, name);
+    }
+    for (int i = 1; renameat(dir->fd, name, dir->hidden_fd, name) != 0; i++) {
+        if (!is_missing(errno) || i == ATTEMPTS_MAX) {
+            return sink_dir_fail(dir, "move", name, err);
+        }
+        if (faccessat(dir->fd, name, F_OK, AT_SYMLINK_NOFOLLOW) != 0) {
+            return 0;
+        }
+        if (sink_dir_open_hidden(dir, err) != 0) {
+            return ERR_IO;
+        }
+    }
+    if (sync_directory(dir->hidden_fd) != 0 ||
+            (unlinkat(dir->fd, name, 0) != 0 && !is_missing(errno)) ||
+            sync_directory(dir->fd) != 0) {
+        return sink_dir_fail(dir, "sync the move of", name, err);
+    }
+    return 0;
+}
+
+struct opening {
+    struct sink_dir *dir;
+    struct error *err;
+};
+
+static int open_entry(void *context, const char *name)
+{
+    const struct opening *opening = context;
+    struct sink_dir *dir = opening->dir;
     struct commit_file file;
 
-    (void)is_legacy;
+    if (commit_files_parse(&file, dir->stage, name) ||
+            commit_files_parse_marker(&file, dir->stage, name)) {
+        return migrate_file(dir, name, opening->err);
+    }
     if (commit_files_parse_output(&file, dir->stage, name) && file.epoch > dir->highest_epoch) {
         dir->highest_epoch = file.epoch;
     }
@@ -204,7 +243,6 @@ static int sync_parent(const struct sink_dir *dir)
 int sink_dir_open(struct sink_dir *dir, struct error *err)
 {
     bool is_new = mkdir(dir->path, DIRECTORY_MODE) == 0;
-    int rc;
 
     if (!is_new && errno != EEXIST) {
         return sink_dir_fail(dir, "create the directory", "", err);
@@ -225,8 +263,10 @@ int sink_dir_open(struct sink_dir *dir, struct error *err)
         return 0;
     }
     dir->highest_epoch = 0;
-    rc = sink_dir_list_entries(dir, dir->fd, note_highest_epoch, dir, err);
-    return rc == 0 ? sink_dir_open_hidden(dir, err) : rc;
+    if (sink_dir_open_hidden(dir, err) != 0) {
+        return ERR_IO;
+    }
+    return sink_dir_list_entries(dir, dir->fd, open_entry, &(struct opening){dir, err}, err);
 }
 
 void sink_dir_close_directories(struct sink_dir *dir)
@@ -273,17 +313,16 @@ int sink_dir_sync(struct sink_dir *dir, struct error *err)
 
 /* --- locks --- */
 
-void sink_dir_name_file(struct sink_file *file, const char *name, bool is_legacy)
+void sink_dir_name_file(struct sink_file *file, const char *name)
 {
     assert(file->fd < 0);
-    file->is_legacy = is_legacy;
     (void)snprintf(file->name, sizeof(file->name), "%s", name);
 }
 
 int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int flags, bool waits,
         struct error *err)
 {
-    int parent = parent_of(dir, file);
+    int parent = work_directory(dir);
     int rc = SINK_LOCKED;
 
     file->fd = openat(parent, file->name, O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, FILE_MODE);
@@ -308,15 +347,8 @@ int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int
 int sink_dir_lock(
         const struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err)
 {
-    int rc;
-
-    sink_dir_name_file(file, name, is_output(dir));
-    rc = sink_dir_open_locked(dir, file, 0, false, err);
-    if (rc == SINK_GONE && file->is_legacy) {
-        file->is_legacy = false;
-        rc = sink_dir_open_locked(dir, file, 0, false, err);
-    }
-    return rc;
+    sink_dir_name_file(file, name);
+    return sink_dir_open_locked(dir, file, 0, false, err);
 }
 
 void sink_dir_release(struct sink_file *file)

@@ -14,9 +14,8 @@
  * Locks. A process holds an flock on each unfinished file that it is using. The lock stays with
  * the file when it is renamed. Any process may settle or move a file that is not locked.
  *
- * Legacy files. Releases 0.2 and 0.3 keep unfinished files in DIR itself, with the same names
- * and locks. They are listed and settled where they are, so that a `recv` of such a release can
- * keep running in the same directory.
+ * Migration. Releases 0.2 and 0.3 have left their unfinished files in DIR itself, with the same
+ * names. Opening the directory moves those of the stage into the subdirectory.
  *
  * Rotation. An output directory is identified by its path. If the path leads to another
  * directory, or to none, the next operation opens or creates the directory at the path and moves
@@ -50,7 +49,6 @@ enum {
 /* An unfinished file that this process has opened and locked. */
 struct sink_file {
     int fd; /* -1 if no file is open */
-    bool is_legacy; /* The file is in the output directory itself, not in the subdirectory. */
     char name[SINK_DIR_NAME_BYTES];
 };
 
@@ -102,9 +100,8 @@ int sink_dir_sync(struct sink_dir *dir, struct error *err);
 
 /* Calls `visit` for each entry that may be an unfinished file. Stops at the first result that is
  * not 0, and returns it. */
-int sink_dir_list(const struct sink_dir *dir,
-        int (*visit)(void *context, const char *name, bool is_legacy), void *context,
-        struct error *err);
+int sink_dir_list(const struct sink_dir *dir, int (*visit)(void *context, const char *name),
+        void *context, struct error *err);
 
 /* --- unfinished files --- */
 
@@ -127,8 +124,7 @@ int sink_dir_create(struct sink_dir *dir, struct sink_file *file, const char *na
 int sink_dir_rename(
         struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err);
 
-/* Ensures that the file is stored under its name among the unfinished files of an output
- * directory: moves a legacy file, and restores a deleted one. */
+/* Follows a rotation of an output directory, and restores the file if it has been deleted. */
 int sink_dir_restore(struct sink_dir *dir, struct sink_file *file, struct error *err);
 
 /* Deletes and closes the file. */
@@ -200,8 +196,8 @@ int sink_dir_read_latest(struct sink_dir *dir, struct commit_file *marker, struc
  * cannot see the attribute, and does not remove it by emptying the directory. */
 void sink_dir_mention_attribute(const struct sink_dir *dir, struct error *err);
 
-/* Returns the file's location within the directory, which is ".weft/" or "". */
-const char *sink_dir_prefix(const struct sink_dir *dir, const struct sink_file *file);
+/* Returns the location of unfinished files within the directory, which is ".weft/" or "". */
+const char *sink_dir_prefix(const struct sink_dir *dir);
 
 /* Report errno, which is preserved, as "cannot ACTION PATH: cause". Both return ERR_IO. */
 int sink_dir_fail(

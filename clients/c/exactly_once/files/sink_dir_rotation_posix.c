@@ -101,9 +101,6 @@ static int move_to_hidden(struct sink_dir *dir, int from, struct sink_file *file
                (sync_directory(from) != 0 && !is_missing(errno))) {
         rc = sink_dir_fail_file(dir, "sync the move of", file, err);
     }
-    if (rc == 0) {
-        file->is_legacy = false;
-    }
     return rc;
 }
 
@@ -117,7 +114,7 @@ struct rotation {
 
 /* Moves a file that waits to be settled, the run marker of a process that has exited, or the
  * remembered sources of a job. */
-static int move_unlocked(void *context, const char *name, bool is_legacy)
+static int move_unlocked(void *context, const char *name)
 {
     const struct rotation *r = context;
     struct sink_file file = {.fd = -1};
@@ -130,10 +127,9 @@ static int move_unlocked(void *context, const char *name, bool is_legacy)
             strcmp(name, sink_dir_name_sources(r->dir, sources)) != 0) {
         return 0;
     }
-    sink_dir_name_file(&file, name, is_legacy);
-    rc = sink_dir_open_locked(r->old, &file, 0, false, r->err);
+    rc = sink_dir_lock(r->old, &file, name, r->err);
     if (rc == SINK_LOCKED) {
-        rc = move_to_hidden(r->dir, parent_of(r->old, &file), &file, r->err);
+        rc = move_to_hidden(r->dir, work_directory(r->old), &file, r->err);
         sink_dir_release(&file);
     }
     return rc < 0 ? rc : 0;
@@ -146,13 +142,12 @@ static int move_unfinished(struct sink_dir *dir, const struct sink_dir *old, str
     for (size_t i = 0; i < dir->tracked_count; i++) {
         struct sink_file *file = dir->tracked[i];
 
-        if (file->fd >= 0 && move_to_hidden(dir, parent_of(old, file), file, err) != 0) {
+        if (file->fd >= 0 && move_to_hidden(dir, work_directory(old), file, err) != 0) {
             return ERR_IO;
         }
     }
     /* The subdirectory is closed if the directory was removed while it was being reopened. */
-    return old->hidden_fd < 0 ? sink_dir_list_entries(old, old->fd, move_unlocked, &rotation, err)
-                              : sink_dir_list(old, move_unlocked, &rotation, err);
+    return old->hidden_fd < 0 ? 0 : sink_dir_list(old, move_unlocked, &rotation, err);
 }
 
 /* Finds the current path of an open directory. Returns false if it has been removed. */
@@ -273,19 +268,12 @@ int sink_dir_follow(struct sink_dir *dir, struct error *err)
     return ERR_IO;
 }
 
-int sink_dir_refresh(struct sink_dir *dir, struct sink_file *file, struct error *err)
+int sink_dir_restore(struct sink_dir *dir, struct sink_file *file, struct error *err)
 {
     int rc = sink_dir_follow(dir, err);
 
-    if (rc != 0 || !is_output(dir) || contains_file(parent_of(dir, file), file)) {
+    if (rc != 0 || !is_output(dir) || contains_file(work_directory(dir), file)) {
         return rc;
     }
     return move_to_hidden(dir, -1, file, err);
-}
-
-int sink_dir_restore(struct sink_dir *dir, struct sink_file *file, struct error *err)
-{
-    int rc = sink_dir_refresh(dir, file, err);
-
-    return rc == 0 && file->is_legacy ? move_to_hidden(dir, dir->fd, file, err) : rc;
 }

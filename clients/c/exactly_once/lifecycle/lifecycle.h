@@ -110,7 +110,7 @@ enum lifecycle_loss {
 struct lifecycle_options {
     /* A single program reads all files, and stores the latest epoch that it has read (settle.h). */
     bool is_single_reader;
-    /* The sink keeps run markers. Otherwise LIFECYCLE_BEGIN_RUN is omitted. */
+    /* The sink may keep run markers. Otherwise LIFECYCLE_BEGIN_RUN is omitted. */
     bool has_runs;
     /* The sink does not attach if its run is already complete. */
     bool skips_complete_run;
