@@ -12,7 +12,7 @@ enum {
     ANSWER_MS = 30000, /* The timeout of the final check, whose node has only just sent a frame. */
 };
 
-/* Returns 0 if the cluster has no record of this partition, as with a node of release 0.4. */
+/* Returns 0 if the cluster has no record of this partition. */
 static uint64_t read_passed_epoch(const struct outdated *o, struct bytes json)
 {
     uint64_t count;

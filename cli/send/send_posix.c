@@ -449,7 +449,7 @@ struct json_object *send_request_info(const char *socket, int timeout_ms)
     return info;
 }
 
-/* Returns false if the node does not tell, as earlier releases do not. */
+/* Returns false if the node does not answer in time. */
 static bool is_exactly_once(void *context)
 {
     const struct send_options *options = ((const struct send *)context)->options;

@@ -37,7 +37,7 @@
  *     }
  *     weft_sink_close(sink);
  *
- * Releases. docs/reference/compatibility.md lists the calls that older nodes do not support.
+ * Releases. docs/reference/compatibility.md says which nodes this library works with.
  *
  * Path. `path` is the path of the node's socket. If it is NULL, the library finds the socket as the
  * `weft` command does: from $WEFT_NODE_SOCKET, from $WEFT_CONFIG, or at the default path.
@@ -621,8 +621,7 @@ int weft_source_flush(struct weft_source *source);
  * fails, its first weft_source_acknowledged records are committed, and the others may have been
  * committed too. A source that had failed before the call always returns WEFT_ERROR.
  *
- * On an at-most-once stage, the call returns WEFT_ERROR without failing the source. A source
- * without a name also gets that result from a node that is too old to report the stage's mode. */
+ * On an at-most-once stage, the call returns WEFT_ERROR without failing the source. */
 int weft_source_wait_for_commit(struct weft_source *source);
 
 /* Lets several threads call the send functions, weft_source_flush, weft_source_wait_for_commit,

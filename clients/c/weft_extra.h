@@ -56,8 +56,8 @@ struct weft_job_options {
  * weft_source_open_named, separated by commas, such as "east-0412,west-0412". The input ends when
  * all of them have finished, even if that was before this call, so every job needs new names. Other
  * sources neither count nor delay the end, and those with a name wait until the job has ended.
- * weft_batches_next fails if the list is invalid, if a node runs a release before 0.8, or, after
- * the last batch, if a listed source has ended incomplete. `options` may be NULL. */
+ * weft_batches_next fails if the list is invalid or, after the last batch, if a listed source has
+ * ended incomplete. `options` may be NULL. */
 struct weft_batches *weft_batches_open_job(const char *path, const char *stage, const char *sources,
         const char *directory, const struct weft_job_options *options);
 
@@ -116,8 +116,7 @@ struct weft_sink *weft_sink_attach_since(
 
 /* Attaches a committing sink with the format WEFT_WHOLE that shares the node's keys with other such
  * sinks. `number` is the sink's number before it was left out, or 0. `ended` is the number of its
- * sources that had ended when it detached, as reported by the request `status`. Nodes of earlier
- * releases close the connection; see "Older nodes" in docs/internals/local.md. */
+ * sources that had ended when it detached, as reported by the request `status`. */
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
         uint32_t number, uint64_t since, uint32_t ended);
 

@@ -49,9 +49,8 @@ uint32_t follow_position_settings(const struct rows_options *options)
 }
 
 /* Returns the value that is stored in place of the previous head to say that the file is finished.
- * The value is even and every head is odd, so release 0.5 finds no previous file with that head.
- * That release copies the value into its own positions, where it becomes invalid as soon as the
- * offset changes. */
+ * The value is even and every head is odd, so no file has that head. It depends on the offset, so a
+ * mark that was copied into a later position is invalid. */
 static uint64_t finished_mark(const struct follow_position *p)
 {
     return 2 * p->place.offset + 2;

@@ -457,7 +457,7 @@ int send_input_put_row(struct send_input *f, const struct row *row, struct error
 }
 
 /* The first file's header goes to every sink, so that each of them writes a complete CSV file: it
- * is sent as a HEADER frame, and also as a record for at-most-once sinks and earlier releases.
+ * is sent as a HEADER frame, and also as a record for at-most-once sinks.
  * Exactly-once sinks recognize that record by the frame, so they get neither if it is too long. */
 void send_input_put_header(struct send_input *f, struct bytes header)
 {

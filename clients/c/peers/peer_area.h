@@ -28,7 +28,7 @@ struct peer_area {
 void peer_area_close(struct peer_area *a);
 
 /* Requests an area from the node if a DATA frame of `frame_bytes` is large enough to benefit. Only
- * one request is sent. The node must run release 0.10 or later. */
+ * one request is sent. */
 void peer_area_request(struct peer_area *a, size_t frame_bytes);
 
 /* Handles AREA and FREE, and ignores other frames. A source must not call this between

@@ -54,8 +54,7 @@ static void plan_loans(const struct peer_wait *w, struct peer_plan *plan)
     if (w->may_sleep && w->surplus_bytes > (int64_t)w->queued_bytes) {
         plan->loan_ms = MIN(plan->loan_ms, start_ms);
     }
-    /* Programs written for release 0.9 set no options, and may depend on a blocked relay buffering
-     * messages until its inbox is full. */
+    /* A blocked relay without options buffers messages until its inbox is full. */
     if (!w->has_options) {
         plan->loan_ms = MIN(plan->loan_ms, w->stalled_ms + LONG_MS);
     }

@@ -14,7 +14,7 @@ struct peer_list {
     uint64_t self;
     uint64_t *nodes; /* The nodes in the latest PEERS. */
     size_t count;
-    uint8_t *sinks; /* The latest ROSTER, or NULL if the node runs release 0.9. */
+    uint8_t *sinks; /* The latest ROSTER, or NULL before the first one. */
     size_t sinks_bytes;
     /* The peers reported as LEFT. An entry is removed when a new handle appears on its node. */
     struct shuffle_sink_id departed[PEER_DEPARTED_MAX];

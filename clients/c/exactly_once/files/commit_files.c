@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "base/macros.h"
-#include "shuffle/wire/csv_columns.h"
 
 /* --- names --- */
 
@@ -365,19 +364,3 @@ void commit_files_end_pass(struct commit_files *f, uint64_t earliest)
 }
 
 /* --- headers --- */
-
-int commit_files_check_header(
-        const struct commit_files *f, struct bytes previous, struct bytes next, struct error *err)
-{
-    char before[SHUFFLE_COLUMNS_TEXT_BYTES];
-    char after[SHUFFLE_COLUMNS_TEXT_BYTES];
-
-    if (commit_files_is_settled(f) || shuffle_columns_equal(previous, next)) {
-        return 0;
-    }
-    return error_set(err, ERR_INVALID,
-            "sources of %s with different columns are sending at the same time, one with %s and "
-            "one with %s; upgrade the node, which then stops the newer source",
-            f->current.stage, shuffle_columns_describe(previous, next, before),
-            shuffle_columns_describe(next, previous, after));
-}

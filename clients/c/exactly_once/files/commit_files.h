@@ -180,12 +180,6 @@ bool commit_files_owns(const struct commit_files *f, const struct commit_file *f
 void commit_files_settle(
         struct commit_files *f, const struct commit_file *file, enum shuffle_outcome_code code);
 
-/* Call this before records with another CSV header are written. Returns ERR_INVALID if they could
- * end up in one file with records of other columns, which only a node of an earlier release
- * allows. */
-int commit_files_check_header(
-        const struct commit_files *f, struct bytes previous, struct bytes next, struct error *err);
-
 /* Call this at the end of a pass. `earliest` is the epoch of this node's first segment that the
  * pass could not settle, or UINT64_MAX. */
 void commit_files_end_pass(struct commit_files *f, uint64_t earliest);

@@ -4,9 +4,8 @@
  *     .STAGE-EPOCH-NODE.0.removed      the latest batch that was processed and removed
  *
  * A marker is advanced by renaming it, which is atomic, needs no room on a full disk, and becomes
- * durable with the directory sync that the caller performs anyway. Earlier releases ignore these
- * names and do not advance them, so a marker is only a lower bound. For the same reason, a failure
- * to advance it is not an error: the next commit tries again.
+ * durable with the directory sync that the caller performs anyway. A marker is only a lower
+ * bound, so a failure to advance it is not an error: the next commit tries again.
  *
  * Several processes may advance a marker at once. That can leave two files, of which the higher
  * one is valid; the next advance merges them. */

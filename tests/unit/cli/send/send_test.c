@@ -8,7 +8,7 @@
 #include "cli/send/send_posix.h"
 
 enum {
-    /* That a node of an earlier release takes. */
+    /* The longest line that a node accepts if its GRANT states no limit. */
     LONGEST_LINE = SHUFFLE_RECORD_COMMON_MAX - SHUFFLE_WHOLE_HEAD_BYTES,
     LONG_LINE = 5 << 20,
 };

@@ -85,7 +85,7 @@ TEST(unknown_id_is_asked_for_again_and_then_fails_at_once)
 
 TEST(refusal_fails_one_send)
 {
-    struct peer_link link = waiting_link(SHUFFLE_REFUSED_EXACTLY_ONCE);
+    struct peer_link link = waiting_link(SHUFFLE_REFUSED_PARTITION_COUNT);
 
     assert_int_equal(peer_link_decide(&link, 0), PEER_LINK_MUST_FAIL);
     assert_string_equal(link.reason.text, "the reason");

@@ -41,6 +41,6 @@ def send_abort(path: str, name: str, link: Link, reason: Union[str, BaseExceptio
         reason = " ".join("".join(traceback.format_exception_only(type(reason), reason)).split())
     text = reason[:REASON_CHARACTERS].replace("\0", " ").encode(errors="replace").decode()
     if _is_connected(link):
-        with contextlib.suppress(WeftError, OSError):  # A node before 0.9 refuses the request.
+        with contextlib.suppress(WeftError, OSError):
             steps = call(path, "abort_group", {"name": name, "reason": text})
             run(steps, deadline_of(ABORT_S), str)

@@ -33,7 +33,7 @@ class Area:
         return [partial(self._output.extend, wire.frame(wire.AREA, wire.AREA_FIELDS.pack(code, 0)))]
 
     def requesting(self, frame_bytes: int) -> Changes:
-        """Requests an area at the first large frame. The node must run release 0.10 or later."""
+        """Requests an area at the first large frame."""
         if self.is_requested or frame_bytes < SHARED_MIN_BYTES:
             return []
         return [*self._replying(wire.WANT), assigning(self, "is_requested", True)]

@@ -27,7 +27,7 @@ def _describe(error: Exception) -> str:
 
 class SourceStatus:
     """Each report has its own connection, because the node does not read the socket of a paused
-    source. A report never waits, and it is not an error if the node is absent or too old."""
+    source. A report never waits, and it is not an error if the node is absent."""
 
     def __init__(self, path: str, stage: str, name: str) -> None:
         self._path = path

@@ -792,17 +792,3 @@ TEST(each_committed_record_is_in_one_final_file)
     assert_true(crashed > 0 && committed > 0 && aborted > 0);
     assert_true(left > 0 || s.is_replay);
 }
-
-TEST(columns_may_change_only_when_all_records_are_committed)
-{
-    const struct bytes header = bytes_text("id,city");
-    struct commit_files f;
-
-    commit_files_init(&f, bytes_text("orders"), 1, 1);
-    assert_int_equal(commit_files_check_header(&f, header, bytes_text("city,id"), NULL), 0);
-    commit_files_on_records(&f);
-    assert_int_equal(commit_files_check_header(&f, header, bytes_text("\"id\",city"), NULL), 0);
-    assert_int_equal(
-            commit_files_check_header(&f, header, bytes_text("city,id"), NULL), ERR_INVALID);
-    assert_int_equal(commit_files_check_header(&f, header, bytes_text(""), NULL), ERR_INVALID);
-}
