@@ -9,8 +9,7 @@
  * 320 seconds if the link keeps failing. The leader places a service on the sinks that the fewest
  * sources avoid. All of this is in gossip, so a new leader comes to the same result.
  *
- * A *service* is an exactly-once stage without partitions whose sinks never end. No stage counts as
- * one while a node of release 0.6 or earlier takes part. */
+ * A *service* is an exactly-once stage without partitions whose sinks never end. */
 #pragma once
 
 #include "agreement/commit/state/state.h"

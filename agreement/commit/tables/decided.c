@@ -27,7 +27,7 @@ static void free_placement(struct commit_placement *placement)
 }
 
 /* Appends an empty placement for the stage. If the table is full, a new stage evicts the oldest
- * stage. All releases follow this rule; see policy/placement_plan.c for how the leader chooses
+ * stage. All nodes follow this rule; see policy/placement_plan.c for how the leader chooses
  * another victim. */
 static struct commit_placement *add_placement(struct commit_decided *d, struct bytes stage)
 {
@@ -141,8 +141,8 @@ static void remove_name(struct commit_decided *d, struct commit_changes *changes
 }
 
 /* Evicts the released name that ended first if the table is full, and returns whether there is room
- * for another name. A leader of Weft 0.3 does not list evictions. It expects every node to follow
- * this rule, and it may grant more names than can be evicted. */
+ * for another name. A value that Weft 0.3 has stored lists no evictions. It relies on this rule,
+ * and it may grant more names than can be evicted. */
 static bool make_room(struct commit_decided *d, struct commit_changes *changes)
 {
     const struct shuffle_name *oldest = NULL;
@@ -268,7 +268,7 @@ static void load_names(struct commit_decided *d, struct commit_changes *changes,
     struct shuffle_names *table = &d->named_sources;
     size_t loaded = 0;
 
-    /* A node of Weft 0.2 never sends names, so an empty list does not show that any were
+    /* A state that Weft 0.2 has stored has no names, so an empty list does not show that any were
      * removed. */
     if (state->names_count == 0 && state->removal_epoch <= head) {
         return;
@@ -285,8 +285,9 @@ static void load_names(struct commit_decided *d, struct commit_changes *changes,
 /* Adopts the state's table of unfinished sources. `head` is the latest epoch that was known before
  * the state.
  *
- * A release before 0.7 does not keep this table, so an empty list proves nothing unless an epoch
- * after `head` has emptied it. Without that proof, the entries of unfinished names are kept. */
+ * A state that a release before 0.7 has stored lacks this table, so an empty list proves nothing
+ * unless an epoch after `head` has emptied it. Without that proof, the entries of unfinished names
+ * are kept. */
 static void load_unfinished(
         struct commit_decided *d, const struct epoch_state *state, uint64_t head)
 {

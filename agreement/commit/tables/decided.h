@@ -25,8 +25,7 @@
 enum {
     COMMIT_STAGES_MAX = CONTROL_STAGES_MAX,
     /* To evict a source name, the leader sends its entry with `removed` set and with this epoch in
-     * `ended`. Weft 0.3 ignores `removed` and evicts the name that ended earliest. Epoch 1 never
-     * has a cut, so no source really ends that early, and Weft 0.3 evicts the intended name. */
+     * `ended`. Epoch 1 never has a cut, so no source really ends that early. */
     COMMIT_EVICTED_EPOCH = 1,
 };
 
@@ -58,7 +57,7 @@ struct commit_decided {
     /* The keeper matters only before a roster exists. It is then the node whose disk alone holds
      * the decisions, so that every leader needs its promise, or 0 if there is none. It is also
      * learned from gossip (keeper.c). Once there is a roster, the voters decide. This field then
-     * serves only earlier releases, and holds COMMIT_KEEPER_FENCE or the id of a sole voter. */
+     * holds COMMIT_KEEPER_FENCE, or the id of a sole voter if 0.15 or earlier led the epoch. */
     uint64_t keeper;
     /* An epoch at which that node was the keeper, usually the first. */
     uint64_t keeper_epoch;

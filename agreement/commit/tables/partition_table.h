@@ -10,9 +10,9 @@
  *
  * If the worker of a partition is a pipe, the table also records the last epoch of input from which
  * output has been committed: the partition's *passed epoch*. No epoch lists it. Each node derives
- * it from the position of the pipe's source (shuffle/wire/passed_position.h), so it does not matter which
- * release leads. Nodes of release 0.4 drop it from their states, which makes it a lower bound. It
- * never exceeds the entry's epoch, so forgetting a partition resets it too. */
+ * it from the position of the pipe's source (shuffle/wire/passed_position.h). A state that
+ * release 0.4 has stored lacks it, which makes it a lower bound. It never exceeds the entry's
+ * epoch, so forgetting a partition resets it too. */
 #pragma once
 
 #include "agreement/commit/wire/epoch_message.h"

@@ -108,8 +108,6 @@ static const struct field STATE_FIELDS[] = {
         {"passed", PASSED, S(passed_epochs), S(passed_epochs_count), OPTIONAL},
         {"partitions_epoch", DIGITS, S(partitions_epoch), 0, OPTIONAL},
         {"release_epoch", DIGITS, S(release_epoch), 0, OPTIONAL},
-        /* Releases before 0.9 require "log", so they cannot mistake an abridged state for a
-         * whole one, even if it reaches them just after a rollback. */
         {"log", TEXT, S(log), 0, IN_WHOLE_STATE},
         {"abridged", BOOLEAN, S(is_abridged), 0, OPTIONAL},
         {"log_end", TEXT, S(log), 0, IN_ABRIDGED_STATE},
