@@ -28,7 +28,7 @@
 #include "base/bytes.h"
 
 enum {
-    CONF_SETTINGS = 48, /* The number of rows in conf_table. */
+    CONF_SETTINGS = 47, /* The number of rows in conf_table. */
     /* Buffer sizes, including the NUL. The first four are small enough to fit on a line of the
      * file. */
     CONF_NAME_BYTES = 129,
@@ -166,7 +166,6 @@ struct conf {
         uint64_t peer_timeout_ms;
         uint64_t reconnect_min_ms;
         uint64_t reconnect_max_ms;
-        uint64_t destination_timeout_ms;
     } shuffle;
     struct {
         uint64_t interval_ms; /* If 0, checkpoints are taken only on request. */

@@ -102,8 +102,6 @@ const struct conf_setting conf_table[] = {
      "The delay before retrying a failed connection. It doubles after each failure."},
     {"shuffle", "reconnect_max", CONF_DURATION, AT(shuffle.reconnect_max_ms), 10, HOUR, "10s", "",
      "The maximum delay between connection attempts. While records are waiting, the delay stops growing at one second."},
-    {"shuffle", "destination_timeout", CONF_INTERVAL, AT(shuffle.destination_timeout_ms), 10 * SECOND, 24 * HOUR, "0", "",
-     "How long a stage stays reserved for its stopped PostgreSQL workers, which keeps other sinks out. With 0, the reservation never times out."},
 
     {"checkpoint", "interval", CONF_INTERVAL, AT(checkpoint.interval_ms), 50, 24 * HOUR, "0", "",
      "The time between the starts of periodic checkpoints, or 0 for none. Only the leader's value is used. Exactly-once commits do not depend on it."},

@@ -219,12 +219,10 @@ static void update_remains(struct node *n, struct node_destination *d,
 static void plan_change(struct node *n, struct node_destination *d, const struct local_use *local,
         const struct node_remote_use *remote, bool is_contested)
 {
-    uint64_t timeout_ms = n->options.destination_timeout_ms;
     bool is_unused = d->remains == NODE_REMAINS_NONE && !local->has_others && !remote->is_needed &&
                      !is_contested;
-    bool has_expired = timeout_ms != 0 && n->now_ms >= d->seen_ms + timeout_ms;
 
-    if (d->planned.generation == 0 && (local->new_tables != 0 || is_unused || has_expired)) {
+    if (d->planned.generation == 0 && (local->new_tables != 0 || is_unused)) {
         d->planned = (struct stage_claim){.generation = d->claim.generation + 1,
                 .is_held = local->new_tables != 0,
                 .tables = local->new_tables != 0 ? local->new_tables : d->claim.tables,

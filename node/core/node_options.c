@@ -78,7 +78,6 @@ struct node_options node_options_of(const struct conf *conf)
             .streams = streams_of(conf),
             .checkpoint = checkpoint_of(conf),
             .voters_max = (uint32_t)conf->checkpoint.voters_max,
-            .destination_timeout_ms = conf->shuffle.destination_timeout_ms,
             .stop_timeout_ms = conf->node.stop_timeout_ms,
             .is_tracing = conf->log.level == LOG_DEBUG,
             .memory_budget_bytes = conf->shuffle.memory_budget_bytes,

@@ -54,7 +54,6 @@ struct node_options {
     struct shuffle_streams_options streams;
     struct checkpoint_options checkpoint;
     uint32_t voters_max; /* The limit on commit voters, or 0 for as many as possible. */
-    uint64_t destination_timeout_ms; /* If this is 0, the destination of a stage never expires. */
     uint64_t stop_timeout_ms; /* The time to which a slow link may extend the shutdown. */
     const struct checkpoint_decision *decisions; /* The stored checkpoint decisions. */
     size_t decisions_count;
