@@ -53,9 +53,11 @@
 #define NODE_NEEDS_PREFIX "weft:needs:"
 #define NODE_LOCATION_PREFIX "weft:location:"
 #define NODE_CONTESTED_PREFIX "weft:contested:"
-/* Present if the node maintains the entries about destinations. Release 0.6 lacks them. */
+/* Present if the stage has been released, but its workers will probably return. */
+#define NODE_EXPECTED_PREFIX "weft:expected:"
+/* Present once the node has heard of any destination. */
 #define NODE_NEEDS_KEY "weft:needs"
-/* All destinations in a single entry, which is the format that release 0.6 reads. */
+/* The list in which releases 0.6 to 0.15 have stored all destinations. */
 #define NODE_DESTINATIONS_KEY "weft:destinations"
 
 /* Monitoring. */

@@ -1,9 +1,8 @@
 /* The KV entries in which nodes gossip and store the destinations of stages.
  *
  * A claim is a replicated register: claims have a total order, and every node keeps the greatest
- * claim that it has seen. The other entries describe the programs of one node. Release 0.6 knows
- * only the entries about workers and NODE_DESTINATIONS_KEY. docs/internals/queries.md has the
- * formats. */
+ * claim that it has seen. The other entries describe the programs of one node.
+ * docs/internals/queries.md has the formats. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -11,7 +10,7 @@
 /* What the entries of the other members say about a stage. */
 struct node_remote_use {
     enum node_workers workers; /* The workers of the claimed tables, on live nodes. */
-    bool is_needed; /* A live node objects to a release, or has no means to object. */
+    bool is_needed; /* A live node objects to a release, or has not heard of the claim. */
     bool is_at_location; /* A live node has a running worker at the claimed location. */
     bool was_in_use; /* A node that is dead or has left was still using the stage. */
 };
@@ -21,9 +20,6 @@ struct bytes node_destination_stage_of(struct bytes key);
 
 /* Returns true for the entries that the node must store whenever it changes them. */
 bool node_destination_is_persistent(struct bytes key);
-
-/* Returns true if the member has gossiped claims since it started, which release 0.6 never does. */
-bool node_member_knows_claims(const struct gossip_member *m);
 
 /* Returns the greatest of `own` and the claims of all other members, whether live or dead. */
 struct stage_claim node_merge_claims(
@@ -45,12 +41,12 @@ void node_publish_location(struct node *n, const struct node_destination *d, uin
 void node_publish_destination(struct node *n, const struct node_destination *d,
         enum node_workers workers, bool is_needed);
 
-/* Deletes the claim of a released destination that leaves the table. */
+/* Notes in a persistent entry whether a released destination still expects its workers. */
+void node_publish_expectation(struct node *n, const struct node_destination *d);
+
+/* Deletes the entries of a released destination that leaves the table. */
 void node_withdraw_destination(struct node *n, const struct node_destination *d);
 
-/* Updates NODE_DESTINATIONS_KEY. */
-void node_list_destinations(struct node *n);
-
-/* Returns the claim that an earlier run has stored. `listed` is the stage's item in
- * NODE_DESTINATIONS_KEY without the name, and may be empty. */
-struct stage_claim node_stored_claim(const struct node *n, struct bytes stage, struct bytes listed);
+/* Sets the claim and `expects_workers` to what an earlier run has stored. `listed` is the stage's
+ * item in NODE_DESTINATIONS_KEY without the name, and may be empty. */
+void node_load_destination(const struct node *n, struct node_destination *d, struct bytes listed);

@@ -292,12 +292,11 @@ static void update(struct node *n, struct node_destination *d)
         node_supersede_reports(n, d->stage, d->claim.tables, NODE_REPORT_STALE_MS);
     }
     evict_other_sinks(n, d);
-    /* A move or a replacement passes the contest on to the new generation. Release 0.7 knows no
-     * contests, but respects the objection. */
+    /* A move or a replacement passes the contest on to the new generation. */
     node_publish_contest(n, d, is_contested);
     node_publish_location(n, d, local.location);
-    node_publish_destination(n, d, local.workers,
-            local.has_others || is_contested || d->remains == NODE_REMAINS_POSSIBLE);
+    node_publish_destination(
+            n, d, local.workers, local.has_others || d->remains == NODE_REMAINS_POSSIBLE);
 }
 
 /* Makes a worker's tables the destination, unless the stage has one or will refuse the worker. */
@@ -403,7 +402,7 @@ static void update_all(struct node *n)
             update(n, d);
         } else if (d->expects_workers && node_stage_has_sink(n, d->stage)) {
             d->expects_workers = false;
-            node_list_destinations(n);
+            node_publish_expectation(n, d);
         }
     }
 }
@@ -476,8 +475,7 @@ static void restore(struct node *n, struct bytes stage, struct bytes listed)
                                          : NULL;
 
     if (d != NULL) {
-        d->claim = node_stored_claim(n, stage, listed);
-        d->expects_workers = d->claim.is_held || listed.size > 0;
+        node_load_destination(n, d, listed);
         d->remains = NODE_REMAINS_POSSIBLE;
     }
 }

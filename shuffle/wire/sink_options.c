@@ -31,8 +31,8 @@ static struct bytes parse_partition(struct shuffle_sink_options *options, struct
     return name;
 }
 
-/* Parses the suffix after the @, and returns the rest of the name. PostgreSQL workers of release
- * 0.5 have no such suffix, and are recognized by the way in which they write empty options. */
+/* Parses the suffix after the @, and returns the rest of the name. A PostgreSQL worker of release
+ * 0.15 whose tables have no id sends no such suffix, and writes its empty options as ".+0". */
 static struct bytes parse_destination(struct shuffle_sink_options *options, struct bytes name)
 {
     struct bytes digits = name;

@@ -43,5 +43,4 @@ bool node_has_forgotten_stage(
 void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition);
 
 /* Handles a changed KV entry of another node, which may be an order to forget reports. */
-void node_backlog_read_entry(
-        struct node *n, const struct gossip_member *m, const struct kv_entry *entry);
+void node_backlog_read_entry(struct node *n, const struct kv_entry *entry);

@@ -1,6 +1,7 @@
 /* A stage with PostgreSQL workers admits only workers of the same tables. */
 #include "tests/sim/node/requests.h"
 
+#include "node/admission/destinations.h"
 #include "shuffle/report.h"
 
 #define REPORT(fields)                                                                             \
@@ -190,6 +191,27 @@ TEST(destination_is_released_when_its_last_worker_and_its_last_source_have_gone)
     assert_int_equal(logged(1, "no longer belongs to its PostgreSQL tables (generation 1)"), 1);
     start_worker(w, 3, 0);
     assert_int_equal(count_sinks(w, 3), 1);
+    story_end(w);
+}
+
+static bool expects_workers_after_restart(struct world *w)
+{
+    world_apply(w, 1, WORLD_KILL);
+    world_restart(w, 1, true);
+    world_run(w, SETTLE_MS);
+    return node_find_destination(world_node(w, 1), bytes_text("s")) != NULL;
+}
+
+TEST(released_destination_expects_its_workers_across_restarts_until_another_sink_starts)
+{
+    struct world *w = begin_with_disks(1, NULL);
+
+    stop_normally(w, 1, start_worker(w, 1, 7));
+    assert_int_equal(logged(1, "no longer belongs"), 1);
+    assert_true(expects_workers_after_restart(w));
+    start_worker(w, 1, 0);
+    assert_int_equal(count_sinks(w, 1), 1);
+    assert_false(expects_workers_after_restart(w));
     story_end(w);
 }
 
