@@ -107,14 +107,6 @@ class DatabaseSetup(SharedPostgresTest):
         self.postgres.query("CREATE TABLE weft_format AS SELECT 2 AS version")
         self.expect_exit(self.worker(), "have format 2, but this library supports only format 1")
 
-    def test_node_that_reports_no_history_is_refused(self):
-        """The node's answer is replaced with the answer of release 0.4."""
-        self.expect_exit(self.worker("""
-            ask = weft._exactly_once.committing.CommittingSink._ask
-            weft._exactly_once.committing.CommittingSink._ask = lambda *values: {
-                key: value for key, value in ask(*values).items() if key != "history"}"""),
-            "node 1 does not support PostgreSQL workers; upgrade it")
-
     def test_connection_without_an_encoding_is_refused(self):
         self.expect_exit(self.worker(database=f"{self.postgres.url()}?client_encoding=SQL_ASCII"),
                          "has the encoding SQL_ASCII; add client_encoding=UTF8")

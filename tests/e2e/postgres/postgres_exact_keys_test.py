@@ -12,7 +12,7 @@ from support.clicks import WrongResult
 from support.clicks_worker import CRASH_CODE
 from support.machine import needs
 from support.postgres_mutations import QUEUE_MUTATIONS, SWITCH_MUTATIONS
-from support.released import V0_6, released_python
+from support.released import V0_15, released_python
 
 THREADS = {"direct": 4, "pool": 3, "breaker": 2}
 STATEMENTS = {"move": b"weft_enqueue(", "pick": b"weft_pick(", "claim": b"weft_claim_key(",
@@ -122,23 +122,26 @@ class KeysAndLostConnections(WithKeys, postgres_exact_test.Exactness):
                         "DROP SEQUENCE delays")
 
 
-@needs(V0_6)
-class SwitchFromV0_6(WithKeys, postgres_exact_test.Exactness):
-    """Workers of 0.6 create the tables, and are replaced one by one while the sources send."""
+@needs(V0_15)
+class SwitchFromV0_15(WithKeys, postgres_exact_test.Exactness):
+    """Workers of 0.15 without a key create the tables, and are replaced one by one while the
+    sources send."""
 
     usual_seconds = 40
     faults = ["switch_to_keys_and_back"]
-    has_key = False  # This applies to the workers that start from now on.
+    # These apply to the workers that start from now on.
+    has_key = False
+    is_upgraded = False
 
     def setUp(self):
         super().setUp()
-        self.released = released_python(V0_6, self.path("released"))
+        self.released = released_python(V0_15, self.path("released"))
 
     def options(self, route):
         return super().options(route) if self.has_key else {"max_records": 2}
 
     def choose_library(self):
-        return self.library if self.has_key else self.released
+        return self.library if self.is_upgraded else self.released
 
     def deploy(self, workers):
         for worker in workers:
@@ -154,7 +157,7 @@ class SwitchFromV0_6(WithKeys, postgres_exact_test.Exactness):
     def switch_to_keys_and_back(self):
         costly = self.path("costly", "")
         self.wait("a backlog has formed", lambda: self.backlog() > 150, 0.2)
-        self.has_key = True
+        self.has_key = self.is_upgraded = True
         self.deploy(self.workers[:1])
         self.hold(self.workers[0])
         self.sleep(1)
@@ -166,8 +169,8 @@ class SwitchFromV0_6(WithKeys, postgres_exact_test.Exactness):
         self.switch_back()
 
     def switch_back(self):
-        """The workers of 0.6 start while records are queued, and must not overtake them. The last
-        worker with a key leaves when the sources have paused and the queues are empty."""
+        """Workers without a key start while records are queued, and must not overtake them. The
+        last worker with a key leaves when the sources have paused and the queues are empty."""
         last, *others = self.workers
         self.has_key = False
         self.hold(last)
@@ -187,7 +190,7 @@ class SwitchFromV0_6(WithKeys, postgres_exact_test.Exactness):
 class QueueMutations(unittest.TestCase):
     def test_each_mutation_still_applies_to_the_library(self):
         for test, mutations in ((KeysAndLostConnections, QUEUE_MUTATIONS),
-                                (SwitchFromV0_6, SWITCH_MUTATIONS)):
+                                (SwitchFromV0_15, SWITCH_MUTATIONS)):
             for name, mutation in mutations.items():
                 with self.subTest(name):
                     self.assertLessEqual(set(mutation.faults), set(test.faults))

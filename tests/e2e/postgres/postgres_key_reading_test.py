@@ -7,9 +7,7 @@ import unittest
 
 from support import ROOT
 from support.machine import needs
-from support.postgres import PYTHONPATH
 from support.postgres_workers import SharedPostgresTest, python
-from support.released import V0_7, released_python
 
 # The key is a record's first letter, unless a file exists whose name is the record's last letter.
 LOOKING_UP = """
@@ -97,23 +95,3 @@ class KeyReading(SharedPostgresTest):
         keyed.kill()
         self.worker("weft.postgres._worker.NO_KEY_S = 0")
         self.expect_report("this worker has no key")
-
-    @needs(V0_7)
-    def test_csv_key_with_spaces_stays_in_one_queue_through_an_upgrade_and_a_rollback(self):
-        """All calls fail until the end, and the workers of the two releases take turns."""
-        released = released_python(V0_7, self.path("released"))
-        self.postgres.query(python("-m", "weft.postgres", path=[released, *PYTHONPATH]).stdout)
-        lines = []
-        for library, users in ((released, "a"), (None, "ab"), (released, "ab"), (None, "ab")):
-            worker = self.worker("function = lambda batch, db: 1 / 0", RETRYING + "key='user,x'",
-                                 library=library)
-            new = [f"{len(lines)}, {user} ,\t1" for user in users]
-            self.send(["n, user, x", *new], "--csv", "--key-field", "user,x")
-            lines += new
-            self.wait_until("the records are queued",
-                            lambda: self.count("weft_queue") == len(lines))
-            worker.signal(signal.SIGTERM)
-            worker.wait()
-        queues = self.postgres.query("SELECT name, count(*) FROM weft_queue "
-                                     "JOIN weft_keys USING (key) GROUP BY name ORDER BY name")
-        self.assertEqual(queues, [(b" a \x1f\t1", 4), (b"b\x1f1", 3)])

@@ -2,14 +2,12 @@
 
 import json
 import signal
-import subprocess
 import textwrap
 import unittest
 
-from support.machine import needs, program
-from support.postgres import PYTHONPATH, PgBouncer
+from support.machine import needs
+from support.postgres import PgBouncer
 from support.postgres_workers import GRANT, HOLDING, SharedPostgresTest, python
-from support.released import V0_6, released_python
 
 BY_LETTER = "key=lambda record: record[:1], "
 RETRYING = BY_LETTER + "on_error='retry', "
@@ -364,55 +362,25 @@ class CompetingKeys(KeysTest):
         self.expect_exit(worker, "more than 1 records")
 
 
-@needs(V0_6)
-class KeysAndV0_6(KeysTest):
-    def setUp(self):
-        super().setUp()
-        self.library = released_python(V0_6, self.path("released"))
-        self.postgres.query(python("-m", "weft.postgres", path=[self.library, *PYTHONPATH]).stdout)
-
-    def user(self, name):
-        self.postgres.query(f"CREATE USER {name} PASSWORD 'word'; {GRANT.format(name)}; "
-                            f"GRANT ALL ON lines, lines_id_seq TO {name}")
-        return self.postgres.url(user=name, password="word")
-
-    def test_grants_are_copied_and_workers_without_key_need_no_new_grant(self):
-        early = self.user("early")
-        self.expect_exit(self.worker(options=BY_LETTER, database=early), "needs an upgrade")
+class WorkersWithoutKey(KeysTest):
+    def test_only_workers_with_key_need_the_grant_for_the_queues(self):
         self.postgres.query(python("-m", "weft.postgres").stdout)
-        late = self.user("late")
-        self.expect_exit(self.worker(options=BY_LETTER, database=late), "GRANT .* TO late")
-        for number, options in enumerate([dict(database=early, options=BY_LETTER),
-                                          dict(database=late),
-                                          dict(database=late, library=self.library)]):
-            worker = self.worker(**options)
-            self.send([f"a{number}"])
-            self.expect_stored(["a0", "a1", "a2"][:number + 1])
-            worker.kill()
+        self.postgres.query(f"CREATE USER app PASSWORD 'word'; {GRANT.format('app')}; "
+                            "GRANT ALL ON lines, lines_id_seq TO app")
+        url = self.postgres.url(user="app", password="word")
+        self.expect_exit(self.worker(options=BY_LETTER, database=url), "GRANT .* TO app")
+        self.worker(database=url)
+        self.send(["a1"])
+        self.expect_stored(["a1"])
 
     def test_workers_without_key_wait_for_the_queues(self):
         self.holder(["a1"], options=BY_LETTER).kill()
-        self.worker(library=self.library)
         self.worker()
-        self.expect_sinks(2)
         self.send(["a2"])
         self.expect_report("this worker has no key")
         self.assertEqual(self.lines(), [])
         self.worker(options=BY_LETTER)
         self.expect_stored(["a1", "a2"])
-
-    def test_restored_dump_stops_the_stage_while_later_records_are_queued(self):
-        dump, url = self.path("dump"), self.postgres.url()
-        subprocess.run([program("pg_dump"), "-Fc", "-f", dump, url], check=True)
-        worker = self.worker(HOLDING, BY_LETTER)
-        self.send(["a1"])
-        self.expect_log(worker, "holding")
-        worker.kill()
-        subprocess.run([program("pg_restore"), "--clean", "-d", url, dump], check=True)
-        self.postgres.query(self.expect_exit(self.worker(options=BY_LETTER), "TRUNCATE.*")[0])
-        self.worker(options=BY_LETTER)
-        self.send(["a2"])
-        self.expect_stored(["a2"])
 
 
 @needs("postgresql")

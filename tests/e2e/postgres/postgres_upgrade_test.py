@@ -1,15 +1,15 @@
-"""The tables and the workers of releases 0.5 to 0.7 beside today's workers."""
+"""The tables and the workers of release 0.15 beside today's workers."""
 
 import signal
 import threading
 
+from support.machine import needs
 from support.postgres import PYTHONPATH
 from support.postgres_workers import GRANT, SharedPostgresTest, python
-from support.released import V0_5, V0_6, V0_7, released_python
+from support.released import V0_15, released_python
 
 PICKY = """
 weft.postgres._inbox.PART_BYTES = 1
-weft.postgres._database.UPGRADE_AGAIN_S = 1
 def function(batch, db):
     store(batch, db)
     assert b"bad" not in batch
@@ -31,15 +31,14 @@ def function(batch, db):
 """
 
 
-class UpgradeTest(SharedPostgresTest):
-    """Begins with the tables of `release`."""
-
-    release = None
+@needs(V0_15)
+class FromV0_15(SharedPostgresTest):
+    """Begins with the tables of that release."""
 
     def setUp(self):
         super().setUp()
-        self.library = released_python(self.release, self.path("released"))
-        self.postgres.query(python("-m", "weft.postgres", path=[self.library, *PYTHONPATH]).stdout)
+        self.library = released_python(V0_15, self.path("released"))
+        self.assertTrue(self.run_script(self.library))
 
     def keep_sending(self, sent, stop):
         import weft
@@ -60,18 +59,23 @@ class UpgradeTest(SharedPostgresTest):
         worker.signal(signal.SIGTERM)
         self.assertEqual(worker.wait(), 0, worker.log())
 
-    def user_with_the_released_grant(self):
-        self.postgres.query("CREATE USER app PASSWORD 'word'; "
-                            f"GRANT ALL ON lines, lines_id_seq TO app; {GRANT.format('app')}")
+    def user_who_may_not_alter(self):
+        self.postgres.query("CREATE USER app PASSWORD 'word'; GRANT ALL ON lines, lines_id_seq, "
+                            "weft_queue, weft_keys, weft_queue_sizes TO app;" + GRANT.format("app"))
+        self.addCleanup(self.postgres.query, "DROP OWNED BY app; DROP USER app")
         return self.postgres.url(user="app", password="word")
 
-    def upgrade_tables(self):
+    def run_script(self, *library):
+        """Returns False if the script has not got its locks."""
         from psycopg import errors
         try:
-            self.postgres.query(python("-m", "weft.postgres").stdout)
+            self.postgres.query(python("-m", "weft.postgres", path=[*library, *PYTHONPATH]).stdout)
         except (errors.LockNotAvailable, errors.DeadlockDetected):
             return False
         return True
+
+    def revision(self):
+        return self.postgres.value("SELECT revision FROM weft_upgrade")
 
     def start_load(self):
         """Returns a function that ends the load, and checks that each record was processed once
@@ -92,130 +96,63 @@ class UpgradeTest(SharedPostgresTest):
 
         return finish
 
-
-class FromV0_7(UpgradeTest):
-    release = V0_7
-
-    def revision(self):
-        return self.postgres.value("SELECT to_jsonb(u) -> 'revision' FROM weft_upgrade u")
-
-    def test_queued_records_survive_an_upgrade_and_a_rollback_under_load(self):
-        """Follows docs/operate/upgrading.md. Until the last step, the calls for one key fail, so
-        that every worker meets records that a worker of the other release has queued."""
+    def upgrade_under_load(self, **options):
+        """Follows docs/operate/upgrading.md, but also runs the released script after the new one.
+        Workers of both releases keep running while the functions are replaced."""
         from weft.postgres._database import REVISION
-        url = self.user_with_the_released_grant()
-        self.postgres.query("GRANT ALL ON weft_queue, weft_keys, weft_queue_sizes TO app")
-        options = dict(code=HOLDING_ONE_KEY, options=KEYED)
-        finish = self.start_load()
+        url, finish = self.user_who_may_not_alter(), self.start_load()
         old = self.working(self.worker(**options, library=self.library))
         new = self.working(self.worker(**options, database=url))
         self.expect_log(new, "cannot upgrade Weft's tables")
-        self.assertIsNone(self.revision())
-        self.assertIn("0\n", python("-m", "weft.postgres", "waiting", self.name, url).stdout)
+        for library, revision in (((), REVISION), ((self.library,), 2)):
+            self.wait_until("the script gets its locks", lambda x=library: self.run_script(*x))
+            self.assertEqual(self.revision(), revision)
+            self.working(old)
+            self.working(new)
 
-        owner = self.working(self.worker(**options))
-        self.wait_until("the tables are upgraded", lambda: self.revision() == REVISION)
-        self.working(old).kill()
-        self.working(new)
-
-        old = self.working(self.worker(**options, library=self.library))
-        self.stop(new)
-        owner.kill()
-        self.working(old)
-        self.assertEqual(self.revision(), REVISION)
-        self.assertEqual(self.count("lines WHERE line LIKE '%0'"), 0)
-        retry = ("-m", "weft.postgres", "keys", self.name, url, "0", "--retry")
-        path = [self.library, *PYTHONPATH]
-        self.wait_until("the key can be retried", lambda: python(*retry, path=path).stderr == "")
-        self.path(f"{self.name}.released", "")
-        python(*retry, path=path)  # The worker's own next attempt may have come first.
-        finish()
-
-    def test_worker_repeats_the_upgrade_after_the_released_script_was_run(self):
-        self.upgrade_tables()
-        self.postgres.query(python("-m", "weft.postgres", path=[self.library, *PYTHONPATH]).stdout)
-        self.assertEqual(self.revision(), 1)
-        self.worker()
-        self.wait_until("the tables are upgraded", lambda: self.revision() > 1)
-
-
-class FromV0_6(UpgradeTest):
-    release = V0_6
-
-    def test_upgrade_and_rollback_under_load_with_only_the_documented_grant(self):
-        """Follows docs/operate/upgrading.md."""
-        options = dict(code=PICKY, options="max_failed=9999, max_records=4",
-                       database=self.user_with_the_released_grant())
-        finish = self.start_load()
-        old = self.working(self.worker(**options, library=self.library))
-        new = self.working(self.worker(**options))
-        self.expect_log(new, "cannot upgrade Weft's tables")
-        self.wait_until("the owner's script gets its locks", self.upgrade_tables)
-        self.assertEqual(self.count("weft_upgrade"), 1)
+        self.wait_until("a worker of the owner gets the locks for its upgrade", lambda:
+                        self.working(self.worker(**options)) and self.revision() == REVISION)
         self.stop(self.working(old))
+        self.working(self.worker(**options, library=self.library)).kill()
+        self.assertEqual(self.revision(), REVISION)
         self.working(new)
-        restarted = self.working(self.worker(**options))
-        self.assertNotIn("cannot upgrade", restarted.log())
+        return finish
 
-        old = self.working(self.worker(**options, library=self.library))
-        self.stop(new)
-        restarted.kill()
-        self.working(old)
+    def test_upgrade_under_load(self):
+        self.upgrade_under_load(code=PICKY, options="max_failed=9999, max_records=4")()
+
+    def test_queued_records_survive_an_upgrade_under_load(self):
+        """Until the last step, the calls for one key fail, so that every worker meets records that
+        a worker of the other release has queued."""
+        finish = self.upgrade_under_load(code=HOLDING_ONE_KEY, options=KEYED)
+        self.assertEqual(self.count("lines WHERE line LIKE '%0'"), 0)
+        self.release()
+        # The worker's own next attempt may come first.
+        python("-m", "weft.postgres", "keys", self.name, self.postgres.url(), "0", "--retry")
         finish()
 
-    def test_released_worker_resumes_the_batch_of_a_killed_worker(self):
-        killed = self.worker(SIGNALLING.format("SIGKILL"), "max_records=1, commit_interval=60")
+    def test_released_worker_survives_an_upgrade_during_its_claim(self):
+        """The claim waits for a lock while the script replaces the functions that it is running."""
+        script = python("-m", "weft.postgres").stdout
+        self.holder("ab", library=self.library).kill()
+        with self.postgres.connect() as connection:
+            connection.execute("BEGIN; LOCK TABLE weft_failed IN SHARE MODE")
+            old = self.worker(library=self.library)
+            self.wait_until("a claim waits for the lock", lambda: self.count(
+                "pg_stat_activity WHERE wait_event = 'relation' AND query ~ 'weft_claim'"))
+            connection.execute(script)
+        self.expect_lines("ab")
+        self.stop(old)
+
+    def test_workers_resume_the_batches_of_the_other_release(self):
+        """The released worker also survives that it cannot call weft_make_whole when it stops."""
+        options = "max_records=1, commit_interval=60"
+        killed = self.worker(SIGNALLING.format("SIGKILL"), options)
         self.send("abcd")
         killed.wait()
         self.assertEqual(self.lines(), ["a"])
-        self.worker(library=self.library)
-        self.expect_lines("abcd")
-
-
-class FromV0_5(UpgradeTest):
-    release = V0_5
-
-    def test_deployment_upgrade_and_rollback_under_load_with_only_the_documented_grant(self):
-        url, finish = self.user_with_the_released_grant(), self.start_load()
-        old = self.working(self.worker(PICKY, "max_failed=9999", None, url, library=self.library))
-        new = self.working(self.worker(PICKY, "max_failed=9999, max_records=4", None, url))
-        self.expect_log(new, "python3 -m weft.postgres | psql")
-        owner = self.worker(PICKY, "max_failed=9999, max_records=4")
-        self.wait_until("the tables are upgraded",
-                        lambda: self.postgres.value("SELECT to_regproc('weft_claim')"))
-        for worker in (owner, old, new):
-            self.working(worker)
-        self.stop(owner)
-        self.stop(new)
-        self.postgres.query(f"SELECT weft_make_whole('{self.name}')")
-        self.working(old)
-        finish()
-
-    def leave_half_processed_batch(self):
-        """Kills a new worker in a batch, and starts a released worker, which has to wait."""
-        killed = self.worker(SIGNALLING.format("SIGKILL"), "max_records=1, commit_interval=60")
-        self.send("abcd")
-        killed.wait()
-        self.worker(library=self.library)
-        self.assertEqual(self.postgres.value(f"SELECT state FROM weft_take('{self.name}', 0, 0)"),
-                         "locked")
-
-    def test_released_worker_gets_a_half_processed_batch_only_after_a_clean_stop(self):
-        self.leave_half_processed_batch()
-        self.assertEqual(self.worker(SIGNALLING.format("SIGTERM"), "max_records=1").wait(), 0)
-        self.expect_lines("abcd")
-
-    def test_make_whole_completes_a_rollback_after_a_worker_was_killed(self):
-        self.leave_half_processed_batch()
-        self.postgres.query(f"SELECT weft_make_whole('{self.name}')")
-        self.expect_lines("abcd")
-
-    def test_owner_upgrades_the_tables_while_a_released_worker_runs(self):
-        self.worker(library=self.library)
-        self.send("ab")
-        self.expect_lines("ab")
-        for _ in range(2):
-            self.postgres.query(python("-m", "weft.postgres").stdout)
-        self.assertTrue(self.postgres.value("SELECT to_regproc('weft_claim')"))
-        self.send("cd")
+        old = self.worker(SIGNALLING.format("SIGTERM"), options, library=self.library)
+        self.assertEqual(old.wait(), 0, old.log())
+        self.assertEqual(self.lines(), ["a", "b"])
+        self.worker()
         self.expect_lines("abcd")

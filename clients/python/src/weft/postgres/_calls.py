@@ -70,7 +70,6 @@ class Calls:
         self._suspects: dict[Place, _Suspects] = {}  # Workers may swap batches between two calls.
         self._is_merging = False
         self._finished_epoch = 0  # The epoch of a small batch that the latest call finished, or 0.
-        self.has_left_progress = False
         self.processed = 0  # The number of records, which is estimated for large calls.
 
     def lock(self) -> tuple[Found, int]:
@@ -78,8 +77,7 @@ class Calls:
         now = time.monotonic()
         survey = self._inbox.survey
         waiting_epoch = max(self._inbox.latest[0], (survey.epoch or 0) if survey.batches > 2 else 0)
-        self._is_merging = (0 < self._finished_epoch < waiting_epoch and self._pace.may_merge(now)
-                            and self._session.database.is_upgraded)
+        self._is_merging = 0 < self._finished_epoch < waiting_epoch and self._pace.may_merge(now)
         return self._claims.lock(self._inbox.attachment,
                                  self._is_merging or now < self._pace.alone_until,
                                  int(1000 * self._rules.patience_s))
@@ -168,8 +166,6 @@ class Calls:
         return shares
 
     def _commit(self, transaction: Transaction, shares: list[Share]) -> None:
-        last, end = shares[-1]
-        self.has_left_progress |= not last.ends_at(end)
         transaction.commit(*(self._claims.consume(*share) for share in shares))
         self._suspects.pop(shares[0][0].place, None)
 

@@ -1,13 +1,11 @@
 """Locks the next batch for one transaction, reads what is left of it, and records the progress.
 
-Part 0 of a batch is its lock, and holds its progress. The tables of release 0.5 have no columns for
-the progress, so there the rest of a batch is rewritten instead, like weft_make_whole does it."""
+Part 0 of a batch is its lock, and holds its progress."""
 
 from __future__ import annotations
 
 import enum
 import math
-import secrets
 from typing import NamedTuple, Optional
 
 from .._protocol.wire import LENGTH
@@ -16,7 +14,7 @@ from ._transaction import begin, literals
 
 
 class Found(enum.Enum):
-    """The answers of weft_lock_batch, which explains them."""
+    """The answers of weft_claim, which explains them."""
 
     TAKEN = "taken"
     EMPTY = "empty"
@@ -67,7 +65,6 @@ class Claims:
         self._first = first
         self._session = session
         self._stage = stage
-        self._is_upgraded = False
         self._place = Place(0, "", 0, 0)
         self._small: Optional[Claim] = None  # A small part arrives together with the lock.
         self.unfinished: Optional[Claim] = None  # This copy spares later calls the reading.
@@ -76,15 +73,10 @@ class Claims:
 
     def lock(self, attachment: int, is_exclusive: bool, patience_ms: int) -> tuple[Found, int]:
         """Begins a transaction. Returns what it has found, and the oldest epoch."""
-        connection = self._session.connection
-        self._is_upgraded = self._session.database.is_upgraded
         if self.unfinished is not None:
             attachment = self.unfinished.place.attachment
-        if self._is_upgraded:
-            (row,) = begin(connection, "weft_claim", self._stage, attachment, is_exclusive,
-                           patience_ms, first=self._first)
-        else:
-            row = *begin(connection, "weft_take", self._stage, 0, attachment)[0], 0, 0, b"", None, 0
+        (row,) = begin(self._session.connection, "weft_claim", self._stage, attachment,
+                       is_exclusive, patience_ms, first=self._first)
         state, *batch, self.transaction, part, offset, header, records, self.server_pid = row
         self._place = Place._make((*batch, part, offset))
         self._small = None if records is None else Claim(self._place, header, records)
@@ -94,47 +86,27 @@ class Claims:
 
     def read(self) -> Claim:
         place, copy = self._place, self._small or self.unfinished
-        if not self._is_upgraded:
-            self._arm_legacy_guard()
         if copy is None or copy.place._replace(offset=place.offset) != place:
             copy = Claim(place, *self._session.fetch(
-                "SELECT header, records FROM weft_batches "
-                f"WHERE {self._rows(place)} AND part = {place.part}", is_binary=True))
+                "SELECT header, records FROM weft_batches WHERE (stage, epoch, cut, attachment, "
+                f"part) = ({self._key(place)}, {place.part})", is_binary=True))
         self.unfinished = copy._replace(place=place)
         return self.unfinished
 
     def following(self, first: Claim, count: int, size: int = 1 << 20) -> list[Claim]:
         """Locks and returns small batches that may be processed directly after `first`."""
-        function = (f"weft_claim_further(%s, %s, %s, %b, %s, {size})"
-                    if self._session.database.revision
-                    else "weft_claim_following(%s, %s, %s, %b, %s)")
         rows = fetch_all(
-            self._session.connection, f"SELECT * FROM {function}",
+            self._session.connection,
+            f"SELECT * FROM weft_claim_further(%s, %s, %s, %b, %s, {size})",
             (self._stage, first.place.epoch, first.place.attachment, first.header, count), True)
         return [Claim(Place(epoch, cut, attachment, 1), first.header, records)
                 for epoch, cut, attachment, records in rows]
 
     def consume(self, claim: Claim, end: int) -> str:
-        """Returns the statements that consume the claim's records up to the offset `end`."""
+        """Returns the statement that consumes the claim's records up to the offset `end`."""
         place = claim.place
         part, offset = (place.part, end) if end < len(claim.records) else (place.part + 1, 0)
-        if self._is_upgraded:
-            return f"SELECT weft_consume({self._key(place)}, {place.parts}, {part}, {offset})"
-        return (f"DELETE FROM weft_batches WHERE {self._rows(place)} AND part < {part}; "
-                f"UPDATE weft_batches SET attachment = {secrets.randbits(63)}, "
-                f"part = part - {part}, parts = parts - {part}, records = CASE part WHEN {part} "
-                f"THEN substr(records, {offset + 1}) ELSE records END WHERE {self._rows(place)}")
-
-    def _arm_legacy_guard(self) -> None:
-        """Inserts and deletes a row, because the guard of release 0.5 fires only for a deleted
-        row."""
-        (self.server_pid,) = self._session.fetch(
-            f"INSERT INTO weft_batches VALUES ({self._key(self._place)}, -1, 0, '', '', ''); "
-            f"DELETE FROM weft_batches WHERE {self._rows(self._place)} AND part = -1 "
-            "RETURNING pg_backend_pid()")
+        return f"SELECT weft_consume({self._key(place)}, {place.parts}, {part}, {offset})"
 
     def _key(self, place: Place) -> str:
         return literals(self._session.connection, self._stage, *place[:3])
-
-    def _rows(self, place: Place) -> str:
-        return f"(stage, epoch, cut, attachment) = ({self._key(place)})"

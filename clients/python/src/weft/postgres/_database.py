@@ -27,14 +27,13 @@ if TYPE_CHECKING:
     from typing_extensions import TypeAlias
 
 FORMAT = 1  # The version of the tables in the folder schema.
-# The revision of the script in that folder. Release 0.7 has revision 1. A worker may lack the right
-# to upgrade, and older workers may share the tables, so a revision must not change the signature of
-# a function, and a worker must check `Database.revision` before it uses a new function.
-REVISION = 2
-_SCRIPTS = ("tables", "storing", "batches", "queues", "keys", "released", "operators", "plans")
+# The revision of the script in that folder. Workers of the previous release may share the tables,
+# so a revision must keep the signatures of the functions that they call.
+REVISION = 3
+REVISION_MIN = 2  # A worker that cannot upgrade the tables can work with this revision.
+_SCRIPTS = ("tables", "storing", "batches", "queues", "keys", "operators", "plans")
 SERVER_VERSION_MIN = 140000
 ERROR_CHARACTERS = 2000  # A longer error is truncated in reports and in the table weft_failed.
-UPGRADE_AGAIN_S = 30.0  # The pause between two attempts to upgrade the tables.
 PASSWORD_S = 20.0  # A password that is rejected for this long ends the worker.
 # These parameters make a connection fail within about ten seconds if the server's machine vanishes.
 DEFAULTS = {"connect_timeout": "5", "keepalives_idle": "5", "keepalives_interval": "1",
@@ -50,14 +49,15 @@ _FULL_OR_STANDBY = ("too many", "connection slots", "no more connections", "read
 _WRONG_PASSWORD = ("authentication failed", "no password supplied")
 # A copy that was made with pg_dump or from a template has the same id, but other OIDs.
 _IDENTIFY = """
-    SELECT max(version), hashtextextended(min(to_jsonb(f) ->> 'id') || min(tableoid) || ' ' ||
+    SELECT hashtextextended(min(id::text) || min(tableoid) || ' ' ||
         (SELECT oid FROM pg_database WHERE datname = current_database()), 0),
-        (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = 'weft_format'::regclass),
-        to_regclass('weft_upgrade') IS NOT NULL FROM weft_format f"""
+        (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = 'weft_format'::regclass)
+    FROM weft_format"""
 _REVISION = """
     SELECT coalesce(max(coalesce((to_jsonb(u) ->> 'revision')::integer, 1)), 0)
     FROM weft_upgrade u WHERE batches = 'weft_batches'::regclass"""
-_HAS_QUEUED = "SELECT EXISTS (SELECT FROM weft_queue)"
+_HOW_TO_UPGRADE = ("have their owner run "
+                   '`python3 -m weft.postgres | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"`')
 # libpq would take a password with an unescaped "@" or "/" for a part of the name of the host or
 # the database, which appear in messages and reports.
 _AMBIGUOUS_URL = re.compile(r"postgres(ql)?://[^@/]*[@/][^?]*@")
@@ -138,24 +138,13 @@ class Database:
         self._address = address
         self._password = self._parameters.get("password", "")
         self._may_alter = may_alter
-        self.tables_id = 0  # This is 0 until the worker has connected to upgraded tables.
+        self.tables_id = 0  # This is 0 until the worker has connected to the tables.
         self.location = 0  # A hash of the tables' host, port, database and schema.
-        self.revision = 0  # This is 0 for tables of release 0.6 or earlier, even restored ones.
-        self.has_queues = False
-        self.upgrade_at = 0.0  # When a new connection next tries to upgrade the tables.
-        self.upgrade_error: Optional[psycopg.Error] = None
+        self._has_tried_upgrade = False
         self._password_deadline = math.inf
         self._has_connected = False
         self._returned: weakref.WeakSet[Connection] = weakref.WeakSet()
         self._set_name(*(self._parameters.get(key, "") for key in ("host", "port", "dbname")))
-
-    @property
-    def is_upgraded(self) -> bool:
-        return self.tables_id != 0
-
-    @property
-    def is_current(self) -> bool:
-        return self.revision >= REVISION
 
     def _set_name(self, host: str, port: object, name: str) -> None:
         self._host = host
@@ -173,9 +162,12 @@ class Database:
         text = text.replace(self._password, "***") if self._password else text
         return " ".join(text[:ERROR_CHARACTERS].split())
 
-    def failure(self, error: psycopg.Error) -> WeftError:
+    def _explain(self, error: psycopg.Error) -> str:
         hint = f" ({error.diag.message_hint})" if error.diag.message_hint else ""
-        return WeftError(f"cannot use {self.name}: {self.describe(error)}{hint}")
+        return self.describe(error) + hint
+
+    def failure(self, error: psycopg.Error) -> WeftError:
+        return WeftError(f"cannot use {self.name}: {self._explain(error)}")
 
     def connect(self) -> Connection:
         """Returns a new connection, which must be passed to `prepare`."""
@@ -243,36 +235,43 @@ class Database:
         if (fetch(connection, "SELECT to_regclass('weft_format')::text")[0] is None
                 or not fetch(connection, "SELECT 1 FROM weft_format")):
             self._create_tables(connection)
-        self._identify_tables(connection)
-        if not self.is_current and self._may_alter and time.monotonic() >= self.upgrade_at:
-            self._upgrade_tables(connection)
-            self._identify_tables(connection)
-        if self.has_queues and not self.revision and fetch(connection, _HAS_QUEUED)[0]:
-            raise WeftError(f"a restore has left later records in the queues of {self.name}; run: "
-                            "TRUNCATE weft_queue, weft_keys, weft_queue_sizes")
+        self._upgrade_tables(connection)
+        tables_id, schema = fetch(connection, _IDENTIFY)
+        self.location = _location_of(connection.info, schema)
+        self.tables_id = tables_id % (1 << 52) or 1
 
-    def _identify_tables(self, connection: Connection) -> None:
-        version, tables_id, schema, self.has_queues = fetch(connection, _IDENTIFY)
+    def _read_revision(self, connection: Connection) -> int:
+        """Returns 0 for the tables of release 0.6 or earlier, even restored ones."""
+        version, has_revision = fetch(
+            connection, "SELECT max(version), to_regclass('weft_upgrade') IS NOT NULL "
+                        "FROM weft_format")
         if version != FORMAT:
             raise WeftError(f"Weft's tables in {self.name} have format {version}, but this library "
                             f"supports only format {FORMAT}; upgrade the library")
-        self.revision = fetch(connection, _REVISION)[0] if self.has_queues else 0
-        self.location = _location_of(connection.info, schema)
-        self.tables_id = 0 if tables_id is None else tables_id % (1 << 52) or 1
+        return int(fetch(connection, _REVISION)[0]) if has_revision else 0
 
     def _upgrade_tables(self, connection: Connection) -> None:
+        """Raises a temporary error if the tables remain too old, so that a worker waits for their
+        owner. An attempt can hold up other workers, so it is repeated only in that case."""
+        needed = REVISION if self._may_alter and not self._has_tried_upgrade else REVISION_MIN
+        if self._read_revision(connection) >= needed:
+            return
+        self._has_tried_upgrade = True
+        problem = f"Weft's tables need an upgrade; {_HOW_TO_UPGRADE}"
+        if not self._may_alter:
+            raise psycopg.OperationalError(problem)
         try:
             fetch(connection, read_schema())
         except psycopg.Error as error:
             connection.rollback()
-            self.upgrade_at = time.monotonic() + UPGRADE_AGAIN_S
-            previous, self.upgrade_error = self.upgrade_error, error
-            text = self.describe(error)
-            if previous is None or self.describe(previous) != text:
+            revision = self._read_revision(connection)  # Another worker may have succeeded.
+            if revision < REVISION_MIN:
+                raise psycopg.OperationalError(
+                    f"{problem}, because this worker has failed: {self._explain(error)}") from None
+            if revision < REVISION:
                 _log.warning("cannot upgrade Weft's tables in %s: %s; the worker continues with "
-                             "them as they are, until it succeeds or their owner runs "
-                             '`python3 -m weft.postgres | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"`',
-                             self.name, text)
+                             "them as they are; to upgrade them, %s",
+                             self.name, self._explain(error), _HOW_TO_UPGRADE)
 
     def _create_tables(self, connection: Connection) -> None:
         if not self._may_alter:
@@ -364,25 +363,16 @@ class Session:
         self.close()
         return first()
 
-    def require_queues(self) -> None:
-        """Raises unless the tables have the queues that `key` needs. An error is temporary if the
-        calls of older workers have kept the tables from being upgraded."""
-        database, is_new = self.database, self._connection is None
-        connection, error = self.connection, database.upgrade_error
-        if not database.revision and error is not None and is_temporary(error):
-            database.upgrade_at = 0.0
-            raise psycopg.OperationalError("the argument key needs an upgrade of Weft's tables, "
-                                           "which waits for the calls of older workers; stop them")
-        if not database.revision:
-            raise WeftError(f"the argument key needs an upgrade of Weft's tables in {database.name}"
-                            "; have their owner run the SQL that `python3 -m weft.postgres` prints")
-        if is_new:
-            may_write = fetch(connection, "SELECT has_table_privilege('weft_keys', 'UPDATE')")[0]
-            connection.rollback()
-            if not may_write:
-                raise WeftError("the argument key needs access to three more tables; have their "
-                                "owner run: GRANT SELECT, INSERT, UPDATE, DELETE ON weft_queue, "
-                                f"weft_keys, weft_queue_sizes TO {connection.info.user}")
+    def require_queue_access(self) -> None:
+        """Opens the connection if it is closed, and then checks the grant that `key` needs."""
+        if self._connection is not None:
+            return
+        (may_write,) = self.fetch("SELECT has_table_privilege('weft_keys', 'UPDATE')")
+        self.connection.rollback()
+        if not may_write:
+            raise WeftError("the argument key needs access to three more tables; have their "
+                            "owner run: GRANT SELECT, INSERT, UPDATE, DELETE ON weft_queue, "
+                            f"weft_keys, weft_queue_sizes TO {self.connection.info.user}")
 
     @contextlib.contextmanager
     def timed(self) -> Iterator[Connection]:

@@ -14,7 +14,7 @@ from psycopg.rows import tuple_row
 from .._exactly_once.committing import poll_pause
 from .._exactly_once.encoded import decode
 from .._protocol import WeftError
-from ._database import Address, Database, Session, fetch
+from ._database import Address, Database, Session
 from ._inbox import stopped_error
 from ._progress import Countdown
 
@@ -24,18 +24,17 @@ GRACE_S = 2.0  # The database may take this long to answer the last question bef
 # A row below the bound whose commit is not recorded is the late insert of an aborted cut.
 _STATE = """
     SELECT is_stopped, (SELECT count(*) FROM weft_failed WHERE stage = s.stage),
-        least((SELECT min(epoch) FROM {queue} WHERE stage = s.stage),
+        least((SELECT min(epoch) FROM weft_queue WHERE stage = s.stage),
         (SELECT epoch FROM weft_batches b WHERE stage = s.stage
          AND (epoch >= (SELECT weft_oldest(s.stage))
               OR cut = (SELECT cut FROM weft_commits WHERE stage = s.stage AND epoch = b.epoch))
          ORDER BY epoch LIMIT 1)),
-        greatest((SELECT max(epoch) FROM {queue} WHERE stage = s.stage),
+        greatest((SELECT max(epoch) FROM weft_queue WHERE stage = s.stage),
                  (SELECT max(epoch) FROM weft_batches WHERE stage = s.stage))
     FROM weft_stages s WHERE stage = %s"""
-_NO_QUEUE = "(SELECT NULL AS stage, 0 AS epoch) q"
 _QUEUED = "SELECT header, record FROM weft_queue WHERE stage = %s ORDER BY id"
 _WAITING = """
-    SELECT part, {progress}, header, records FROM weft_batches b WHERE stage = %s
+    SELECT part, next_part, next_byte, header, records FROM weft_batches b WHERE stage = %s
     AND cut = (SELECT cut FROM weft_commits WHERE stage = b.stage AND epoch = b.epoch)
     ORDER BY epoch, cut, attachment, part"""
 
@@ -57,13 +56,7 @@ def reading(address: Address) -> Iterator[Session]:
 
 
 def state_of(session: Session, stage: str) -> tuple[Any, ...]:
-    """The tables may be upgraded at any time, so their lack of queues is checked afterwards."""
-    connection, database = session.connection, session.database
-    if not database.has_queues:
-        row = fetch(connection, _STATE.format(queue=_NO_QUEUE), (stage,))
-        (database.has_queues,) = fetch(connection, "SELECT to_regclass('weft_queue') IS NOT NULL")
-    if database.has_queues:
-        row = fetch(connection, _STATE.format(queue="weft_queue"), (stage,))
+    row = session.fetch(_STATE, (stage,))
     if not row:
         raise WeftError(f"{session.database.name} does not know stage {stage}, because no worker "
                         "has stored a batch of it there; check both names")
@@ -128,13 +121,10 @@ def waiting(stage: str, address: Address) -> Iterator[Record]:
     with reading(address) as session, session.connection.transaction():
         session.fetch("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         state_of(session, stage)
-        if session.database.revision and session.fetch("SELECT weft_first_queued(%s)",
-                                                       (stage,))[0] is not None:
+        if session.fetch("SELECT weft_first_queued(%s)", (stage,))[0] is not None:
             yield from (Record(*row) for row in _rows(session, _QUEUED, stage))
-        statement = _WAITING.format(
-            progress="next_part, next_byte" if session.database.is_upgraded else "0, 0")
         next_part = next_byte = 0
-        for part, *progress, header, records in _rows(session, statement, stage):
+        for part, *progress, header, records in _rows(session, _WAITING, stage):
             if part == 0:
                 next_part, next_byte = progress
             if part >= next_part:

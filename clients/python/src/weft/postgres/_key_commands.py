@@ -48,16 +48,9 @@ def _label(key: uuid.UUID, name: Optional[bytes]) -> str:
     return text if is_exact else f"{text[:40]} (id {key})"
 
 
-def _check(session: Session, stage: str) -> None:
-    state_of(session, stage)
-    if not session.database.has_queues:
-        raise WeftError(f"{session.database.name} has no keys, because no worker of release 0.7 or "
-                        "later has upgraded its tables")
-
-
 def show(stage: str, address: str, text: Optional[str]) -> str:
     with reading(address) as session:
-        _check(session, stage)
+        state_of(session, stage)
         rows = fetch_all(session.connection, _DESCRIBE.format(_HELD_UP if text is None else "%s"),
                          (stage, stage) if text is None else (_find(session, stage, text),))
     if not rows:
@@ -71,7 +64,7 @@ def show(stage: str, address: str, text: Optional[str]) -> str:
 
 def _lock(session: Session, stage: str, text: str) -> tuple[uuid.UUID, bool]:
     """Returns the key's id, and whether the key is readable. It waits for a running call."""
-    _check(session, stage)
+    state_of(session, stage)
     session.fetch("SET LOCAL lock_timeout = '30s'")
     try:
         row = session.fetch("SELECT key, name IS NOT NULL FROM weft_keys WHERE key = %s "

@@ -31,6 +31,7 @@ RECENT_RECORDS = 100  # The stage is failing if most of this many records have n
 COMPARING_SHARE = 0.02  # The share of its time for which a worker compares the batches of an epoch.
 WARN_AGAIN_S = 600.0
 # The transaction does not wait for the disk. If a crash undoes it, the batch is moved again.
+# Without weft.trims_keys, revision 2 of weft_enqueue would change the keys.
 _BEGIN = ("SET LOCAL weft.is_moving = on; SET LOCAL weft.trims_keys = on; "
           "SET LOCAL enable_seqscan = off; SELECT weft_begin_write(false);")
 _NEXT_RECORDS = """
@@ -47,8 +48,6 @@ def read_again(session: Session, key: str, read_key: KeyReader, rules: Rules, co
     """Reads up to `count` of the oldest records in the queue `key`, which holds those without a
     readable key. If any of them has a key now, it moves them to their queues, commits the open
     transaction, and returns True."""
-    if not session.database.is_current:
-        return False
     ids, names, deadline = [], [], time.monotonic() + READING_S
     for number, header, record in fetch_all(
             session.connection, "SELECT * FROM weft_peek(%s::uuid, %s)", (key, count), True):
@@ -95,7 +94,6 @@ class Moves:
         self._were_unreadable: collections.deque[bool] = collections.deque(maxlen=RECENT_RECORDS)
         self._key_error = ""
         self._compare_at = 0.0
-        self.has_left_progress = False
 
     @property
     def problem(self) -> Optional[str]:
@@ -109,7 +107,7 @@ class Moves:
 
     def lock(self) -> tuple[Found, int]:
         """Begins a transaction. If it has taken a batch, `call` must follow."""
-        self._session.require_queues()
+        self._session.require_queue_access()
         if not self._has_read_again:
             rows = execute(self._session.connection, f"{BEGIN}; SELECT weft_key("
                            f"{literals(self._session.connection, self._stage)}, NULL)::text")
@@ -131,7 +129,6 @@ class Moves:
                 is_finished = self._move(claim, statements, deadline)
                 if not is_finished or time.monotonic() >= deadline:
                     break
-        self.has_left_progress |= not is_finished
         execute(self._session.connection, "; ".join([*statements, "COMMIT"]))
         self._on_move()
         return Result.FINISHED if is_finished else Result.ADVANCED

@@ -60,7 +60,7 @@ class Countdown:
 
     def update(self, first_epoch: int, last_epoch: int) -> None:
         began, session = time.monotonic(), self._session
-        if began < self._due or not session.database.is_upgraded:
+        if began < self._due:
             return
         where = "WHERE stage = %s AND epoch BETWEEN %s AND %s"
         values = self._stage, first_epoch, last_epoch
@@ -69,8 +69,7 @@ class Countdown:
         sample = SAMPLE.format(epoch="%s")
         processed, samples = session.fetch(sample, values[:2]) if size else (0, None)
         left = estimate_records((size or 0) - int(processed), samples)
-        if session.database.has_queues:
-            left += session.fetch(f"SELECT count(*) FROM weft_queue {where}", values)[0]
+        left += session.fetch(f"SELECT count(*) FROM weft_queue {where}", values)[0]
         self._initial = self._initial or left
         rate = max(self._rate.per_minute(self._initial - left) / 60, 0)
         end = f", ends in about {datetime.timedelta(seconds=round(left / rate))}" if rate else ""

@@ -53,7 +53,7 @@ from ._trouble import Fault, Trouble
 from ._watchdog import Watchdog
 
 SINK_STOP_S = 1.0  # How long the sink may take to stop before its connection is aborted.
-LEAVE_S = 3.0  # How long a worker that stops waits for its last statements.
+LEAVE_S = 3.0  # How long a worker that stops waits for its last survey.
 NO_KEY_S = 5.0  # A worker without `key` gives other workers this long to process a queued record.
 _NO_KEY = ("this worker has no key, so it processes nothing while the stage has queued records; "
            "run a worker with the argument key until the queues are empty")
@@ -193,21 +193,10 @@ class Worker:
             self._sink_thread.join(SINK_STOP_S)
             self._inbox.session.abort()
             self._sink_thread.join(SINK_STOP_S)
-        thread = threading.Thread(target=self._leave_database, daemon=True)
-        thread.start()
-        thread.join(LEAVE_S)
-
-    def _leave_database(self) -> None:
-        """Does the worker's last work in the database before it exits.
-
-        It rewrites partly processed batches as whole ones, because the next worker may be of
-        release 0.5, which cannot continue a batch. It then measures the final backlog."""
-        if self._calls.has_left_progress and self._database.is_upgraded:
-            with contextlib.suppress(Exception), contextlib.closing(
-                    Session(self._database, lambda connection: None)) as session:
-                session.fetch("SELECT weft_make_whole(%s)", (self._stage,))
         if not self._sink_thread.is_alive() and self._inbox.backlog(is_last=True) is not None:
-            self._inbox.measure_last()
+            thread = threading.Thread(target=self._inbox.measure_last, daemon=True)
+            thread.start()
+            thread.join(LEAVE_S)
 
     @contextlib.contextmanager
     def _handling_signals(self) -> Iterator[None]:
@@ -289,7 +278,7 @@ class Worker:
         last = max(self._inbox.survey.epoch or 0, self._inbox.latest[1])
         while last and not self._is_stopping and self._try_next(last) in _BUSY:
             pass
-        if last and self._picker is not None and self._database.revision:
+        if last and self._picker is not None:
             self._finish_calls(self._picker, last)
         raise error or WeftError("the worker's sink has stopped")
 
@@ -327,8 +316,6 @@ class Worker:
     def _process_next(self, last_epoch: float) -> Union[Found, Result]:
         """Makes one call if it can. Returns its result, or else what it has found."""
         inbox, latest = self._inbox, self._inbox.latest[1]
-        if not self._database.is_current and time.monotonic() >= self._database.upgrade_at:
-            self._session.close()
         found, epoch = self._session.start(self._calls.lock)
         if found is Found.STOPPED:
             raise stopped_error(self._stage, self._database)

@@ -31,7 +31,8 @@ END $$;
 
 -- Locks a committed batch of the oldest epoch, if possible that of the `preferred` attachment. It
 -- stops waiting for other workers when the transaction is `patience_ms` old, or at most twice that.
--- `state` is one of these:
+-- It also arms the guard, and returns the batch's progress, and its records if they are small
+-- enough to travel as text. `state` is one of these:
 --
 --     taken        the other results describe the batch
 --     empty        the stage has no rows
@@ -39,10 +40,11 @@ END $$;
 --                  records, which a worker without `key` must not overtake
 --     locked       other workers are still processing the oldest epoch
 --     stopped      the stage is stopped
-CREATE OR REPLACE FUNCTION weft_lock_batch(stage_ text, preferred bigint, must_be_whole boolean,
-    is_exclusive boolean, patience_ms integer,
+CREATE OR REPLACE FUNCTION weft_claim(stage_ text, preferred bigint, is_exclusive boolean,
+    patience_ms integer,
     OUT state text, OUT epoch_ bigint, OUT cut_ text, OUT attachment_ bigint, OUT parts_ integer,
-    OUT transaction_ text) LANGUAGE plpgsql SET lock_timeout = 0 AS $$
+    OUT transaction_ text, OUT part_ integer, OUT byte_ integer, OUT header_ bytea,
+    OUT records_ bytea, OUT pid integer) LANGUAGE plpgsql SET lock_timeout = 0 AS $$
 DECLARE
     tables integer := 'weft_batches'::regclass::oid::integer;
     is_moving boolean := current_setting('weft.is_moving', true) IS NOT DISTINCT FROM 'on';
@@ -86,7 +88,6 @@ BEGIN
 
         SELECT attachment, parts INTO attachment_, parts_ FROM weft_batches
             WHERE stage = stage_ AND epoch = epoch_ AND cut = cut_ AND part = 0
-            AND NOT (must_be_whole AND next_part + next_byte > 0)
             ORDER BY attachment = preferred DESC LIMIT 1 FOR UPDATE SKIP LOCKED;
         -- This statement has a new snapshot, so it sees the queued part of the locked batch.
         IF FOUND AND NOT is_moving AND weft_first_queued(stage_) IS NOT NULL THEN
@@ -95,6 +96,11 @@ BEGIN
         ELSIF FOUND THEN
             state := 'taken';
             transaction_ := pg_current_xact_id();
+            UPDATE weft_batches SET next_byte = next_byte WHERE stage = stage_ AND epoch = epoch_
+                AND cut = cut_ AND attachment = attachment_ AND part = 0
+                RETURNING next_part, next_byte, header, pg_backend_pid(), CASE WHEN
+                    next_part + next_byte = 0 AND octet_length(records) <= 131072 THEN records END
+                INTO STRICT part_, byte_, header_, pid, records_;
             RETURN;
         END IF;
 
@@ -102,12 +108,7 @@ BEGIN
         EXIT WHEN clock_timestamp() - now() NOT BETWEEN '0' AND patience_ms * interval '1ms';
         BEGIN
             PERFORM FROM weft_batches WHERE stage = stage_ AND epoch = epoch_ AND cut = cut_
-                AND part = 0 AND NOT (must_be_whole AND next_part + next_byte > 0)
-                LIMIT 1 FOR UPDATE;
-            IF must_be_whole AND NOT FOUND THEN
-                PERFORM pg_sleep(0.05) FROM weft_batches WHERE stage = stage_ AND epoch = epoch_
-                    AND next_part + next_byte > 0 LIMIT 1;
-            END IF;
+                AND part = 0 LIMIT 1 FOR UPDATE;
             RAISE SQLSTATE 'WF000';
         EXCEPTION
             WHEN SQLSTATE 'WF000' THEN NULL;
@@ -116,24 +117,6 @@ BEGIN
     END LOOP;
     -- A worker that freezes now must not keep the lock on its stage.
     SET LOCAL idle_in_transaction_session_timeout = '10s';
-END $$;
-
--- Locks a batch and arms the guard. Also returns the batch's progress, and its records if they are
--- small enough to travel as text.
-CREATE OR REPLACE FUNCTION weft_claim(stage_ text, preferred bigint, is_exclusive boolean,
-    patience_ms integer,
-    OUT state text, OUT epoch_ bigint, OUT cut_ text, OUT attachment_ bigint, OUT parts_ integer,
-    OUT transaction_ text, OUT part_ integer, OUT byte_ integer, OUT header_ bytea,
-    OUT records_ bytea, OUT pid integer) LANGUAGE plpgsql AS $$ BEGIN
-    SELECT * INTO state, epoch_, cut_, attachment_, parts_, transaction_
-        FROM weft_lock_batch(stage_, preferred, false, is_exclusive, patience_ms);
-    IF state = 'taken' THEN
-        UPDATE weft_batches SET next_byte = next_byte WHERE stage = stage_ AND epoch = epoch_
-            AND cut = cut_ AND attachment = attachment_ AND part = 0
-            RETURNING next_part, next_byte, header, pg_backend_pid(), CASE
-                WHEN next_part + next_byte = 0 AND octet_length(records) <= 131072 THEN records END
-            INTO STRICT part_, byte_, header_, pid, records_;
-    END IF;
 END $$;
 
 -- Locks and returns the batches that follow a claimed batch, without skipping any, until they reach

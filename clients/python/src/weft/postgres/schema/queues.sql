@@ -98,15 +98,10 @@ CREATE OR REPLACE FUNCTION weft_enqueue(stage_ text, epoch_ bigint, header_ text
 DECLARE
     committed_ timestamptz := coalesce((
         SELECT recorded FROM weft_commits WHERE stage = stage_ AND epoch = epoch_), now());
-    is_released boolean := current_setting('weft.trims_keys', true) IS DISTINCT FROM 'on';
     name_ bytea;
     first_id bigint;
     size bigint;
 BEGIN
-    IF is_released AND header_ <> '' THEN
-        names := ARRAY(SELECT encode(weft_released_name(stage_, decode(n, 'hex')), 'hex')
-                       FROM unnest(names) WITH ORDINALITY u (n, place) ORDER BY place);
-    END IF;
     WITH queued AS (
         INSERT INTO weft_queue (key, epoch, committed, stage, header, record)
         SELECT weft_key(stage_, decode(n, 'hex')), epoch_, committed_, stage_,
@@ -150,7 +145,6 @@ DECLARE
     q record;
 BEGIN
     SET LOCAL weft.transaction = 'finished';
-    SET LOCAL weft.trims_keys = on;
     PERFORM weft_begin_write(false);
     UPDATE weft_keys SET failing_since = NULL,
         due = CASE state WHEN 'failed' THEN now() ELSE due END

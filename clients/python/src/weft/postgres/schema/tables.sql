@@ -88,8 +88,7 @@ EXCEPTION WHEN feature_not_supported THEN
 END $$;
 
 -- Records which table this script has upgraded. Restoring a dump of an earlier release replaces
--- that table, so the next worker runs the script again. A worker of release 0.7 accepts any
--- revision. If someone runs the script of that release, the row gets the default revision.
+-- that table, so the next worker runs the script again. The tables of release 0.7 have revision 1.
 CREATE TABLE IF NOT EXISTS weft_upgrade (batches regclass PRIMARY KEY);
 ALTER TABLE weft_upgrade ADD IF NOT EXISTS revision integer NOT NULL DEFAULT 1;
 GRANT SELECT ON weft_upgrade TO PUBLIC;
@@ -103,7 +102,14 @@ DO $$ BEGIN
     END IF;
 END $$;
 DELETE FROM weft_upgrade;
-INSERT INTO weft_upgrade VALUES ('weft_batches', 2);
+INSERT INTO weft_upgrade VALUES ('weft_batches', 3);
+
+-- Earlier revisions have created these functions, and a trigger for the first one. Their function
+-- weft_lock_batch is left in place, because dropping it would fail the calls that are waiting in it
+-- for this script's locks.
+DROP FUNCTION IF EXISTS weft_guard_progress CASCADE;
+DROP FUNCTION IF EXISTS weft_take, weft_take_part, weft_make_whole, weft_survey,
+    weft_claim_following, weft_released_name;
 
 -- A generated migration drops every table that has no model. This view makes it fail, and appears
 -- in the error. It depends on no table that pg_restore --clean drops for a dump of release 0.6.
