@@ -157,6 +157,9 @@ class Recording:
         if self.is_killed:
             self.leave_unresolved_batch("unrecorded", KILLED_AFTER_THE_COMMIT, is_committed=True)
             self.leave_unresolved_batch("undecided", KILLED_BEFORE_THE_COMMIT, is_committed=False)
+            values = self.dir / "data/values"
+            wait_until("the node has stored the last destination",
+                       lambda: self.minor < 6 or "undecided" in values.read_text("ascii"))
             self.node.kill()
         else:
             assert self.node.stop() == 0, self.node.log()

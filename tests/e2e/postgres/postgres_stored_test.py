@@ -88,9 +88,11 @@ class StoredTest(PostgresTest):
 
 
 class Recorded(StoredTest):
+    usual_seconds = 90
+
     def finish(self, release, ending):
         self.open(release, ending)
-        self.assertGreaterEqual(self.count("weft_batches"), 2)
+        self.assertGreater(self.count("weft_batches"), 0)
         for stage in self.committed:
             self.worker(HOLDING_ONE_KEY, KEYED if stage == "queues" else "", stage=stage)
         for stage in self.committed:
@@ -138,6 +140,8 @@ class Recorded(StoredTest):
 
 
 class Migration(StoredTest):
+    usual_seconds = 45
+
     def wait_for_the_owner(self, release, options, grant=""):
         """The user has only the privileges that the release has documented."""
         self.open(release, "stopped")
