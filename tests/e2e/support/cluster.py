@@ -65,7 +65,7 @@ class Node:
         self.launcher = settings.pop("launcher", [])  # what starts it elsewhere
         self.program = settings.pop("program", [])  # The command after `weft run --`.
         self.weft = settings.pop("weft", WEFT)  # the program
-        if self.weft == WEFT:  # earlier releases do not know it
+        if self.weft == WEFT:  # The recorders in tests/stored run releases without this setting.
             self.settings["admin.bind"] = ""
         self.settings.update(settings)
         self.seeds = seeds

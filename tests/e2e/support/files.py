@@ -21,8 +21,8 @@ def final_names(directory):
 
 
 def hidden_names(directory):
-    """Paths, relative to the directory, of unfinished files and run markers. Batches, pipes and
-    earlier releases keep them in the directory itself, and `recv` keeps them in .weft."""
+    """Paths, relative to the directory, of unfinished files and run markers. Batches and pipes
+    keep them in the directory itself, as `recv` did up to release 0.3. It keeps them in .weft."""
     names = [name for name in os.listdir(directory) if name.startswith(".") and name != ".weft"]
     with contextlib.suppress(FileNotFoundError):
         names += [f".weft/{name}" for name in os.listdir(os.path.join(directory, ".weft"))]
