@@ -13,6 +13,7 @@ import subprocess
 import sys
 import time
 
+from support import PYTHON_LIBRARY
 from support.admin import ask
 from support.cluster import LIMIT_S, Cluster, wait_until
 
@@ -56,9 +57,8 @@ class Job:
     """A cluster in a subnet of its own. As in containers, each node is `weft run -- PROGRAM`,
     unless the programs run beside long-lived nodes."""
 
-    def __init__(self, number, count_program, size, library):
+    def __init__(self, number, count_program, size):
         self.size = size
-        self.library = library
         self.processes = []
         self.number = number
         self.subnet = f"127.0.{number}"
@@ -72,7 +72,7 @@ class Job:
             return [self.count_program, str(self.size)]
         if program == "false":
             return ["false"]
-        return ["env", f"PYTHONPATH={self.library}", f"PEERS={self.size}", sys.executable,
+        return ["env", f"PYTHONPATH={PYTHON_LIBRARY}", f"PEERS={self.size}", sys.executable,
                 PROGRAMS, *program.split()]
 
     def start(self, program, name="n2"):

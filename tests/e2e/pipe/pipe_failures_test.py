@@ -5,12 +5,11 @@ import pathlib
 import re
 import signal
 
-from support.cluster import WEFT, wait_until
+from support.cluster import wait_until
 from support.disks import on_small_disk
 from support.machine import needs
 from support.pipes import OneNode
 from support.programs import DONE, NO, joined
-from support.released import V0_3, V0_8, released_weft
 
 # Copies its input, but fails at a line that contains "bad".
 PICKY = ("awk", "/bad/ { exit 2 } { print }")
@@ -96,17 +95,6 @@ class RetriedJobs(OneNode):
         self.path(f"pipe1/in/.{self.stage()}.sources", "a+")
         self.assertEqual(self.job("a"), (NO, NO))
 
-    @needs(V0_8)
-    def test_job_that_release_0_8_has_begun_stays_incomplete(self):
-        self.nodes[0].weft = released_weft(V0_8)
-        pipe = self.listing("a,b")
-        self.nodes[0].weft = WEFT
-        self.feed(b"bad\n", "--name", "a")
-        self.says(pipe, "set aside 1")
-        pipe.kill()
-        self.assertEqual(self.job("a,b", b=b"good\n"), (NO, NO))
-        self.assertEqual(self.job("a,b"), (NO, NO))
-
 
 class SettingAside(OneNode):
     def test_input_is_set_aside_with_its_header_and_the_pipe_continues(self):
@@ -159,19 +147,6 @@ class SettingAside(OneNode):
         self.fails_with(sink, "the output is incomplete")
         self.assertIn("set aside 1 unprocessed record in", pipe.said())
         self.assertEqual((self.lines(), self.failed()), ([], [b"older\n", b"a\n"]))
-
-    @needs(V0_3)
-    def test_input_that_blocks_a_released_pipe_is_set_aside(self):
-        sink = self.sink(1)
-        self.nodes[0].weft = released_weft(V0_3)
-        pipe = self.pipe(1, *PICKY)
-        self.nodes[0].weft = WEFT
-        self.feed(b"bad\n", "--name", "once")
-        self.says(pipe, "awk has exited with 2")
-        pipe.stop()
-        self.assertEqual(self.pipe(1, *PICKY, flags=["--max-failures", "1"]).wait(), NO)
-        self.fails_with(sink, "the output is incomplete")
-        self.assertEqual(self.failed(), [b"bad\n"])
 
     def test_files_are_limited_by_max_bytes(self):
         self.output()

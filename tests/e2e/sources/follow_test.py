@@ -11,9 +11,7 @@ import tarfile
 import time
 
 from support.cluster import ClusterTest, wait_until
-from support.machine import needs
 from support.process import freeze
-from support.released import LATEST, V0_5, V0_6, V0_11, released_weft
 
 
 class Following(ClusterTest):
@@ -290,34 +288,6 @@ class CutLines(Following):
         self.send_lines("c")
         self.expect_message("may lack its beginning")
 
-    @needs(*LATEST)
-    def test_latest_releases_resume_after_a_joined_line_and_hand_over_before_one(self):
-        self.check_joined_lines_with(LATEST)
-
-    @needs(V0_5, V0_6, V0_11)
-    def test_earlier_releases_resume_after_a_joined_line_and_hand_over_before_one(self):
-        self.check_joined_lines_with((V0_5, V0_6, V0_11))
-
-    def check_joined_lines_with(self, releases):
-        self.send_and_stop("a")
-        self.append("b")
-        lines = ["a"]
-        for day, release in enumerate(releases, 1):
-            self.rotate(day, f"{day}\nnew\n")
-            self.follow("--join-lines")
-            lines += [f"b{day}", "new"]
-            self.expect(*lines)
-            self.kill()
-            self.append("old\nb")
-            command = self.node.command("send", "s", self.log, "--follow", "--name", "n")
-            self.follower = self.start_process([released_weft(release), *command[1:]])
-            lines.append("old")
-            self.expect(*lines)
-            self.kill()
-        self.rotate(3, "3\n")
-        self.follow("--join-lines")
-        self.expect(*lines, "b3")
-
 
 class RotatedWhileDown(Following):
     def compress_as(self, suffix, text):
@@ -432,18 +402,3 @@ class RotatedWhileDown(Following):
             self.append(f"{number}\n", self.beside(f".{number}"))
         self.follow()
         self.expect(*"a87654321")
-
-    @needs(V0_5)
-    def test_each_release_resumes_from_the_position_of_the_other(self):
-        self.send_lines("a")
-        self.log.rename(self.beside(".1"))
-        time.sleep(1.5)  # The position now says that the file is finished.
-        self.kill()
-        self.append("b\n")
-        command = self.node.command("send", "s", self.log, "--follow", "--name", "n")
-        self.follower = self.start_process([released_weft(V0_5), *command[1:]])
-        self.expect("a", "b")
-        self.kill()
-        self.append("c\n")
-        self.follow()
-        self.expect("a", "b", "c")

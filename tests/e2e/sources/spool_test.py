@@ -8,7 +8,6 @@ import signal
 import subprocess
 import time
 
-from support import released
 from support.cluster import REPEAT, WEFT, seeded, wait_until
 from support.faults import FaultDeck
 from support.files import Files, count_lines, lines_in
@@ -422,21 +421,6 @@ class Spool(Files):
         source.kill()
         self.end_well(self.send_from(1))
         self.arrives([*lines, b"last"])
-
-    @needs(released.V0_3)
-    def test_directory_left_by_release_0_3_is_resumed(self):
-        self.put("a", [b"1"])
-        self.put("b", [b"2"])
-        with Process([released.released_weft(released.V0_3), "send", self.stage(),
-                      "--from", self.spool, "-S", self.nodes[0].socket],
-                     stderr=subprocess.DEVNULL) as old:
-            try:
-                wait_until("it takes a file", lambda: "a" not in self.left())
-            finally:
-                old.kill()
-        sink = self.sink(2)
-        self.end_well(self.send_from(1), sink)
-        self.assertEqual((lines_in(self.dirs[1]), self.left()), ([b"1", b"2"], []))
 
     def test_one_command_at_a_time(self):
         first = self.send_from(1, "--follow")

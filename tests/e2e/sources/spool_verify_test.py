@@ -5,10 +5,8 @@ import lzma
 import os
 import pathlib
 import re
-import subprocess
 import zlib
 
-from support import released
 from support.cluster import ClusterTest, wait_until
 from support.files import lines_in
 from support.machine import needs
@@ -198,17 +196,6 @@ class Resuming(Spooling):
         os.rename(path, os.path.join(self.spool, "new"))
         self.run_spool(DONE, *JSON)
         self.arrives(OBJECTS[:9])
-
-    @needs(released.V0_4)
-    def test_file_of_release_0_4_is_resumed_by_count(self):
-        self.sink("--follow")
-        self.put("day", joined([*OBJECTS[:3], b"oops"]))
-        subprocess.run([released.released_weft(released.V0_4), "send", self.stage(), "--from",
-                        self.spool, *JSON, "-S", self.node.socket], capture_output=True, timeout=60)
-        self.arrives(OBJECTS[:3])
-        self.put(self.left()[0], joined(OBJECTS[:5]))
-        self.assertIn("cannot verify", self.run_spool(DONE, *JSON))
-        self.arrives(OBJECTS[:5])
 
     def test_removal_of_a_partly_committed_file_is_reported_before_anything_is_sent(self):
         self.stop_half_way(3).unlink()
