@@ -249,9 +249,9 @@ need_tool() {
     readers) need_from_pip readers --no-compile ;; # The tests import only a small part of them.
     postgresql) need_postgresql ;;
     aegis) need_aegis ;;
-    weft-*)
+    weft-0.15)
         need git
-        quietly env -C tests/e2e python3 -B -m support.released "${1#weft-}"
+        quietly env -C tests/e2e python3 -B -m support.released
         ;;
     *) need "$1" ;;
     esac

@@ -27,15 +27,15 @@ def dotted(argument):
 
 
 class Result(unittest.TextTestResult):
-    """Permits each test only the releases that it declares, because they decide where it runs."""
+    """Permits release 0.15 only to a test that declares it, because that decides where it runs."""
 
     def startTest(self, test):
-        released.permitted = machine.needs_of(test)
+        released.is_permitted = released.V0_15 in machine.needs_of(test)
         super().startTest(test)
 
     def stopTest(self, test):
         super().stopTest(test)
-        released.permitted = set()
+        released.is_permitted = False
 
 
 def main(names):
@@ -50,7 +50,7 @@ def main(names):
         return 77
     if machine.has("network"):
         machine.isolate_network()
-    released.permitted = set()
+    released.is_permitted = False
     result = unittest.TextTestRunner(verbosity=0, resultclass=Result).run(unittest.TestSuite(tests))
     for _, reason in result.skipped:
         machine.report_skip(reason)

@@ -5,7 +5,6 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), os.pardir, "e2e"))
 
-from support import released
 from support.released import V0_15, released_libweft, released_python, released_weft
 
 __all__ = ["RELEASES", "V0_15", "released_libweft", "released_python", "released_weft"]
@@ -29,5 +28,3 @@ RELEASES = {
     "0.8": V0_8, "0.9": V0_9, "0.10": V0_10, "0.11": V0_11, "0.12": V0_12, "0.13": V0_13,
     "0.14": V0_14, "0.15": V0_15,
 }
-
-released.permitted = set(RELEASES.values())

@@ -3,8 +3,8 @@
 Each line of the output has these fields, separated by "|": the name for ctest, the set, the cost,
 the slots, the labels and the arguments for run.py. The tests that basic.txt names form the set
 `basic`, and most others the set `extended`. The set `release`, which only .ci/release runs, has the
-tests that need a release before the latest, and the classes that set `is_release_check`. A class
-with tests in several sets becomes one ctest test for each.
+classes that set `is_release_check`. A class with tests in several sets becomes one ctest test for
+each.
 
 A class that sets `uses_python_peers` runs on Python's extension, and once more on the pure engine.
 That second run belongs to the set `release`, unless the class sets `is_quick_on_both_engines`.
@@ -22,10 +22,10 @@ import sys
 import unittest
 
 from support import machine
-from support.released import OLDER, RELEASES
+from support.released import V0_15
 
 FOLDER = pathlib.Path(__file__).resolve().parents[1]
-TOO_COSTLY_FOR_BASIC = {"browser", "prometheus", "readers", *RELEASES}
+TOO_COSTLY_FOR_BASIC = {"browser", "prometheus", "readers", V0_15}
 
 
 def flatten(suite):
@@ -54,7 +54,7 @@ def basic_ids():
 def set_of(test, basic):
     if test.id() in basic:
         return "basic"
-    if machine.needs_of(test) & set(OLDER) or getattr(test, "is_release_check", False):
+    if getattr(test, "is_release_check", False):
         return "release"
     return "extended"
 
