@@ -318,6 +318,10 @@ static void print_summary(const struct dev *d)
     }
     (void)printf("  Console            http://127.0.0.1:%u/\n",
             dev_cluster_console_port(&d->cluster, 1));
+    if (d->cluster.has_token) {
+        (void)printf("  Its token          cat %s/dev.token\n",
+                format_shell_word(d->cluster.dir, word, sizeof(word)));
+    }
     if (find_socket(found, NULL) == 0 && strcmp(found, d->cluster.socket) == 0) {
         (void)puts(
                 "  Use node 1         weft members    (commands and libraries find it by default)");

@@ -12,6 +12,8 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
+#include "base/keyring.h"
+#include "base/trust_posix.h"
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
 
@@ -22,7 +24,7 @@ enum {
     PORTS_PER_NODE = 10,
     PORTS_PER_CLUSTER = 200,
     PORT_RANGES = 20,
-    SETTINGS_BYTES = 4096 + 2 * DEV_PATH_BYTES,
+    SETTINGS_BYTES = 4096 + 4 * DEV_PATH_BYTES,
 };
 
 /* The ports of one node, relative to its first. */
@@ -269,6 +271,41 @@ static int check_not_running(const struct dev_cluster *c, unsigned node, struct 
     return 0;
 }
 
+/* --- secrets --- */
+
+static int write_secret(const struct dev_cluster *c, const char *name, struct error *err)
+{
+    char secret[KEYRING_KEY_TEXT_BYTES];
+    int code = 0;
+    int fd;
+
+    (void)keyring_generate(secret);
+    (void)unlinkat(c->dir_fd, name, 0);
+    fd = openat(c->dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0 || dprintf(fd, "%s\n", secret) < 0) {
+        code = error_set_system(err, ERR_IO, errno, "cannot write \"%s/%s\"", c->dir, name);
+    }
+    descriptor_close(&fd);
+    keyring_wipe(secret, sizeof(secret));
+    return code;
+}
+
+/* Where the kernel cannot tell the user, nodes need a cluster key, and the console a token. */
+static int write_secrets(struct dev_cluster *c, struct error *err)
+{
+    struct trust trust;
+    int code = 0;
+
+    trust_init(&trust, c->socket);
+    c->has_token = !trust.knows_tcp;
+    c->has_key = !trust.knows_tcp || !trust.knows_udp;
+    trust_close(&trust);
+    if (c->has_key) {
+        code = write_secret(c, "dev.key", err);
+    }
+    return code == 0 && c->has_token ? write_secret(c, "dev.token", err) : code;
+}
+
 /* --- settings --- */
 
 static void print_settings(const struct dev_cluster *c, unsigned node, const char *data_dir,
@@ -290,6 +327,12 @@ static void print_settings(const struct dev_cluster *c, unsigned node, const cha
             "[log]\nformat = text\n",
             port_of(c, node, GOSSIP_PORT), port_of(c, node, SHUFFLE_PORT), c->nodes_count,
             port_of(c, node, CONSOLE_PORT));
+    if (c->has_key) {
+        (void)fprintf(out, "\n[security]\nkey_file = %s/dev.key\n", c->absolute_dir);
+    }
+    if (c->has_token) {
+        (void)fprintf(out, "\n[admin]\ntoken_file = %s/dev.token\n", c->absolute_dir);
+    }
 }
 
 /* An INI file cannot hold every path, so parse the text as the node will. */
@@ -377,6 +420,9 @@ int dev_cluster_open(struct dev_cluster *c, const struct cli *cli, struct error 
     }
     if (code == 0) {
         code = choose_ports(c, err);
+    }
+    if (code == 0) {
+        code = write_secrets(c, err);
     }
     for (unsigned node = 1; code == 0 && node <= c->nodes_count; node++) {
         code = write_settings(c, node, err);

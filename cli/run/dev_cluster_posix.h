@@ -5,6 +5,9 @@
  *   DIR/I.log   log of node I
  *   DIR/I.pid   process id of node I, while it runs
  *
+ * If the system does not tell who owns a socket, each start also writes a cluster key to
+ * DIR/dev.key, and the console's token to DIR/dev.token.
+ *
  * Node 1 listens on the user's default socket, and node I on that path with ".I"
  * appended. The sockets are not in DIR, because their paths are limited to 107 bytes.
  *
@@ -31,6 +34,8 @@ struct dev_cluster {
     int ports_fd; /* Reserves the range of ports against other clusters. */
     unsigned nodes_count;
     unsigned first_port;
+    bool has_key;
+    bool has_token;
     char name[CONF_NAME_BYTES];
     char socket[SOCKET_PATH_BYTES]; /* The socket of node 1. */
 };

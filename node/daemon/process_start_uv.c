@@ -131,6 +131,22 @@ static void log_keys(struct process *p)
     }
 }
 
+/* --- other users --- */
+
+/* Without a cluster key or a token, the node relies on the kernel to name the user of a peer. */
+static void start_trust(struct process *p)
+{
+    trust_init(&p->trust, p->socket);
+    p->checks_users = p->conf->security.key_file[0] == '\0' && !p->conf->security.insecure;
+    if (p->checks_users && !(p->trust.knows_tcp && p->trust.knows_udp)) {
+        p->trust.knows_udp = false; /* A member that cannot be connected to would only do harm. */
+        log_line(&p->log, LOG_WARN,
+                "this system does not tell which user owns a socket, so this node refuses all "
+                "other "
+                "nodes; give them the same security.key_file, or set security.insecure = yes");
+    }
+}
+
 /* --- seeds --- */
 
 /* Returns true if any seed is, or may be, another node. An unresolved name may refer to any
@@ -199,6 +215,7 @@ static int start_shuffle(struct process *p, struct error *err)
     int code;
 
     p->shuffle_tcp.on_turn = process_on_input;
+    p->shuffle_tcp.check_peer = process_check_peer;
     p->shuffle_tcp.owner = p;
     shuffle_tcp_init(&p->shuffle_tcp, &p->loop, &p->node.pool);
     watch_turns(p);
@@ -607,6 +624,7 @@ int process_start(struct process *p, struct error *err)
         code = load_keys(p, err);
     }
     if (code == 0) {
+        start_trust(p);
         code = start_http(p, err);
     }
     if (code == 0) {

@@ -28,6 +28,40 @@ void process_fail(struct process *p, const struct error *err)
     }
 }
 
+/* --- the users of other nodes --- */
+
+static void log_untrusted(struct process *p, const struct error *who)
+{
+    log_line(&p->log, LOG_WARN,
+            "refusing to exchange traffic with %s; nodes of different users or hosts need the same "
+            "security.key_file, or security.insecure = yes",
+            who->text);
+}
+
+static bool may_gossip_with(struct process *p, const struct addr *peer, bool is_outgoing)
+{
+    const struct addr *own = gossip_udp_uv_bound(&p->gossip_udp_uv);
+    struct error who;
+    int code = p->checks_users ? trust_check_datagram(&p->trust, own, peer, is_outgoing, &who) : 0;
+
+    if (code == ERR_DENIED) {
+        log_untrusted(p, &who);
+    }
+    return code == 0;
+}
+
+int process_check_peer(void *owner, int fd, bool is_outgoing)
+{
+    struct process *p = owner;
+    struct error who;
+    int code = p->checks_users ? trust_check_connection(&p->trust, fd, is_outgoing, &who) : 0;
+
+    if (code == ERR_DENIED) {
+        log_untrusted(p, &who);
+    }
+    return code;
+}
+
 /* --- actions --- */
 
 static void write_log(struct process *p, const struct node_action *action)
@@ -79,8 +113,11 @@ static void send_gossip(struct process *p, const struct node_action *action)
 {
     uint16_t own_port = gossip_udp_uv_bound(&p->gossip_udp_uv)->port;
 
-    if (p->advertised.rank != ADVERTISE_LOOPBACK ||
-            (addr_is_loopback(&action->to) && action->to.port != own_port)) {
+    if (p->advertised.rank == ADVERTISE_LOOPBACK &&
+            (!addr_is_loopback(&action->to) || action->to.port == own_port)) {
+        return;
+    }
+    if (may_gossip_with(p, &action->to, true)) {
         gossip_udp_uv_send(&p->gossip_udp_uv, &action->to, action->datagram);
     }
 }
@@ -330,7 +367,7 @@ static void copy_counters(struct process *p)
     struct node_loop_stats *facts = &p->node.loop;
 
     facts->udp_receive = udp->receive_errors;
-    facts->udp_refused = udp->receive_refused;
+    facts->udp_refused = udp->receive_refused + p->untrusted_datagrams;
     facts->udp_send = udp->send_errors;
     facts->udp_full = udp->send_dropped;
     facts->accept = p->shuffle_tcp.accept.errors;
@@ -365,11 +402,16 @@ void process_on_datagram(void *owner, const struct addr *from, struct bytes data
 {
     struct process *p = owner;
 
-    if (p->phase == RUNNING) {
-        update_clock(p);
-        node_datagram(&p->node, uv_now(&p->loop), from, datagram);
-        process_drain(p);
+    if (p->phase != RUNNING) {
+        return;
     }
+    if (!may_gossip_with(p, from, false)) {
+        p->untrusted_datagrams++;
+        return;
+    }
+    update_clock(p);
+    node_datagram(&p->node, uv_now(&p->loop), from, datagram);
+    process_drain(p);
 }
 
 /* Called when the shuffle or the local socket has passed events to the node. If the process is
@@ -559,6 +601,7 @@ int process_run(const struct conf *conf, void (*on_active)(void), struct error *
         node_close(&p->node);
     }
     store_close(&p->store);
+    trust_close(&p->trust);
     keyring_close(&p->keys);
     keyring_wipe(p->http.token, sizeof(p->http.token));
     free(p);

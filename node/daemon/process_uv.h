@@ -11,6 +11,7 @@
 #include "api/socket_path_posix.h"
 #include "base/error.h"
 #include "base/stop_requests.h"
+#include "base/trust_posix.h"
 #include "conf/conf.h"
 #include "gossip/udp_uv.h"
 #include "node/core/node.h"
@@ -54,6 +55,9 @@ struct process {
     char name[CONF_NAME_BYTES];
     char socket[SOCKET_PATH_BYTES];
     gid_t socket_group;
+    struct trust trust;
+    bool checks_users; /* Other nodes must belong to users who may open the socket. */
+    uint64_t untrusted_datagrams;
 
     uv_loop_t loop;
     uv_work_t first_work; /* An empty job that makes libuv start its thread pool. */
@@ -120,6 +124,7 @@ void process_on_turn_end(uv_prepare_t *prepare);
 void process_before_wait(uv_prepare_t *prepare);
 void process_on_signal(uv_signal_t *handle, int number);
 void process_on_datagram(void *owner, const struct addr *from, struct bytes datagram);
+int process_check_peer(void *owner, int fd, bool is_outgoing);
 void process_on_input(void *owner);
 void process_on_http(void *owner);
 void process_on_http_failed(void *owner, const char *why);

@@ -576,6 +576,24 @@ static void shorten_pauses(const struct shuffle_tcp_conn *conn)
     }
 }
 
+/* Returns 0 if the owner admits the peer, and otherwise a libuv error code. */
+static int check_peer(const struct shuffle_tcp_conn *conn, bool is_outgoing)
+{
+    const struct shuffle_tcp *self = conn->self;
+    uv_os_fd_t fd = -1;
+    int code;
+
+    if (self->check_peer == NULL) {
+        return 0;
+    }
+    (void)uv_fileno((const uv_handle_t *)&conn->tcp, &fd);
+    code = self->check_peer(self->owner, fd, is_outgoing);
+    if (code == 0) {
+        return 0;
+    }
+    return code == ERR_DENIED ? UV_EACCES : UV_ECONNRESET;
+}
+
 static void on_accepted(void *owner, int fd, const struct sockaddr *from)
 {
     struct shuffle_tcp *self = owner;
@@ -590,7 +608,8 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     }
     delay_acks(fd);
     shorten_pauses(conn);
-    if (!addr_posix_from_sockaddr(from, &address) || uv_tcp_nodelay(&conn->tcp, 1) != 0) {
+    if (!addr_posix_from_sockaddr(from, &address) || uv_tcp_nodelay(&conn->tcp, 1) != 0 ||
+            check_peer(conn, false) != 0) {
         close_conn(conn);
         return;
     }
@@ -703,6 +722,9 @@ static void on_connected(uv_connect_t *request, int status)
 
     if (conn->link == 0 || self->closing) {
         return;
+    }
+    if (status == 0) {
+        status = check_peer(conn, true);
     }
     if (status == 0) {
         status = uv_tcp_nodelay(&conn->tcp, 1);

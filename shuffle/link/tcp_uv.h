@@ -40,11 +40,15 @@ enum {
 struct shuffle_tcp_conn;
 
 struct shuffle_tcp {
-    /* Set `owner` and `on_turn` before init, and zero all other fields. */
-    void *owner; /* passed to the callback */
+    /* Set `owner` and the callbacks before init, and zero all other fields. */
+    void *owner; /* passed to the callbacks */
 
     /* Called whenever the pool may have new actions. */
     void (*on_turn)(void *owner);
+
+    /* Called for each new connection before it carries any data. Returns 0 to keep it, ERR_DENIED
+     * to refuse it, or another error if the peer is gone. NULL keeps all connections. */
+    int (*check_peer)(void *owner, int fd, bool is_outgoing);
 
     uv_loop_t *loop;
     struct shuffle_pool *pool;

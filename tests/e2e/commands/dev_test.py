@@ -17,6 +17,7 @@ import tempfile
 import unittest
 
 from support import PYTHON_LIBRARY, machine
+from support.admin import ask_at
 from support.cluster import LIMIT_S, WEFT, wait_until
 from support.machine import needs
 from support.process import Process
@@ -99,6 +100,17 @@ class DevTest(unittest.TestCase):
 
 
 class DevCluster(DevTest):
+    def test_cluster_gets_a_key_and_a_token_where_users_cannot_be_told_apart(self):
+        # The user 65534 of this namespace looks the same as all the users that it does not map.
+        dev = self.dev("-S", "/run/weft/weft.sock",
+                       launcher=["unshare", "--map-user=65534", "--map-group=65534"])
+        self.assertIn("cat weft-dev/dev.token", dev.said())
+        self.assertIn("encrypted with key", (self.dir / "weft-dev/2.log").read_text())
+        self.assert_commits("numbers", "-c weft-dev/2.ini")
+        token = (self.dir / "weft-dev/dev.token").read_text().strip()
+        self.assertEqual(ask_at(7743, "GET", "/v1/members", token=token).status, 200)
+        self.stop(dev)
+
     def test_repeated_hangups_stop_the_nodes_normally(self):
         dev = self.dev(launcher=["env", "--default-signal=HUP"])
         wait_until("the command exits",
