@@ -5,6 +5,7 @@
  * HTTP clients may too, and which access level of node/http/resource.h they need:
  *
  *   SOCKET_ONLY                   HTTP does not offer the request.
+ *   METRICS(path, status)         A client with access to the metrics may GET `path`.
  *   READ(path, status)            A client with read access may GET `path`.
  *   WRITE(method, path, status)   A client with write access may use `method` on `path`.
  *
@@ -25,7 +26,7 @@
     /* Returns the recent rates, backlogs and faults of the stages. */                             \
     X(REQUEST_TIMELINE, "timeline", request_timeline, READ("/v1/timeline", 500))                   \
     /* The answer is Prometheus text. */                                                           \
-    X(REQUEST_METRICS, "metrics", request_metrics, READ("/metrics", 500))                          \
+    X(REQUEST_METRICS, "metrics", request_metrics, METRICS("/metrics", 500))                       \
     /* Sends one answer per event, indefinitely. */                                                \
     X(REQUEST_EVENTS, "events", request_events, READ("/v1/events", 503))                           \
     X(REQUEST_LEAVE, "leave", request_leave, WRITE("POST", "/v1/leave", 409))                      \

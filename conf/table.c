@@ -74,7 +74,7 @@ const struct conf_setting conf_table[] = {
     {"security", "key_file", CONF_PATH, AT(security.key_file), 0, CONF_DIR_BYTES - 1, "", "/etc/weft/weft.key",
      "The file with the cluster key, which encrypts and authenticates traffic between nodes. Create it with weft keys gen, and copy it to every node. Once you change the keys with weft keys, the node uses the keys in data_dir instead."},
     {"security", "insecure", CONF_YESNO, AT(security.insecure), 0, 0, "no", "",
-     "Whether to allow unencrypted network traffic. With yes, a node without a cluster key may listen on non-loopback addresses, so anyone who can reach it can join the cluster and read its data. Even a node with a key then accepts nodes without one."},
+     "Whether to allow unencrypted network traffic. With yes, a node without a cluster key accepts the nodes of other users and may listen on non-loopback addresses, so anyone who can reach it can join the cluster and read its data. Even a node with a key then accepts nodes without one."},
     {"security", "aegis", CONF_YESNO, AT(security.aegis), 0, 0, "yes", "",
      "Whether TCP connections may use the faster cipher AEGIS-128L instead of ChaCha20-Poly1305. Both nodes must allow and support it."},
 
@@ -117,7 +117,7 @@ const struct conf_setting conf_table[] = {
     {"admin", "bind", CONF_LISTEN, AT(admin.bind), 0, 0, "auto", "",
      "The HTTP address of the web console, health checks, metrics and JSON API. The value auto selects 127.0.0.1:7743, and lets the node run without the server if that port is taken. An empty value disables the server."},
     {"admin", "token_file", CONF_PATH, AT(admin.token_file), 0, CONF_DIR_BYTES - 1, "", "/etc/weft/admin.token",
-     "The file with the HTTP API's bearer token, which consists of 16 to 256 letters, digits and punctuation characters. Without a token, the API is read-only and serves data only to this machine."},
+     "The file with the HTTP API's bearer token, which consists of 16 to 256 letters, digits and punctuation characters. Without a token, the API is read-only and serves data only to the users of this machine who may open node.socket."},
 
     {"log", "level", CONF_LEVEL, AT(log.level), 0, 0, "info", "",
      "The lowest severity to log. The level debug traces connections, probes, elections and commits, but never records or secrets."},

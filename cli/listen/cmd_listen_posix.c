@@ -127,6 +127,12 @@ static int open_socket(struct listener *l, const struct cli *cli, struct addr *b
                 "127.0.0.1",
                 address);
     }
+    if (token_file == NULL && !l->server.trust.knows_tcp) {
+        return cmd_fail(CLI_EXIT_FAILURE,
+                "this system does not tell which user sends a request, so any user could send "
+                "records to %s; add --token-file FILE",
+                address);
+    }
     if (token_file != NULL && key_file_read_token(token_file, l->server.token, &err) != 0) {
         return cmd_fail(CLI_EXIT_FAILURE, "--token-file: \"%s\" %s", token_file, err.text);
     }
@@ -168,11 +174,13 @@ int cmd_listen(const struct cli *cli)
         l.server.timeout_ms = cli_timeout_ms(cli);
     }
     if (code == CLI_EXIT_DONE) {
+        trust_init(&l.server.trust, socket);
         code = open_socket(&l, cli, &bound);
     }
     if (code == CLI_EXIT_DONE) {
         code = run(&l, &bound);
     }
+    trust_close(&l.server.trust);
     keyring_wipe(l.server.token, sizeof(l.server.token));
     return code;
 }

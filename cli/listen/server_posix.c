@@ -30,6 +30,7 @@ struct server_client {
     struct server *server;
     struct MHD_Connection *connection;
     int fd;
+    bool is_trusted; /* Its user may open the node's socket. This is unset if there is a token. */
     enum client_state {
         CLIENT_IDLE,
         CLIENT_HEADER,
@@ -225,7 +226,7 @@ static bool is_allowed(const struct server_client *c)
     if (s->token[0] != '\0') {
         return access_has_token(&s->mhd, c->connection, s->token);
     }
-    return !c->has_foreign_url && access_is_local(&s->mhd, c->connection) &&
+    return c->is_trusted && !c->has_foreign_url && access_is_direct(&s->mhd, c->connection) &&
            s->mhd.lookup_connection_value(c->connection, MHD_HEADER_KIND, "Origin") == NULL;
 }
 
@@ -299,6 +300,10 @@ static void begin_post(struct server_client *c)
         refuse(c, MHD_HTTP_UNAUTHORIZED,
                 "this request needs the header \"Authorization: Bearer TOKEN\", with the token "
                 "from --token-file");
+    } else if (!c->is_trusted && !has_access) {
+        refuse(c, MHD_HTTP_FORBIDDEN,
+                "without --token-file, the listener accepts only users who may open the node's "
+                "socket, and only if they stay connected until the answer");
     } else if (!has_access) {
         refuse(c, MHD_HTTP_FORBIDDEN,
                 "without --token-file, the listener accepts only direct requests to localhost or a "
@@ -484,6 +489,8 @@ static void on_connection(void *owner, struct MHD_Connection *connection, void *
                 .fd = s->mhd.get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)
                               ->connect_fd,
                 .progress_ms = client_now_ms()};
+        c->is_trusted =
+                s->token[0] == '\0' && trust_check_connection(&s->trust, c->fd, false, NULL) == 0;
         s->clients = c;
         s->clients_count++;
         *context = c;

@@ -12,6 +12,7 @@
  * hung up or are silent. */
 #pragma once
 
+#include "base/trust_posix.h"
 #include "cli/listen/intake_posix.h"
 #include "cli/listen/refusals.h"
 #include "conf/conf.h"
@@ -32,8 +33,9 @@ enum {
 };
 
 struct server {
-    /* The owner sets these three fields, and `intake.options`, before server_init. */
-    char token[CONF_TOKEN_BYTES]; /* If it is empty, only local clients are accepted. */
+    /* The owner sets these four fields, and `intake.options`, before server_init. */
+    char token[CONF_TOKEN_BYTES]; /* If it is empty, `trust` decides. */
+    struct trust trust;
     uint64_t timeout_ms;
     bool is_stopping; /* Once the owner has set this, new requests are refused. */
 

@@ -271,6 +271,7 @@ static int start_http(struct process *p, struct error *err)
     p->http.on_turn = process_on_http;
     p->http.on_failed = process_on_http_failed;
     p->http.owner = p;
+    p->http.trust = &p->trust;
     code = admin_http_init(&p->http, &p->loop, bind, err);
     if (code == 0) {
         log_line(&p->log, LOG_INFO, "admin HTTP at http://%s", addr_format(&p->http.bound, text));

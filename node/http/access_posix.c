@@ -31,7 +31,7 @@ static enum MHD_Result check_header(
     return *(bool *)found ? MHD_NO : MHD_YES;
 }
 
-bool access_is_local(const struct microhttpd *mhd, struct MHD_Connection *connection)
+bool access_is_direct(const struct microhttpd *mhd, struct MHD_Connection *connection)
 {
     const struct sockaddr *from =
             mhd->get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;

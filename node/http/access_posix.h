@@ -6,8 +6,8 @@
 #include "node/http/microhttpd_posix.h"
 
 /* Returns true if the request comes from a loopback address, has not passed through a proxy, and has
- * no Host header that could result from DNS rebinding. */
-bool access_is_local(const struct microhttpd *mhd, struct MHD_Connection *connection);
+ * no Host header that could result from DNS rebinding. It may come from any user. */
+bool access_is_direct(const struct microhttpd *mhd, struct MHD_Connection *connection);
 
 /* Returns true if the request contains this bearer token. An empty token matches nothing. The
  * comparison takes the same time wherever the tokens differ. */

@@ -30,6 +30,7 @@
 
 #include "base/addr.h"
 #include "base/error.h"
+#include "base/trust_posix.h"
 #include "conf/conf.h"
 #include "node/core/node.h"
 #include "node/http/linger_uv.h"
@@ -58,6 +59,7 @@ struct admin_http {
     void (*on_failed)(void *owner, const char *why); /* Called if the server cannot start. */
     void *owner;
     char token[CONF_TOKEN_BYTES]; /* If it is empty, no token is accepted. */
+    struct trust *trust; /* Decides who may read if there is no token. */
     double start_s; /* When the process started, in seconds since 1970. */
 
     struct addr bound;
@@ -77,7 +79,7 @@ struct admin_http {
     uv_timer_t sweep; /* Enforces the time limits. */
 };
 
-/* Listens at `at`. The caller sets the callbacks, `owner` and `token`. */
+/* Listens at `at`. The caller sets the callbacks, `owner`, `token` and `trust`. */
 int admin_http_init(
         struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err);
 

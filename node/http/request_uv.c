@@ -161,24 +161,43 @@ static enum MHD_Result respond_answer(struct admin_call *call)
 
 /* --- access --- */
 
+static bool is_trusted(const struct admin_call *call)
+{
+    const union MHD_ConnectionInfo *info = call->self->mhd.get_connection_info(
+            call->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+
+    return trust_check_connection(call->self->trust, info->connect_fd, false, NULL) == 0;
+}
+
 static bool is_allowed(const struct admin_call *call, enum admin_access access)
 {
     const struct admin_http *self = call->self;
 
-    return access == ADMIN_PROBE || access_has_token(&self->mhd, call->connection, self->token) ||
-           (access == ADMIN_READ && self->token[0] == '\0' &&
-                   access_is_local(&self->mhd, call->connection));
+    if (access == ADMIN_PROBE || access_has_token(&self->mhd, call->connection, self->token)) {
+        return true;
+    }
+    if (access == ADMIN_METRICS) {
+        return !addr_is_loopback(&self->bound) || access_is_direct(&self->mhd, call->connection);
+    }
+    return access == ADMIN_READ && self->token[0] == '\0' &&
+           access_is_direct(&self->mhd, call->connection) && is_trusted(call);
 }
 
 static enum MHD_Result respond_denied(struct admin_call *call)
 {
-    return call->self->token[0] == '\0'
-                   ? respond_error(call, MHD_HTTP_FORBIDDEN,
-                             "without a token, this node accepts only read requests that come "
-                             "directly from its own host; set admin.token_file to allow others")
-                   : respond_error(call, MHD_HTTP_UNAUTHORIZED,
-                             "this request needs the header \"Authorization: Bearer TOKEN\", with "
-                             "the token from admin.token_file");
+    if (call->self->token[0] != '\0') {
+        return respond_error(call, MHD_HTTP_UNAUTHORIZED,
+                "this request needs the header \"Authorization: Bearer TOKEN\", with the token "
+                "from admin.token_file");
+    }
+    if (!call->self->trust->knows_tcp) {
+        return respond_error(call, MHD_HTTP_FORBIDDEN,
+                "this system does not tell which user sends a request; set admin.token_file");
+    }
+    return respond_error(call, MHD_HTTP_FORBIDDEN,
+            "without a token, this node accepts only read requests that come directly from its own "
+            "host, and from its own user, root or a member of node.socket_group; set "
+            "admin.token_file to allow others");
 }
 
 /* --- the process's metrics --- */

@@ -21,6 +21,7 @@ static const struct bytes js = {console_js, sizeof(console_js)};
 /* clang-format off */
 /* These macros turn a row of the table of requests into a resource. */
 #define SOCKET_ONLY .path = NULL
+#define METRICS(path, status) "GET", path, ADMIN_METRICS, .failure_status = (status)
 #define READ(path, status) "GET", path, ADMIN_READ, .failure_status = (status)
 #define WRITE(method, path, status) method, path, ADMIN_WRITE, .failure_status = (status)
 #define RESOURCE(id, name, handler, http) {http, .kind = ADMIN_REQUEST, .command = (id)},

@@ -1,16 +1,21 @@
 /* HTTP routing table: for each resource, the request that is sent to the node and the access
  * level that a client needs. The resources of requests are in api/request_table.h.
  *
- *   ADMIN_PROBE   always
- *   ADMIN_READ    with the token; or if the node has none, for a local client
- *   ADMIN_WRITE   with the token
+ *   ADMIN_PROBE     always
+ *   ADMIN_METRICS   with the token; for a direct request; or if the server is not on loopback
+ *   ADMIN_READ      with the token; or if the node has none, for a direct request of a user who
+ *                   may open the node's socket (base/trust_posix.h)
+ *   ADMIN_WRITE     with the token
  *
- * A client is local if it connects over loopback, `Host` is an address or localhost, and no
+ * A request is direct if it arrives over loopback, `Host` is an address or localhost, and no
  * header indicates a proxy. A page from another site can make a browser send requests to
  * loopback, but can read the responses only if its own name resolves to 127.0.0.1 (DNS
  * rebinding), and then that name appears in `Host`. A proxy on this host also forwards remote
  * requests over loopback. Because many proxies do not identify themselves, a node that has a
- * token always requires it. */
+ * token always requires it for its data.
+ *
+ * The metrics contain no record or value. They need no token, because a collector would otherwise
+ * hold, and send over plain HTTP, the secret that can stop the node. */
 #pragma once
 
 #include "api/request_json.h"
@@ -21,6 +26,7 @@ enum {
 
 enum admin_access {
     ADMIN_PROBE,
+    ADMIN_METRICS,
     ADMIN_READ,
     ADMIN_WRITE,
 };

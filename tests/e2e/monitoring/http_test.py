@@ -184,9 +184,14 @@ class HttpAnswers(SharedClusterTest):
         self.assertEqual(self.node.info()["state"], "active")
 
     def test_data_need_the_token_if_there_is_one(self):
-        for path in ("/metrics", "/v1/info", "/v1/events", "/v1/kv/x"):
+        for path in ("/v1/info", "/v1/events", "/v1/kv/x"):
             self.assertEqual(ask(self.node, "GET", path, token=None).status, 401)
         self.assertEqual(ask(self.node, "GET", "/v1/info", Host="evil.example").status, 200)
+
+    def test_metrics_on_loopback_need_the_token_only_through_a_proxy(self):
+        self.assertIn("weft_node_info", ask(self.node, "GET", "/metrics", token=None).text)
+        self.assertEqual(ask(self.node, "GET", "/metrics", token=None, Via="1.1 a").status, 401)
+        self.assertEqual(ask(self.node, "GET", "/metrics", Via="1.1 a").status, 200)
 
     def test_checkpoint_is_requested_and_reported(self):
         events = Events(self, port_of(self.node))
@@ -318,8 +323,7 @@ class HttpMetrics(ClusterTest):
                            "processed_per_minute": 60})
         worker.sendall(struct.pack(">IBI", 5 + len(call), CALL, 1) + call.encode())
         self.prometheus = Prometheus(
-            self.cluster.dir, [f"127.0.0.1:{port_of(n)}" for n in (*nodes, other)],
-            nodes[0].settings["admin.token_file"])
+            self.cluster.dir, [f"127.0.0.1:{port_of(n)}" for n in (*nodes, other)])
         self.addCleanup(self.prometheus.close)
         wait_until("two scrapes of each node", lambda: len(
             self.prometheus.query('count_over_time(up{job="weft"}[1m]) > 1') or []) == 4)

@@ -24,7 +24,7 @@ def promtool(*args, text=None):
 class Prometheus:
     """A server that scrapes nodes each second and evaluates the alerts of conf/."""
 
-    def __init__(self, directory, targets, token_file):
+    def __init__(self, directory, targets):
         config = os.path.join(directory, "prometheus.json")
         with open(config, "w", encoding="utf-8") as f:
             json.dump({
@@ -32,7 +32,6 @@ class Prometheus:
                 "rule_files": [os.path.join(ROOT, "conf", "alerts.yml")],
                 "scrape_configs": [{
                     "job_name": "weft",
-                    "authorization": {"credentials_file": token_file},
                     "static_configs": [{"targets": targets}],
                 }]}, f)
         self.port = free_port()
