@@ -201,7 +201,7 @@ spec:
       ports:
         - {port: 7741, protocol: UDP}
         - {port: 7742, protocol: TCP}
-    - from: # Prometheus, in any namespace. It also needs the access token.
+    - from: # Prometheus, in any namespace.
         - namespaceSelector: {}
           podSelector:
             matchLabels: {app.kubernetes.io/name: prometheus}

@@ -28,7 +28,6 @@ services:
     image: prom/prometheus
     ports: ["127.0.0.1:9090:9090"]
     volumes:
-      - secrets:/run/secrets:ro
       - ./metrics/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../conf/alerts.yml:/etc/prometheus/alerts.yml:ro
   grafana:

@@ -5,7 +5,5 @@ rule_files:
   - alerts.yml
 scrape_configs:
   - job_name: weft
-    authorization:
-      credentials_file: /run/secrets/admin.token
     static_configs:
       - targets: ["a:7743", "b:7743", "c:7743"]
