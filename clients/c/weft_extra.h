@@ -23,8 +23,9 @@ typedef int weft_after_function(void *context, uint64_t *after);
  * caller's thread, and only then attaches the sink. If `read_after` is NULL, `after` is 0, and the
  * batch that a program was processing when it stopped is delivered again.
  *
- * `read_after` is called again, between two batches, whenever another program may have had the
- * partition. While the node is gone, no batch is delivered, and the directory is unlocked. */
+ * `read_after` is called again after each batch, and whenever another program may have had the
+ * partition. weft_batches_next fails and keeps the previous batch if its number is not stored.
+ * While the node is gone, no batch is delivered, and the directory is unlocked. */
 struct weft_batches *weft_batches_open_partition(const char *path, const char *stage,
         uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
         weft_after_function *read_after, void *context);

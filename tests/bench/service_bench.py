@@ -31,7 +31,7 @@ WORKER = """
 import os, sys, time, weft
 socket, stage, directory = sys.argv[1:]
 with open(directory + ".latencies", "a", buffering=1) as latencies:
-    for batch in weft.connect(socket).batches(stage, directory, lambda: 0, sources=0):
+    for batch in weft.connect(socket).batches(stage, directory, 0, sources=0):
         os.fsync(latencies.fileno())
         latencies.write("".join(f"{time.monotonic() - float(sent)}\\n" for sent in batch))
 """

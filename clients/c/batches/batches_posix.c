@@ -19,6 +19,7 @@ struct weft_batches {
     weft_after_function *read_after; /* NULL if the program stores no number */
     void *context; /* The argument of `read_after`. */
     uint64_t current_number; /* The number of the latest batch returned, or at first `after`. */
+    uint64_t kept_number; /* The latest batch returned, or 0 once it has been removed. */
     uint64_t lost; /* the number of lost sources */
     uint64_t gaps; /* The gaps of the lease that the program has caught up with. */
     bool has_partition;
@@ -218,16 +219,26 @@ struct weft_poll weft_batches_poll(const struct weft_batches *b)
             .fd = b == NULL || b->sink == NULL ? -1 : b->sink->progress_fd, .events = POLLIN};
 }
 
-/* Asks the program for the last batch that any worker has processed, and forgets the listing of the
- * directory. Returns WEFT_ERROR if the program's function has failed. */
+/* Asks the program for the last batch that any worker has processed. Returns WEFT_ERROR if the
+ * program's function has failed. */
+static int ask_program(struct weft_batches *b, uint64_t *after)
+{
+    *after = 0;
+    if (b->read_after != NULL && b->read_after(b->context, after) != 0) {
+        return error_set(&b->error, WEFT_ERROR,
+                "the program could not read the number of the last batch that it has processed");
+    }
+    return WEFT_OK;
+}
+
+/* Catches up with the program's number, and forgets the listing of the directory. */
 static int read_number(struct weft_batches *b)
 {
     uint64_t gaps = lease_gaps(&b->sink->lease);
-    uint64_t after = 0;
+    uint64_t after;
 
-    if (b->read_after != NULL && b->read_after(b->context, &after) != 0) {
-        return error_set(&b->error, WEFT_ERROR,
-                "the program could not read the number of the last batch that it has processed");
+    if (ask_program(b, &after) != WEFT_OK) {
+        return WEFT_ERROR;
     }
     b->gaps = gaps;
     b->current_number = MAX(after, b->current_number);
@@ -382,11 +393,35 @@ static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *rea
     }
 }
 
+/* A program that stores batch numbers must have stored that of the batch that is to be removed. */
+static int confirm_previous(struct weft_batches *b)
+{
+    uint64_t after;
+
+    if (b->read_after == NULL || b->kept_number == 0) {
+        return WEFT_OK;
+    }
+    if (ask_program(b, &after) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    if (after < b->kept_number) {
+        return error_set(&b->error, WEFT_ERROR,
+                "batch %" PRIu64 " is kept, because the program's stored number is %" PRIu64
+                "; store the number of every batch before you request the next, or process this "
+                "batch again with weft_batches_repeat",
+                b->kept_number, after);
+    }
+    return WEFT_OK;
+}
+
 /* Removes the previous batch, and waits for the next one. */
 static int advance_batch(struct weft_batches *b, uint64_t *number, uint64_t *ready)
 {
     int rc = check_usable(b);
 
+    if (rc == WEFT_OK) {
+        rc = confirm_previous(b);
+    }
     if (rc == WEFT_OK) {
         rc = weft_batches_remove(b, b->current_number);
     }
@@ -406,6 +441,7 @@ int weft_batches_next(struct weft_batches *b, uint64_t *number)
     int rc = advance_batch(b, number, &ready);
 
     if (rc == WEFT_OK) {
+        b->kept_number = *number;
         batch_sink_note_taken(b->sink, *number);
     }
     return rc;
@@ -422,6 +458,7 @@ int weft_batches_next_all(struct weft_batches *b, uint64_t *number)
         rc = *number == 0 ? WEFT_ERROR : WEFT_OK;
     }
     if (rc == WEFT_OK) {
+        b->kept_number = *number;
         batch_sink_note_taken(b->sink, *number);
     }
     return rc;
@@ -446,6 +483,9 @@ int weft_batches_remove(struct weft_batches *b, uint64_t number)
 
     if (rc != WEFT_OK || b->files.fd < 0) {
         return rc;
+    }
+    if (number >= b->kept_number) {
+        b->kept_number = 0;
     }
     rc = batch_files_remove(&b->files, MIN(number, b->current_number), &b->error);
     return rc == 0 ? WEFT_OK : WEFT_ERROR;

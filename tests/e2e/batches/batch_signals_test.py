@@ -19,8 +19,8 @@ with node.batches("s", directory, None, 0, 30, partition=(0, 1)) as batches:
 seen = set()
 for attempt in itertools.count():
     copy = shutil.copytree(directory, f"{directory}.{attempt}")
-    batches = node.batches("s", copy, lambda: 0, 0, 30, partition=(0, 1))
-    interrupted = []
+    batches = node.batches("s", copy, lambda: stored[-1], 0, 30, partition=(0, 1))
+    interrupted, stored = [], [0]
 
     def handler(frame, event, _):
         place = frame.f_code.co_filename, frame.f_code.co_name
@@ -32,7 +32,10 @@ for attempt in itertools.count():
 
     sys.settrace(handler)
     try:
-        assert [list(next(batches)), list(next(batches))] == [[b"one"], [b"two"]]
+        for record in (b"one", b"two"):
+            batch = next(batches)
+            assert list(batch) == [record]
+            stored.append(batch.number)
         batches.close()
     except weft.WeftError as error:
         assert interrupted and str(error) == "these batches are closed", error

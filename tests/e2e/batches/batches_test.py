@@ -245,6 +245,45 @@ class Loops(Batches):
         self.send(b"one")
         self.assertEqual([list(batch) for batch in batches], [[b"one"]])
 
+    def test_batch_whose_number_is_not_stored_is_kept_for_a_new_loop(self):
+        stored = [0]
+        batches = self.batches(after=lambda: stored[-1], sources=0)
+        sender = threading.Thread(target=self.send, args=[b"one"])
+        sender.start()
+        first = next(batches)
+        sender.join()
+        self.send(b"two")
+        self.assertRaisesRegex(weft.WeftError, f"batch {first.number} is kept", next, batches)
+        self.assertEqual(list(next(iter(batches))), [b"one"])
+        self.assertRaisesRegex(weft.WeftError, "is kept", next, batches)
+        stored.append(first.number)
+        self.assertEqual(list(next(iter(batches))), [b"two"])
+
+    def test_asyncio_retry_loop_repeats_the_failed_batch_until_the_job_ends(self):
+        stored, seen = [0], []
+
+        async def last():
+            return stored[-1]
+
+        async def process(batches):
+            async for batch in batches:
+                seen.extend(batch)
+                if len(seen) < 3:
+                    raise KeyError
+                stored.append(batch.number)
+
+        async def work():
+            node = await weft.aio.connect(self.nodes[0].socket)
+            async with node.batches("orders", self.directory, last, timeout=30) as batches:
+                sender = asyncio.create_task(asyncio.to_thread(self.send, b"one"))
+                for _ in range(3):
+                    with contextlib.suppress(KeyError):
+                        await process(batches)
+                await sender
+
+        asyncio.run(work())
+        self.assertEqual((seen, self.files()), ([b"one"] * 3, []))
+
     def test_batches_that_were_not_counted_come_again(self):
         batches = self.batches(sources=0)
         self.send(b"one")

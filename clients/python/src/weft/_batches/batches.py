@@ -74,6 +74,7 @@ class BatchReader(BoundToProcess):
         self._reading_gaps = self._listed_gaps = 0
         self._listed: list[File] = []  # The committed files that the program has not received.
         self._current: list[File] = []  # The files of the latest batch.
+        self.is_new_loop = False  # A loop has begun since the latest batch was handed out.
         self._is_inherited = False
 
         storage = DirectoryStorage(os.path.abspath(directory), stage, self._partition,
@@ -111,6 +112,24 @@ class BatchReader(BoundToProcess):
         shared.taken = max(shared.taken, check_number("the result of after()", after, 0))
         shared.read_gaps = self._reading_gaps
         shared.wake_sink()
+
+    def confirming_after(self) -> Optional[Callable[[], object]]:
+        """Returns the function `after` if the program must call it and pass its result to `confirm`
+        before `remove_previous`."""
+        return self._read_after if self._current else None
+
+    def confirm(self, after: object) -> None:
+        """Keeps the previous batch unless the program has stored its number. A new loop receives
+        that batch again. The same loop would repeat it forever, so it gets an error."""
+        stored, current = check_number("the result of after()", after, 0), self._current
+        if not current or stored >= current[0].epoch:  # A cancelled task may have removed it.
+            return
+        number = current[0].epoch
+        if not self.is_new_loop:
+            raise WeftError(f"batch {number} is kept, because after() returns {stored}; store the "
+                            "number of every batch before you request the next, or start a new "
+                            "loop to process this batch again")
+        self._listed, self._current, self.shared.taken = [], [], number - 1
 
     def remove_previous(self) -> None:
         """Removes the previous batch, which the program has finished processing.
@@ -168,7 +187,7 @@ class BatchReader(BoundToProcess):
                             f"{shared.taken}; is another program writing there?")
         self._current = [file for file in self._listed if file.epoch == number]
         del self._listed[:len(self._current)]
-        shared.taken = number
+        shared.taken, self.is_new_loop = number, False
         return Batch(number, list(map(directory.final_path, self._current)))
 
     def _finish(self, result: Result) -> None:
@@ -220,9 +239,9 @@ class Batches:
     """An iterator that yields each [`Batch`](#weftbatch) of a stage.
 
     **Requesting the next batch deletes the previous batch**, so your transaction must be
-    [durable](sinks.md#batches) by then. Breaking out of the loop and starting another also requests
-    the next batch. If a transaction fails, close this iterator, and call `node.batches()` again to
-    retry the batch.
+    [durable](sinks.md#batches) by then. The batch is kept unless your function `after` returns its
+    number. A new loop then receives that batch again, so you can retry a failed transaction, and
+    the same loop raises `WeftError`.
 
     A background thread stores arriving batches and reconnects if the node restarts, so your
     transaction can take as long as it needs. If that thread fails, the loop yields the stored
@@ -248,12 +267,15 @@ class Batches:
         return self._reader.shared.lost
 
     def __iter__(self) -> Batches:
+        self._reader.is_new_loop = True
         return self
 
     def __next__(self) -> Batch:
         reader = self._reader
         reader.check()
         deadline = deadline_of(self.timeout)
+        if (read_after := reader.confirming_after()) is not None:
+            reader.confirm(read_after())
         reader.remove_previous()
         while True:
             if (read_after := reader.pending_after()) is not None:
