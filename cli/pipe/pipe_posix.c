@@ -198,7 +198,6 @@ static void *run_batches(void *context)
     must_drain = rc == WEFT_ERROR || (rc == WEFT_END && pipe_files_is_incomplete(&p->dir.files));
     may_end = (!must_drain || drain_output(p)) && batches_are_over(p->dir.batches) &&
               inherit_failure(p);
-    runner_report_unread(&p->runner);
     if (!runner_is_interrupted(&p->runner)) {
         spool_finish(&p->dir.spool, may_end && end_input(p));
     }

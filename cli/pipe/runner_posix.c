@@ -29,7 +29,6 @@ enum {
     WAIT_MS = 50, /* The pause between two checks for room or for a lock. */
     /* How long after the program a shutdown may signal the pipe. */
     SHUTDOWN_MS = 1000,
-    UNREAD_EVERY_MS = 60000, /* The minimum time between two reports of unread input. */
     /* timeout(1) and shells use this exit code and all higher ones for their own errors. */
     EXIT_TIMED_OUT = 124,
 };
@@ -252,6 +251,18 @@ static int check_output(const struct runner *r, struct error *err)
 
 /* --- one run --- */
 
+/* A run that leaves input unread has failed, because its input is deleted afterwards. */
+static int check_input_was_read(const struct runner *r, struct error *err)
+{
+    if (r->outcome.unread_bytes == 0) {
+        return FILTER_DONE;
+    }
+    return error_set(err, FILTER_FAILED,
+            "%s exited with %d without reading all of its input; make it read to the end, or "
+            "discard the rest with cat >/dev/null",
+            program_of(r), WEXITSTATUS(r->outcome.status));
+}
+
 /* Returns as filter_run does. */
 static int run_once(struct runner *r, struct error *err)
 {
@@ -261,6 +272,9 @@ static int run_once(struct runner *r, struct error *err)
         return rc;
     }
     rc = filter_run(&r->filter, &r->outcome, err);
+    if (rc == FILTER_DONE) {
+        rc = check_input_was_read(r, err);
+    }
     if (rc == FILTER_DONE && r->filter.cli->flag[CLI_MAX_FAILURES].given) {
         rc = check_output(r, err);
     }
@@ -279,45 +293,6 @@ static int run_once(struct runner *r, struct error *err)
     }
     remove_output(r);
     return rc;
-}
-
-void runner_report_unread(struct runner *r)
-{
-    char runs[FORMAT_TEXT_BYTES];
-    char size[FORMAT_TEXT_BYTES];
-
-    if (r->unread.runs > 0) {
-        cmd_notice("%s left input unread in %s more run%s, %s in total; those records count as "
-                   "processed",
-                program_of(r), format_count(r->unread.runs, runs), r->unread.runs == 1 ? "" : "s",
-                format_bytes(r->unread.bytes, size));
-    }
-    r->unread = (struct runner_unread){.due_ms = client_now_ms() + UNREAD_EVERY_MS};
-}
-
-/* Programs such as `head` stop reading on purpose, so this is a warning. The first run is
- * reported at once, and later runs are summed up. */
-static void note_unread(struct runner *r)
-{
-    const struct filter_outcome *run = &r->outcome;
-    char text[3][FORMAT_TEXT_BYTES];
-
-    if (run->unread_bytes > 0 && r->unread.due_ms == 0) {
-        cmd_notice(
-                "%s exited with %d without reading the last %s of its input (%s record%s, %s); the "
-                "unread records count as processed, so unless that is intended, make the program "
-                "read to the end of its input",
-                program_of(r), WEXITSTATUS(run->status), format_bytes(run->unread_bytes, text[0]),
-                format_count(run->records, text[1]), run->records == 1 ? "" : "s",
-                format_bytes(run->bytes, text[2]));
-        r->unread.due_ms = client_now_ms() + UNREAD_EVERY_MS;
-    } else if (run->unread_bytes > 0) {
-        r->unread.runs++;
-        r->unread.bytes += run->unread_bytes;
-    }
-    if (r->unread.runs > 0 && client_now_ms() >= r->unread.due_ms) {
-        runner_report_unread(r);
-    }
 }
 
 /* --- failures --- */
@@ -474,7 +449,6 @@ static enum runner_result run_with_retries(struct runner *r)
     do {
         rc = run_once(r, &err);
         if (rc == FILTER_DONE) {
-            note_unread(r);
             return RUNNER_DONE;
         }
         if (rc == FILTER_FAILED || rc == FILTER_UNAVAILABLE) {

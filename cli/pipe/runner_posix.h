@@ -21,13 +21,6 @@ enum runner_result {
     RUNNER_STOPPED, /* the pipe is stopping, or an error has been reported */
 };
 
-/* Successful runs that did not read all of their input. */
-struct runner_unread {
-    uint64_t runs; /* since the last report */
-    uint64_t bytes; /* input that these runs left unread */
-    uint64_t due_ms; /* earliest time of the next report */
-};
-
 /* How the sender will parse the output. */
 struct output_check {
     struct rows_options options;
@@ -45,7 +38,6 @@ struct runner {
     uint64_t part_bytes; /* a third of --max-bytes */
     int signal_fd; /* a signalfd, which only the main thread reads */
     struct filter_outcome outcome; /* the outcome of the latest run */
-    struct runner_unread unread;
     struct output_check check;
 };
 
@@ -59,6 +51,3 @@ enum runner_result runner_run(struct runner *r);
 
 /* True if the pipe has received SIGINT or SIGTERM. */
 bool runner_is_interrupted(const struct runner *r);
-
-/* Reports the runs with unread input that have not been reported yet. */
-void runner_report_unread(struct runner *r);

@@ -38,25 +38,25 @@ class ExitCodes(OneNode):
         self.assertIn("sh was killed by signal 1; retrying in 1 s\n", pipe.said())
         self.assertEqual(self.lines(), [])
 
-    def test_large_unread_input_is_reported(self):
-        sink = self.sink(1)
-        pipe = self.pipe(1, "head", "-n", "1")
-        self.feed(joined(b"%099d" % n for n in range(20000)))
-        self.end_well(pipe, sink)
-        self.assertIn("head exited with 0 without reading the last", pipe.said())
-
-    def test_small_unread_input_is_reported_once_and_then_summed_up(self):
+    def test_run_that_leaves_input_unread_fails_and_loses_nothing(self):
         self.output()
-        pipe = self.pipe(1, "sh", "-c", 'read -r line; echo "$line"', flags=["--follow"])
-        inputs = [b"a\n", b"b\n123\n", b"c\n1\n", b"d\n12\n"]
-        for count, data in enumerate(inputs, 1):
-            self.feed(data)
-            self.arrives(*[b"a", b"b", b"c", b"d"][:count])
-        self.assertEqual(re.findall(r"without reading (.*?);", pipe.said()),
-                         ["the last 4 B of its input (2 records, 6 B)"])
-        self.assertNotIn("more run", pipe.said())
+        lines = [b"%099d" % n for n in range(20000)]
+        pipe = self.pipe(1, "head", "-n", "1", flags=["--follow"])
+        self.feed(joined(lines))
+        self.says(pipe, "head exited with 0 without reading all of its input")
         pipe.stop()
-        self.assertIn("sh left input unread in 2 more runs, 5 B in total", pipe.said())
+        self.pipe(1, "cat", flags=["--follow"])
+        self.arrives(*lines)
+
+    def test_few_unread_bytes_fail_a_run_unless_the_program_discards_them(self):
+        self.output()
+        program = 'read -r line; echo "$line"'
+        pipe = self.pipe(1, "sh", "-c", program, flags=["--follow"])
+        self.feed(b"a\nb\n")
+        self.says(pipe, "discard the rest with cat >/dev/null; retrying")
+        pipe.stop()
+        self.pipe(1, "sh", "-c", f"{program}; cat >/dev/null", flags=["--follow"])
+        self.arrives(b"a")
 
 
 class RetriedJobs(OneNode):
