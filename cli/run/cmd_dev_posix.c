@@ -391,6 +391,7 @@ static int run_programs(struct dev *d)
 
     (void)snprintf(size, sizeof(size), "%u", d->cluster.nodes_count);
     (void)setenv("WEFT_GROUP_SIZE", size, 1);
+    (void)setenv("WEFT_JOB", "dev", 0); /* The copies are one launch, whatever their arguments. */
     dev_cluster_ready(&d->cluster);
     for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
         sockets[node - 1] = dev_cluster_socket(&d->cluster, node, paths[node - 1]);

@@ -431,7 +431,8 @@ typedef int weft_record_function(void *context, uint32_t from, const struct weft
 struct weft_group *weft_group_open(const char *path, const char *name, uint32_t size,
         weft_record_function *on_record, void *context);
 
-/* Waits until exactly `size` members have opened the group. No record arrives during this call. */
+/* Waits until exactly `size` members of this launch have opened the group. They have the same
+ * $WEFT_JOB or, without it, the same arguments. No record arrives during this call. */
 int weft_group_join(struct weft_group *group);
 
 /* Members have ranks from 0 to size - 1, in the order of their nodes' ids. Until the group is

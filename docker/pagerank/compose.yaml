@@ -17,6 +17,8 @@ services:
       target: pagerank
     # MEMBERS sets both the size of the group and the number of containers, so do not use --scale.
     command: run -- pagerank ${MEMBERS:-3} /edges.txt
+    environment:
+      WEFT_JOB: pagerank-${MEMBERS:-3} # Only members with the same value form a group.
     deploy:
       replicas: ${MEMBERS:-3}
     # When one member is lost, the others fail too. A member that has finished stays stopped.

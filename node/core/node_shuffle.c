@@ -347,7 +347,7 @@ static void send_to_program(struct node *n, const struct shuffle_streams_action 
     local_push(&n->local, client, action->tag, head, text);
 }
 
-static void log_group_failure(struct node *n, struct bytes text)
+static void log_group_warning(struct node *n, struct bytes text)
 {
     char named[SHUFFLE_REASON_BYTES];
 
@@ -399,8 +399,8 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
     case SHUFFLE_STREAMS_PUBLISH_GROUP:
         node_publish_group(n, action->stage, action->name);
         break;
-    case SHUFFLE_STREAMS_GROUP_FAILED:
-        log_group_failure(n, action->text);
+    case SHUFFLE_STREAMS_GROUP_WARNING:
+        log_group_warning(n, action->text);
         break;
     case SHUFFLE_STREAMS_GROUP_ENDED:
         node_note_group_end(n, action->stage, action->duration_ms, action->has_failed);

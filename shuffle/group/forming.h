@@ -1,9 +1,10 @@
 /* Group formation: how the waiting members agree on one run, without a leader.
  *
- * The node of a waiting member publishes the KV entry `weft:group:NAME` with the group's size and a
- * ticket, which is a random number. A node that sees exactly `size` such entries on live nodes begins
- * to form a run, whose id is a hash of the tickets. It greets the other members with that id, and
- * starts once all of them have greeted it with the same id. It then deletes its entry.
+ * The node of a waiting member publishes the KV entry `weft:group:NAME` with the group's size, a
+ * ticket, which is a random number, and the member's launch. It ignores the entries of other
+ * launches, but the launch 0 matches any. A node that sees exactly `size` matching entries on live
+ * nodes begins to form a run, whose id is a hash of the tickets. It greets the other members with
+ * that id, and starts once all of them have greeted it with the same id. It then deletes its entry.
  *
  * Views may differ while gossip is under way, so an attempt can fail. These rules make that safe:
  *

@@ -41,14 +41,15 @@ const char *shuffle_group_activity_name(enum shuffle_group_activity activity)
 
 /* ---- joining ---- */
 
-/* Publishes the member's size and ticket, or withdraws them. */
+/* Publishes the member's size, ticket and launch, or withdraws them. */
 static void publish(struct shuffle_groups *all, const struct shuffle_group *g, bool is_listed)
 {
     const struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_PUBLISH_GROUP, .stage = bytes_text(g->name)};
     char text[SHUFFLE_GROUP_TEXT_BYTES];
 
-    (void)snprintf(text, sizeof(text), "%s%" PRIu32 " %" PRIu64, g->name, g->size, g->ticket);
+    (void)snprintf(text, sizeof(text), "%s%" PRIu32 " %" PRIu64 " %" PRIu64, g->name, g->size,
+            g->ticket, g->launch);
     shuffle_actions_push(
             &all->streams->actions, &action, is_listed ? bytes_text(text) : action.stage);
 }
@@ -90,6 +91,11 @@ void shuffle_group_explain(
     } else if (why != NULL && strcmp(why->text, g->wait.text) != 0) {
         g->wait = *why;
         shuffle_notify_waiting(all->streams, g->client, why);
+        if (why->code == SHUFFLE_WAIT_GROUP_LAUNCH) {
+            shuffle_actions_push(&all->streams->actions,
+                    &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_GROUP_WARNING},
+                    bytes_text(why->text));
+        }
     }
 }
 
@@ -184,7 +190,7 @@ void shuffle_group_fail_member(struct shuffle_groups *all, struct shuffle_group 
         all->failures++;
         shuffle_group_report_end(all, g, true);
         shuffle_actions_push(&all->streams->actions,
-                &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_GROUP_FAILED},
+                &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_GROUP_WARNING},
                 bytes_of(text, strlen(text) + 1));
     }
     if (g->client != 0) {

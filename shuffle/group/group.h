@@ -55,6 +55,7 @@ struct shuffle_group {
     uint32_t client; /* The member's program, or 0 while the group lingers. */
     uint32_t window; /* The window of each channel. */
 
+    uint64_t launch; /* 0 if the member has stated none. */
     /* Identifies the member while it joins. */
     uint64_t ticket;
     size_t failed_before; /* The node's `failed_count` when the member took its ticket. */

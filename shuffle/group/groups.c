@@ -79,6 +79,7 @@ static bool why_refused(const struct shuffle_groups *all, const struct shuffle_w
     const struct shuffle_streams_options *options = &all->streams->options;
     const struct shuffle_group *other = find_member(all, attach->stage);
     size_t count = 0;
+    uint64_t launch;
 
     if (!shuffle_wire_is_stage(attach->stage)) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0,
@@ -91,6 +92,10 @@ static bool why_refused(const struct shuffle_groups *all, const struct shuffle_w
     }
     if (attach->format != SHUFFLE_FORMAT_WHOLE) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_FORMAT, 0, "a group needs record format 1");
+    }
+    if (attach->name.size > 0 && !bytes_to_u64(attach->name, &launch)) {
+        return shuffle_reason_set(
+                why, SHUFFLE_REFUSED_INVALID, 0, "the launch of a member must be a decimal number");
     }
     if (other != NULL) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, options->id,
@@ -139,6 +144,7 @@ void shuffle_groups_attach(struct shuffle_groups *all, uint64_t now_ms, uint32_t
             .window = choose_window(budget, attach->want),
             .waiting_ms = now_ms};
     memcpy(g->name, attach->stage.data, attach->stage.size);
+    (void)bytes_to_u64(attach->name, &g->launch);
     (void)shuffle_window_reserve(all->streams, budget, shuffle_group_bytes(g->size, g->window));
     all->first = g;
     shuffle_group_take_ticket(all, g);

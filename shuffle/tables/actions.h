@@ -32,7 +32,7 @@ enum shuffle_streams_action_type {
     /* Publish `name` as the gossip entry of the group `stage`, or delete that entry if `name` is
      * empty. */
     SHUFFLE_STREAMS_PUBLISH_GROUP,
-    SHUFFLE_STREAMS_GROUP_FAILED, /* Log `text`, which says why the run of a group has failed. */
+    SHUFFLE_STREAMS_GROUP_WARNING, /* Log `text`, which says why a group fails or waits. */
     /* The run of the group `stage` has ended after `duration_ms`, and `has_failed` says how. */
     SHUFFLE_STREAMS_GROUP_ENDED,
     /* Find a placement of `stage` for a source that waits for `count` sinks, and answer with

@@ -442,7 +442,8 @@ struct shuffle_wire_attach {
      * that passes 0 never reaches the end of its input. */
     uint32_t want;
     struct bytes stage; /* not validated by decoding, so that an error message can quote it */
-    /* The name under which a source resumes, or the encoded options of a sink. It may be empty. */
+    /* The name under which a source resumes, the encoded options of a sink, or the launch of a
+     * group's member in decimal. It may be empty. */
     struct bytes name;
     struct shuffle_sink_options options; /* Decoding parses `name`. Encoding ignores this. */
 };

@@ -8,6 +8,7 @@ the processor while it waits, because there may be fewer cores than processes. l
 beside the program.
 """
 
+import os
 import pathlib
 import subprocess
 
@@ -73,6 +74,7 @@ def bench_rounds(cluster, library: pathlib.Path, turns: int) -> None:
 
 
 def main() -> None:
+    os.environ["WEFT_JOB"] = "bench"  # Each member has its own socket among its arguments.
     arguments = rows.begin(__doc__.splitlines()[0])
     library = pathlib.Path(arguments.weft).resolve().parent
     rows.run([lambda cluster: bench_rounds(cluster, library, arguments.rounds)])

@@ -71,7 +71,7 @@ class PageRankExample(ClusterTest):
             (self.program.parent / f"edges{rank}").write_bytes(content)
             members.append(self.start_process(
                 [self.program, str(len(inputs)), f"edges{rank}"], cwd=self.program.parent,
-                env={"WEFT_NODE_SOCKET": self.nodes[rank].socket}, text=True,
+                env={"WEFT_NODE_SOCKET": self.nodes[rank].socket, "WEFT_JOB": "test"}, text=True,
                 stdout=subprocess.PIPE, stderr=subprocess.PIPE))
         scores, said = map("".join, zip(*(member.communicate(timeout=60) for member in members)))
         self.assertEqual([member.returncode for member in members], [code] * len(inputs), said)

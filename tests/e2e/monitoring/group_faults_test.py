@@ -86,6 +86,7 @@ class Faults(ClusterTest):
         other = Member(self, nodes[0], 2, "join", "compute", "finish")
         parent = self.start_process(
             [build(self.path("forking"), FORKING_MEMBER), nodes[1].socket, other.group],
+            {"WEFT_JOB": "test"},
             stdin=subprocess.PIPE)
         self.addCleanup(parent.stdin.close)
         wait_until("the sender waits", lambda: 'groups{state="waiting"} 1' in metrics(nodes[1]))

@@ -108,8 +108,8 @@ class Job:
     def start_process(self, node, command, **options):
         with open(node.log_path, "ab") as log:
             self.processes.append(subprocess.Popen(
-                command, env={**os.environ, "WEFT_NODE_SOCKET": node.socket}, stdout=log,
-                stderr=log, **options))
+                command, env={**os.environ, "WEFT_NODE_SOCKET": node.socket, "WEFT_JOB": "test"},
+                stdout=log, stderr=log, **options))
         return self.processes[-1]
 
     def start_beside(self, first, second, launcher=()):

@@ -10,6 +10,8 @@ import weft
 from support import BUILD
 
 WAIT_S = 60
+# The test itself and the programs that it starts have different arguments, but are one launch.
+os.environ["WEFT_JOB"] = "test"
 
 
 def opened(node, name, size, on_record=None, **options):

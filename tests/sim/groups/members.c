@@ -364,7 +364,8 @@ struct member *member_start(
             &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_MEMBER,
                     .format = SHUFFLE_FORMAT_WHOLE,
                     .want = size,
-                    .stage = bytes_text(group_name)});
+                    .stage = bytes_text(group_name),
+                    .name = bytes_text(all->launch == NULL ? "" : all->launch)});
     return m;
 }
 

@@ -76,6 +76,7 @@ struct members {
     struct world *w;
     /* The test makes members fail without a loss, so invariant 5 is not checked. */
     bool expects_errors;
+    const char *launch; /* The launch of the members that start next, or NULL for none. */
     struct member **items;
     size_t count;
     struct member_attempt *attempts;

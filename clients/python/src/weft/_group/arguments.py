@@ -6,7 +6,10 @@ import inspect
 import operator
 import os
 import re
+import sys
 from typing import SupportsIndex
+
+from .._base.xxh3 import fastest_xxh3
 
 SIZE_MAX = 64
 
@@ -29,6 +32,14 @@ def size_from_environment() -> int:
     if not re.fullmatch("[0-9]+", text) or not 1 <= int(text) <= SIZE_MAX:
         raise ValueError(f"WEFT_GROUP_SIZE is {text!r}, and must be between 1 and {SIZE_MAX}")
     return int(text)
+
+
+def identify_launch() -> str:
+    """Returns the same hash as the C library (docs/internals/local.md, "Groups")."""
+    job, launch = os.environ.get("WEFT_JOB"), 1
+    for word in [job] if job else sys.argv[1:]:
+        launch = (launch * 31 + fastest_xxh3()(os.fsencode(word))) % 2**64
+    return str(launch)
 
 
 def refuse_deferred(name: str) -> TypeError:

@@ -1,0 +1,12 @@
+/* The launch of a group's member, which keeps apart computations that use the same name at the same
+ * time (docs/internals/local.md, "Groups"). */
+#pragma once
+
+#include "base/error.h"
+
+enum {
+    LAUNCH_TEXT_BYTES = sizeof("18446744073709551615"),
+};
+
+/* Writes a hash of $WEFT_JOB, or else of the program's arguments, in decimal. */
+int launch_identify(char text[static LAUNCH_TEXT_BYTES], struct error *err);
