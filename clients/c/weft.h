@@ -417,7 +417,7 @@ struct weft_group;
 #define WEFT_GROUP_SIZE_MAX 64
 #define WEFT_GROUP_RECORD_MAX 65536 /* bytes */
 #define WEFT_GROUP_BUFFER_MAX (1 << 30) /* bytes */
-#define WEFT_ALL ((uint32_t)-1) /* The rank that stands for all members, including the sender. */
+#define WEFT_ALL ((uint32_t)1 << 30) /* The rank for all members, including the sender. */
 
 /* Receives a record from the member with the rank `from`. The function runs on the caller's thread,
  * inside any of the group's calls that send or wait, and must neither make such a call itself nor
@@ -452,6 +452,12 @@ WEFT_MUST_CHECK int weft_group_send(struct weft_group *group, const void *record
         const void *key, size_t key_size);
 WEFT_MUST_CHECK int weft_group_send_to(
         struct weft_group *group, uint32_t rank, const void *record, size_t size);
+
+/* The symbol weft_group_send_to takes the rank -1 for WEFT_ALL, as compiled programs expect. A
+ * program that includes this file calls the following one instead, which refuses that rank. */
+WEFT_MUST_CHECK int weft_group_send_to_rank(
+        struct weft_group *group, uint32_t rank, const void *record, size_t size);
+#define weft_group_send_to weft_group_send_to_rank
 
 /* Waits until every member has called this function. The program has then received all records that
  * any member sent to it before its own call, and no later one. If members pass different ids, all

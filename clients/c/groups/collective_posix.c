@@ -204,7 +204,10 @@ static int reduce_segments(struct weft_group *g, void *values, size_t size, uint
 int weft_group_allreduce(struct weft_group *g, void *values, size_t count, enum weft_type type,
         enum weft_operation operation)
 {
-    const struct piece_call call = {PIECE_ALLREDUCE, (uint8_t)type, (uint8_t)operation, count};
+    const struct piece_call call = {.kind = PIECE_ALLREDUCE,
+            .type = (uint8_t)type,
+            .operation = (uint8_t)operation,
+            .count = (uint32_t)count};
     size_t width = reduce_value_bytes(type);
     int64_t nothing = 0; /* It stands in for an empty array, which may be NULL. */
     uint64_t deadline_ms;

@@ -16,7 +16,8 @@ void piece_encode(struct writer *w, const struct piece *piece)
     writer_u8(w, piece->call.kind);
     writer_u8(w, piece->call.type);
     writer_u8(w, piece->call.operation);
-    writer_u64le(w, piece->call.count);
+    writer_u32le(w, piece->call.count);
+    writer_u32le(w, piece->call.shape);
     writer_u32le(w, piece->total);
     writer_put(w, piece->body);
 }
@@ -32,7 +33,8 @@ bool piece_decode(struct reader *r, struct piece *piece)
     call->kind = reader_u8(r);
     call->type = reader_u8(r);
     call->operation = reader_u8(r);
-    call->count = reader_u64le(r);
+    call->count = reader_u32le(r);
+    call->shape = reader_u32le(r);
     piece->total = reader_u32le(r);
     piece->body = reader_take(r, length - empty_length);
     if (r->failed || piece->total > WEFT_GROUP_BUFFER_MAX) {
@@ -45,7 +47,7 @@ bool piece_decode(struct reader *r, struct piece *piece)
 bool piece_is_same_call(const struct piece_call *a, const struct piece_call *b)
 {
     return a->kind == b->kind && a->type == b->type && a->operation == b->operation &&
-           a->count == b->count;
+           a->count == b->count && a->shape == b->shape;
 }
 
 const char *piece_describe_call(
@@ -55,12 +57,16 @@ const char *piece_describe_call(
             [WEFT_INT64] = "int64", [WEFT_FLOAT] = "float32", [WEFT_DOUBLE] = "float64"};
     static const char *const operations[] = {
             [WEFT_SUM] = "sum", [WEFT_MIN] = "min", [WEFT_MAX] = "max"};
+    char shape[sizeof(", shape #12345678")] = "";
 
     if (call->kind == PIECE_EXCHANGE) {
         return "exchange()";
     }
-    (void)snprintf(text, PIECE_CALL_TEXT_BYTES, "allreduce(%s of %" PRIu64 " %s)",
-            operations[call->operation], call->count, types[call->type]);
+    if (call->shape != 0) {
+        (void)snprintf(shape, sizeof(shape), ", shape #%08" PRIx32, call->shape);
+    }
+    (void)snprintf(text, PIECE_CALL_TEXT_BYTES, "allreduce(%s of %" PRIu32 " %s%s)",
+            operations[call->operation], call->count, types[call->type], shape);
     return text;
 }
 

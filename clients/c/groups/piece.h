@@ -1,7 +1,8 @@
 /* Fragmentation and reassembly of the buffers of collective calls, which are exchange and allreduce
  * (docs/internals/local.md, "Whole buffers").
  *
- *   length u32 with bit 31 set, kind u8, type u8, operation u8, count u64, total u32, bytes
+ *   length u32 with bit 31 set, kind u8, type u8, operation u8, count u32, shape u32,
+ *   total u32, bytes
  *
  * A piece travels among the records, so the node does not know about it. Its header names the
  * sender's call, which lets the receiver detect that members make different calls. */
@@ -27,7 +28,8 @@ struct piece_call {
     uint8_t kind; /* enum piece_kind */
     uint8_t type; /* enum weft_type */
     uint8_t operation; /* enum weft_operation */
-    uint64_t count;
+    uint32_t count;
+    uint32_t shape; /* A hash of the array's shape, or 0 unless it has several dimensions. */
 };
 
 struct piece {

@@ -32,6 +32,27 @@ int main(void)
     return rc;
 }
 """
+BROADCAST = r"""
+#include <stdio.h>
+#include <weft.h>
+
+_Static_assert(WEFT_ALL == UINT32_MAX, "this is the header of release 0.15");
+
+static int print(void *context, uint32_t from, const struct weft_record *record)
+{
+    (void)context, (void)from, (void)record;
+    return puts("received") < 0;
+}
+
+int main(void)
+{
+    struct weft_group *group = weft_group_open(NULL, "all", 0, print, NULL);
+    int rc = weft_group_send_to(group, WEFT_ALL, "x", 1) || weft_group_finish(group);
+
+    weft_group_close(group);
+    return rc;
+}
+"""
 
 
 class Launches(ClusterTest):
@@ -87,3 +108,11 @@ class Launches(ClusterTest):
             self.start(nodes[1], [*self.c, "new"], 2, size=4),
             self.start(nodes[2], [*self.python, "old"], 4, size=4, PYTHONPATH=old_python),
             self.start(nodes[3], [*self.c, "old"], 8, size=4, LD_LIBRARY_PATH=old_c)], 15)
+
+    @needs(V0_15)
+    def test_program_that_was_compiled_with_0_15_can_broadcast(self):
+        code = self.path("broadcast.c", BROADCAST)
+        program = compile_sources(self.path("broadcast"), code,
+                                  "-I", released_libweft(V0_15, self.path("old-c")))
+        member = self.start(self.start_node(1), [program], 0, size=1)
+        self.assertEqual((member.wait(LIMIT_S), member.said()), (0, "received\n"))

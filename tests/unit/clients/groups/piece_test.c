@@ -9,7 +9,7 @@ static const uint8_t golden[] = {18, 0, 0, 0x80, PIECE_ALLREDUCE, WEFT_DOUBLE, W
 
 static struct piece piece_with(const char *body)
 {
-    return (struct piece){{PIECE_ALLREDUCE, WEFT_DOUBLE, WEFT_MIN, 1}, 8, bytes_text(body)};
+    return (struct piece){{PIECE_ALLREDUCE, WEFT_DOUBLE, WEFT_MIN, 1, 0}, 8, bytes_text(body)};
 }
 
 static bool decode(const uint8_t *data, size_t size, struct piece *piece)
@@ -80,10 +80,10 @@ TEST(buffer_accepts_only_the_pieces_that_continue_it)
 TEST(calls_are_described_with_their_arguments)
 {
     const struct piece_call exchange = {.kind = PIECE_EXCHANGE};
-    const struct piece_call longest = {PIECE_ALLREDUCE, WEFT_FLOAT, WEFT_SUM, UINT64_MAX};
+    const struct piece_call longest = {PIECE_ALLREDUCE, WEFT_FLOAT, WEFT_SUM, UINT32_MAX, 0xab};
     char text[PIECE_CALL_TEXT_BYTES];
 
     assert_string_equal(piece_describe_call(&exchange, text), "exchange()");
-    assert_string_equal(
-            piece_describe_call(&longest, text), "allreduce(sum of 18446744073709551615 float32)");
+    assert_string_equal(piece_describe_call(&longest, text),
+            "allreduce(sum of 4294967295 float32, shape #000000ab)");
 }

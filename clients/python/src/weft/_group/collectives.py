@@ -11,13 +11,14 @@ import sys
 from typing import Any, Callable, NamedTuple, Sequence
 
 from .._base.buffers import view_of
+from .._base.xxh3 import fastest_xxh3
 from .._streams.steps import Steps
 
 BUFFER_BYTES = 1 << 30  # The size of the longest buffer.
 SEGMENT_BYTES = 4 << 20
 SMALL_BYTES = 128 << 10  # The limit for all copies of a small segment that a member sends.
 
-PIECE = struct.Struct("<IBBBQI")  # The length, the fields of a Call, and the size of the buffer.
+PIECE = struct.Struct("<IBBBIII")  # The length, the fields of a Call, and the size of the buffer.
 EMPTY_PIECE = (1 << 31) + PIECE.size - 4  # The length field of a piece without a body.
 PIECE_BYTES = 63 * 1024 - PIECE.size  # The size of the longest body.
 
@@ -41,12 +42,14 @@ class Call(NamedTuple):
     type: int = 0
     operation: int = 0
     length: int = 0
+    shape: int = 0  # A hash of the array's shape, or 0 unless it has several dimensions.
 
     def __str__(self) -> str:
         if self.kind == EXCHANGE:
             return "exchange()"
         operation = {code: name for name, code in _OPERATIONS.items()}.get(self.operation)
-        return f"allreduce({operation} of {self.length} {_TYPE_NAMES.get(self.type)})"
+        shape = f", shape #{self.shape:08x}" if self.shape else ""
+        return f"allreduce({operation} of {self.length} {_TYPE_NAMES.get(self.type)}{shape})"
 
 
 class Assembly:
@@ -113,6 +116,12 @@ def _array_of_number(number: Any) -> array.array[Any]:
     return array.array("q", [number])
 
 
+def _hash_shape(shape: tuple[int, ...]) -> int:
+    if len(shape) < 2:
+        return 0
+    return fastest_xxh3()(struct.pack(f"<{len(shape)}Q", *shape)) % 2**32 or 1
+
+
 class Allreduce:
     """One call of allreduce. The constructor checks the arguments.
 
@@ -144,7 +153,8 @@ class Allreduce:
                             f"type '{getattr(values, 'dtype', self._code)}'; convert them first")
         self._input = view_of(values, "the array", BUFFER_BYTES)
         self.call = Call(ALLREDUCE, value_type, _OPERATIONS[op],
-                         len(self._input) // values.itemsize)
+                         len(self._input) // values.itemsize,
+                         _hash_shape(getattr(values, "shape", ())))
 
     def run(self, run_round: Round, rank: int, size: int) -> Steps[Any]:
         width = self._values.itemsize
@@ -171,6 +181,11 @@ class Allreduce:
     def _reduce(self, totals: memoryview, parts: list[memoryview]) -> None:
         if not totals:
             return
+        if self._is_number and (self.call.type, self.call.operation) == (INT64, SUM):
+            total = sum(part.cast("q")[0] for part in parts)
+            if not -2**63 <= total < 2**63:
+                raise OverflowError(f"the sum {total} does not fit into an int64; add floats, or "
+                                    "pass an array if the sum should wrap around")
         totals[:] = parts[0]
         # Calling numpy costs more than combining a few values without it.
         if self.call.length > 4 and sys.modules.get("numpy"):
