@@ -31,6 +31,15 @@ void thread_init_recursive_mutex(pthread_mutex_t *mutex)
     (void)pthread_mutexattr_destroy(&recursive);
 }
 
+bool thread_lock_briefly(pthread_mutex_t *mutex)
+{
+    struct timespec until;
+
+    (void)clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_sec++;
+    return pthread_mutex_timedlock(mutex, &until) == 0;
+}
+
 void thread_init_condition(pthread_cond_t *condition)
 {
     pthread_condattr_t monotonic;

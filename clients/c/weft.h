@@ -55,8 +55,9 @@
  * that the object's poll function returns, and call it again. The library needs no timers.
  *
  * Threads. An object is used by one thread at a time, except for peers and shared sources.
- * The library prints nothing, handles no signals, and never raises SIGPIPE. It keeps a global list
- * of the handles of peers, so that a waiting call can receive for its thread's other handles. A
+ * The library handles no signals, never raises SIGPIPE, and prints only what weft_source_close
+ * describes. It keeps global lists of the sources and of the handles of peers, so that it can serve
+ * them at exit, and so that a waiting call can receive for its thread's other handles. A
  * source without an event loop starts a thread that sends the records which the program does not
  * flush. Peers and batches also use a thread. Do not cancel a thread with pthread_cancel() while it
  * is in a call, because later calls may then wait forever. To stop a thread that waits, set a
@@ -586,7 +587,12 @@ int weft_source_set_position(struct weft_source *source, const void *position, s
 int weft_source_has_ended(const struct weft_source *source);
 
 /* Frees the source and closes its connection. Unless weft_source_finish has returned
- * WEFT_OK, the sinks are notified that the source has failed. */
+ * WEFT_OK, the sinks are notified that the source has failed.
+ *
+ * On an exactly-once stage, the records of an unfinished source first get ten seconds to be
+ * committed, unless the timeout is 0. So do those of any source that is still open at exit. If they
+ * remain unconfirmed, the process prints the reason at exit, and exits with 1. None of this applies
+ * to a source that has failed, or whose latest call has returned WEFT_AGAIN. */
 void weft_source_close(struct weft_source *source);
 
 /* Returns the reason for the last WEFT_ERROR or WEFT_AGAIN. It is valid until the next call. */

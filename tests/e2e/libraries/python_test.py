@@ -301,6 +301,9 @@ class PythonClient(SharedClusterTest):
             async with node.sink("attached") as sink:
                 await source.send("now", timeout=30)
                 self.assertEqual(await sink.__anext__(), b"now")
+                closing = asyncio.create_task(source.close())
+                self.assertEqual([record async for record in sink], [])
+                await closing
 
         asyncio.run(asyncio.wait_for(story(), 60))
 

@@ -10,13 +10,11 @@ resumes too. A sink or a watch resumes if it was waiting, and fails if it was ha
 
 from __future__ import annotations
 
-import atexit
 import operator
 import time
-import warnings
-import weakref
 from typing import Any, Callable, Generator, Iterator, Optional, Sequence, TypeVar, Union
 
+from .._base import exit_code
 from .._protocol import NoNodeError, Record, StreamError, WeftError
 from .._protocol.streams import SinkStream, SourceStream, summarize_losses
 from .._protocol.wire import Answers, request
@@ -246,11 +244,12 @@ class SourceSteps(Attached):
     def __init__(self, path: str, stream: SourceStream) -> None:
         super().__init__(path, stream)
         self.stream = stream
+        self.identity = object()
         self._must_be_closed = True
+        self._is_failure_hidden = False  # The source has failed outside the program's calls.
         self._status = SourceStatus(path, stream.stage, stream.name)
         # A wake-up function for each thread or task that is waiting for a commit.
         self.commit_waiters: set[Callable[[], None]] = set()
-        _sources.add(self)
 
     def leave_to_parent(self) -> None:
         self.stream.is_collecting = False
@@ -260,7 +259,7 @@ class SourceSteps(Attached):
     def abort(self, error: Optional[BaseException] = None) -> None:
         """Closes the connection on purpose, which fails the source unless it has ended. `error` is
         the exception that has left the source's block, if any."""
-        self._must_be_closed = False
+        self._begin_closing()
         stream = self.stream
         # A source that the node has refused took no part in its stage, so it reports no error.
         if error is None and stream.reason and (stream.has_grant or stream.count > 0):
@@ -270,15 +269,21 @@ class SourceSteps(Attached):
         finally:
             self.close()
 
-    def warn_if_unclosed(self) -> None:
-        """Warns, at most once, if the program has sent records and has not closed the source."""
-        if self._must_be_closed and self.stream.count > 0:
+    def is_unconfirmed(self) -> bool:
+        """True if records are unconfirmed, and no exception has told the program of a failure."""
+        stream = self.stream
+        return (self._must_be_closed and stream.acknowledged() < stream.count
+                and (not stream.reason or self._is_failure_hidden))
+
+    def _begin_closing(self) -> None:
+        """From here on, an exception tells the program of any loss."""
+        self._must_be_closed = False
+        exit_code.losses.pop(self.identity, None)
+
+    def check(self) -> None:
+        if self.stream.reason:
             self._must_be_closed = False
-            # Python hides a ResourceWarning by default.
-            warnings.warn(f"a source of stage {self.stream.stage} was never closed, so records "
-                          f"may have been dropped (it had accepted {self.stream.count:,}); call "
-                          "close(), or use a `with` block",
-                          RuntimeWarning, stacklevel=1)
+        super().check()
 
     def receive(self, link: Link) -> bool:
         """Handles what the node has sent. Returns False if nothing has arrived yet."""
@@ -310,6 +315,7 @@ class SourceSteps(Attached):
         except Exception:
             if not self.stream.reason:
                 raise
+            self._is_failure_hidden = True
 
     @property
     def link(self) -> Optional[Link]:
@@ -332,6 +338,7 @@ class SourceSteps(Attached):
         if stream.acknowledged() >= count:
             return True
         if reason or is_closed:
+            self._must_be_closed = False
             raise StreamError(
                 f"{reason or 'the source is closed'}; {stream.describe_commits(count)}, and the "
                 "others may have been committed too", stream.acknowledged())
@@ -395,7 +402,7 @@ class SourceSteps(Attached):
 
     def finish(self) -> Steps[None]:
         """Ends the input, and waits for the last acknowledgement."""
-        self._must_be_closed = False  # From here on, an exception tells the program of any loss.
+        self._begin_closing()
         yield from self.begin()
         if self.stream.is_attached or self.stream.count > 0:
             yield from self.attach()
@@ -406,19 +413,13 @@ class SourceSteps(Attached):
         self.abort()
 
     def read(self) -> Steps[None]:
-        """Handles the node's frames until the source has ended."""
-        return self._until(lambda: self.stream.is_over)
-
-
-_sources: weakref.WeakSet[SourceSteps] = weakref.WeakSet()
-
-
-# Python does not finalize every object when it exits. This function runs after the program's own
-# exit functions, which were registered later and may close a source.
-@atexit.register
-def _warn_of_unclosed_sources() -> None:
-    for source in list(_sources):
-        source.warn_if_unclosed()
+        """Handles the node's frames until the source has ended. The program's next call reports a
+        failure."""
+        while (link := self.link) is not None:
+            link.send()
+            self.receive_now()
+            if self.link is link:
+                yield link
 
 
 class SinkSteps(Attached):
