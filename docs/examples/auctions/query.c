@@ -10,7 +10,7 @@
 
 #include "util.h"
 
-/* INCREASE THE VERSION WHENEVER YOU CHANGE THE QUERY, so that it refuses the old query's state. */
+/* A store of another version is refused, even if it names no executable. */
 #ifndef QUERY_VERSION
 #define QUERY_VERSION 1
 #endif

@@ -11,8 +11,7 @@
  * watermark is the time before which all input rows have arrived. After the last row of the input,
  * it is TIME_END, which is far beyond any row's time.
  *
- * A CHANGED QUERY NEEDS A NEW VERSION OR A NEW STORE. Otherwise, it continues from the old query's
- * state, and its results are wrong. With a new version, the job refuses the old store. */
+ * A changed query needs a new store, because the job refuses the store of another executable. */
 #pragma once
 
 #include <stdint.h>

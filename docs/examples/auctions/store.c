@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -240,6 +241,64 @@ static bool read_identity(const struct store *store, struct identity *identity)
     return is_whole;
 }
 
+static uint64_t checksum_of_program(void)
+{
+    FILE *file = fopen("/proc/self/exe", "r");
+    uint64_t checksum = 0;
+    char block[4096];
+
+    while (file != NULL && !feof(file) && !ferror(file)) {
+        checksum = hash_bytes(checksum, block, fread(block, 1, sizeof(block), file));
+    }
+    if (file == NULL || ferror(file)) {
+        err(1, "cannot read /proc/self/exe");
+    }
+    fclose(file);
+    return checksum;
+}
+
+/* Returns whether the store names this executable. Exits if it names another one. */
+static bool check_program(const struct store *store, struct name prefix, struct name own)
+{
+    struct dirent **entries;
+    int count = store_list_directory(store, "job", &entries);
+    bool is_named = false;
+
+    for (int i = 0; i < count; i++) {
+        const char *rest = entries[i]->d_name;
+
+        if (strcmp(rest, own.text) == 0) {
+            is_named = true;
+        } else if (scan_text(&rest, prefix.text)) {
+            errx(1,
+                    "the store %s was written by another executable; use a new store, or delete "
+                    "%s/job/%s if the query's state and results are unchanged",
+                    store->path, store->path, entries[i]->d_name);
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return is_named;
+}
+
+/* If two executables claim a store at once, at least one finds the other in its second check. */
+static void claim_for_program(const struct store *store)
+{
+    struct name prefix = format_name("program-%" PRIu64 "-", store->identity.job_id);
+    struct name own = format_name("%s%" PRIu64, prefix.text, checksum_of_program());
+
+    if (check_program(store, prefix, own)) {
+        return;
+    }
+    int fd = openat(store->fd, format_name("job/%s", own.text).text, O_WRONLY | O_CREAT, 0666);
+
+    if (fd < 0 || close(fd) != 0) {
+        err(1, "cannot write to the store %s", store->path);
+    }
+    store_sync_directory(store, "job");
+    check_program(store, prefix, own);
+}
+
 void store_join_job(struct store *store, const struct input *input)
 {
     struct identity *identity = &store->identity;
@@ -257,6 +316,7 @@ void store_join_job(struct store *store, const struct input *input)
         errx(1, "the store %s belongs to another input%s; restore its files, or use a new store",
                 store->path, input->is_followed ? ", or to a job that began without --follow" : "");
     }
+    claim_for_program(store);
     make_directory(store, "parts");
     make_directory(store, "output");
     store_sync_directory(store, ".");

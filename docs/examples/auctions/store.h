@@ -1,6 +1,7 @@
 /* Snapshots and their atomic commit, in a directory that all copies share.
  *
  *     job/identity                         the job's id, its query and its input
+ *     job/program-ID-CHECKSUM              an empty file, whose name identifies the executable
  *     job/head-ID-...                      an empty file, whose name is the committed snapshot
  *     parts/jobID-N-ATTEMPT-RANK.state     one copy's part of snapshot N
  *     parts/jobID-N-ATTEMPT-RANK.results   that copy's results, until they are published
@@ -54,7 +55,7 @@ bool store_has_job(const struct store *store);
 /* Of several copies that create a job at once, one succeeds, and the others change nothing. */
 void store_create_job(struct store *store, const struct input *input);
 
-/* Reads the job's identity. Exits if the job has another input or query. */
+/* Reads the job's identity. Exits if the job has another input, query or executable. */
 void store_join_job(struct store *store, const struct input *input);
 
 /* Exits if the input does not match the seal. A seal of 0 matches any input. */

@@ -489,7 +489,7 @@ class Mistakes(Auctions):
         self.finish([self.node])
         self.assertCountEqual(self.results.elements(), ["0,7,1,2", "60000,7,1,4", "60000,8,2,12"])
 
-    def test_store_survives_a_rebuild_but_refuses_other_changes(self):
+    def test_store_refuses_another_input_or_program(self):
         self.generate()
         copy = self.start(self.node)
         self.await_work([copy])
@@ -510,6 +510,13 @@ class Mistakes(Auctions):
 
         self.compile("-DQUERY_VERSION=2")
         self.assert_refused("belongs to another query")
+        self.edit("query.c", "WINDOW_MS 10000", "WINDOW_MS 20000")
+        self.compile()
+        self.assert_refused("was written by another executable")
+        self.edit("query.c", "WINDOW_MS 20000", "WINDOW_MS 10000")
         self.compile("-g")
+        (mark,) = self.store.glob("job/program-*")
+        self.assert_refused(f"delete store/job/{mark.name}")
+        mark.unlink()
         self.finish([self.node])
         self.assert_exact()

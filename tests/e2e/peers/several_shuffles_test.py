@@ -70,6 +70,20 @@ class Visits(ClusterTest):
             for handle in handles:
                 handle.close()
 
+    def test_database_is_refused_if_the_program_has_changed(self):
+        self.start(a=1, b=2, c=3)
+        self.await_output("abc", "totals")
+        self.programs["a"].end()
+        program = self.folder / "visits.py"
+        program.write_text(program.read_text().replace("visits[user] += 1", "visits[user] += 2"))
+        wait_until("the earlier peer has gone",
+                   lambda: "by-" not in (self.nodes[0].get("weft:sinks") or ""))
+        self.start(a=1)
+        wait_until("the program ends or resumes",
+                   lambda: self.programs["a"].poll() is not None or "saved" in self.log("a"))
+        self.assertNotIn("saved", self.log("a"))
+        self.assert_failure("a", "belongs to another program")
+
     def test_line_that_exceeds_a_round_is_refused(self):
         (self.folder / "c").write_text("x" * 1023 + "\n" + "x" * 1024 + "\n")
         self.start(a=1, b=2, c=3)
