@@ -1,6 +1,5 @@
 /* The program `weft`: parses the command line and runs the command. */
 #include <signal.h>
-#include <sys/stat.h>
 
 #include "cli/admin/admin.h"
 #include "cli/common/cli_verbs.h"
@@ -11,7 +10,6 @@
 #include "cli/run/run.h"
 #include "cli/run/stray_argument_posix.h"
 #include "cli/send/send_posix.h"
-#include "conf/text.h"
 
 static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
         [CLI_DEV] = cmd_dev,
@@ -67,32 +65,6 @@ static int run_command(struct cli *cli)
     return cli->flag[CLI_LISTEN].given ? cmd_listen(cli) : commands[cli->verb](cli);
 }
 
-/* Returns true if the flag takes a path, and both paths lead to the same existing file. */
-static bool is_same_file(enum cli_flag_id id, const char *a, const char *b)
-{
-    struct stat first;
-    struct stat second;
-
-    return conf_text_is_one_of(bytes_text(cli_flags[id].value), "FILE DIR PATH") &&
-           stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev &&
-           first.st_ino == second.st_ino;
-}
-
-/* This is no error, because scripts rely on the last value winning. */
-static void warn_of_replaced_values(const struct cli *cli)
-{
-    for (const struct cli_replaced *r = cli->replaced; r < cli->replaced + cli->replaced_count;
-            r++) {
-        const char *last = cli->flag[r->flag].text;
-
-        if (!cli_has_value(cli, r->flag, &r->value) &&
-                !is_same_file(r->flag, r->value.text, last)) {
-            cmd_notice("warning: --%s takes one value, so \"%s\" applies and \"%s\" is ignored",
-                    cli_flags[r->flag].name, last, r->value.text);
-        }
-    }
-}
-
 int main(int argc, char **argv)
 {
     struct error err;
@@ -120,16 +92,12 @@ int main(int argc, char **argv)
     if (cli.flag[CLI_PROGRAM_VERSION].given) {
         return cmd_version(&cli);
     }
-    if (!cli.flag[CLI_QUIET].given) {
-        warn_of_replaced_values(&cli);
-    }
     cmd_exit_on_signals();
     if (cli_verb_is_launcher(cli.verb)) {
         /* A code above 128 comes from a program, and is no signal for this process to raise. */
         return run_command(&cli);
     }
     if (!cli_verbs[cli.verb].is_standalone) {
-        settings_warn_of_overridden_socket(&cli);
         settings_await_node(&cli);
     }
     return cmd_end(run_command(&cli));

@@ -130,7 +130,8 @@ enum cli_flag_id {
 
 enum {
     CLI_SETS_MAX = 64, /* how often --set may be given */
-    CLI_REPLACED_MAX = 8, /* Further replaced values get no warning of their own. */
+    CLI_LISTS = 3, /* The number of flags whose repeated values are joined. */
+    CLI_LIST_BYTES = 17 << 10, /* The longest list of sources fits. */
     CLI_DEV_NODES_MAX = 16,
     CLI_NO_TIMEOUT = 0, /* no timeout */
 };
@@ -170,12 +171,7 @@ struct cli {
     struct cli_value flag[CLI_FLAGS];
     const char *sets[CLI_SETS_MAX];
     size_t sets_count;
-    /* The values that a repetition of their flag has replaced with another. */
-    struct cli_replaced {
-        enum cli_flag_id flag;
-        struct cli_value value;
-    } replaced[CLI_REPLACED_MAX];
-    size_t replaced_count;
+    char lists[CLI_LISTS][CLI_LIST_BYTES]; /* The texts of flags whose values were joined. */
     char **arguments;
     size_t arguments_count;
     /* Parsing has failed because the first argument of a launcher does not follow `--`. */
@@ -185,9 +181,6 @@ struct cli {
 /* Parses main's `argv`. Returns ERR_INVALID with a message for a usage error. With --help,
  * required arguments may be missing. */
 int cli_parse(struct cli *cli, int argc, char **argv, struct error *err);
-
-/* True if a flag that was given has this value, however it is spelled: 60s is the same as 1m. */
-bool cli_has_value(const struct cli *cli, enum cli_flag_id id, const struct cli_value *value);
 
 /* True if the value of a CLI_FIELD is a list of numbers. */
 bool cli_is_number_list(const struct cli_value *value);

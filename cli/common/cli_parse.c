@@ -161,14 +161,50 @@ static int read_value(const struct cli_flag *flag, struct cli_value *value, stru
                           expected, value->text);
 }
 
-bool cli_has_value(const struct cli *cli, enum cli_flag_id id, const struct cli_value *value)
+/* Appends the flag's value to its earlier values, in `list`. */
+static int join_values(struct parse *p, enum cli_flag_id id, const struct cli_value *earlier,
+        char list[static CLI_LIST_BYTES])
 {
-    enum cli_kind kind = cli_flags[id].kind;
+    struct cli_value *value = &p->cli->flag[id];
+    size_t size = strlen(earlier->text);
 
-    if (kind == CLI_TEXT || (kind == CLI_FIELD && value->number == 0)) {
-        return strcmp(cli->flag[id].text, value->text) == 0;
+    if (size + 1 + strlen(value->text) >= CLI_LIST_BYTES) {
+        return error_set(p->err, ERR_INVALID, "the list of --%s is too long", cli_flags[id].name);
     }
-    return cli->flag[id].number == value->number;
+    memmove(list, earlier->text, size);
+    (void)snprintf(list + size, CLI_LIST_BYTES - size, ",%s", value->text);
+    value->text = list;
+    return 0;
+}
+
+/* Handles a flag that is repeated with another value. Lists are joined. A flag is refused if the
+ * user may expect both values to apply, although only one can. Otherwise the last value wins. */
+static int repeat_flag(struct parse *p, enum cli_flag_id id, const struct cli_value *earlier)
+{
+    static const enum cli_flag_id lists[CLI_LISTS] = {CLI_SOURCES, CLI_OK_EXIT, CLI_ONLY};
+    static const char *const remedies[CLI_FLAGS] = {
+            [CLI_CONFIG] = "put all settings into one file, or change some with --set",
+            [CLI_TO] = "to reach several nodes, run one command for each",
+            [CLI_KEY_FIELD] = "for a key of several fields, separate them with commas",
+            [CLI_JSON] = "for a key of several fields, separate them with commas",
+            [CLI_INCLUDE] = "give one pattern that matches all files",
+            [CLI_ROTATED] = "give one pattern that matches all files",
+    };
+    bool is_number = p->cli->flag[id].number != 0;
+
+    if (remedies[id] != NULL) {
+        return error_set(p->err, ERR_INVALID, "--%s can be used only once; %s", cli_flags[id].name,
+                remedies[id]);
+    }
+    if (id == CLI_SOURCES && is_number != (earlier->number != 0)) {
+        return error_set(p->err, ERR_INVALID, "--sources takes a number or names, but not both");
+    }
+    for (size_t i = 0; i < CLI_LISTS; i++) {
+        if (id == lists[i] && !is_number) {
+            return join_values(p, id, earlier, p->cli->lists[i]);
+        }
+    }
+    return 0;
 }
 
 /* `attached` is the value in the same word as the flag, or NULL. */
@@ -178,11 +214,6 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     struct cli *cli = p->cli;
     const struct cli_value earlier = cli->flag[id];
 
-    if (id == CLI_TO && cli->flag[id].given) {
-        return error_set(p->err, ERR_INVALID,
-                "--to can be used only once; to reach several nodes, run one command for each");
-    }
-    /* Any other repeated flag replaces the earlier value. */
     cli->flag[id] = (struct cli_value){.given = true};
     if (flag->kind == CLI_NOTHING) {
         return attached == NULL ? 0
@@ -206,9 +237,8 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     }
     if (id == CLI_SET) {
         cli->sets[cli->sets_count++] = cli->flag[id].text;
-    } else if (earlier.given && !cli_has_value(cli, id, &earlier) &&
-               cli->replaced_count < CLI_REPLACED_MAX) {
-        cli->replaced[cli->replaced_count++] = (struct cli_replaced){id, earlier};
+    } else if (earlier.given && strcmp(earlier.text, cli->flag[id].text) != 0) {
+        return repeat_flag(p, id, &earlier);
     }
     return 0;
 }
@@ -654,6 +684,8 @@ static int check_values(const struct cli *cli, struct error *err)
         const char *sentence;
     } checks[] = {
             {is_empty(&flag[CLI_CONFIG]), "--config needs a path, but its value is empty"},
+            {cli->verb == CLI_CHECK_CONFIG && flag[CLI_CONFIG].given && cli->arguments_count > 0,
+                    "check-config checks one file; give either FILE or --config"},
             {is_empty(&flag[CLI_COMMIT_TO]), "--commit-to needs a path, but its value is empty"},
             {flag[CLI_SENDER].given && (flag[CLI_COMMIT_TO].given || flag[CLI_PARTITION].given ||
                                                flag[CLI_COMMIT_INTERVAL].given),

@@ -68,6 +68,8 @@ struct settings *settings_open(const struct cli *cli, const char *file)
     if (file != NULL) {
         conf_read_file(conf, file, &s->report);
     }
+    (void)snprintf(s->file_socket, sizeof(s->file_socket), "%s", conf->node.socket);
+    s->has_bad_file = s->report.mistakes > 0;
     conf_read_env(conf, environ, &s->report);
     for (size_t i = 0; i < cli->sets_count; i++) {
         conf_set(conf, cli->sets[i], &s->report);
@@ -127,32 +129,6 @@ static bool can_read_twice(const char *file)
     return stat(file, &st) != 0 || S_ISREG(st.st_mode);
 }
 
-void settings_warn_of_overridden_socket(const struct cli *cli)
-{
-    const char *variable = getenv("WEFT_NODE_SOCKET");
-    const char *file = cli->flag[CLI_CONFIG].text;
-    char own[SOCKET_PATH_BYTES];
-    char used[SOCKET_PATH_BYTES];
-    struct settings *s;
-
-    if (variable == NULL || !cli->flag[CLI_CONFIG].given || cli->flag[CLI_SOCKET].given ||
-            cli->sets_count > 0 || !can_read_twice(file)) {
-        return;
-    }
-    s = xcalloc(1, sizeof(*s));
-    conf_init(&s->conf);
-    conf_read_file(&s->conf, file, &s->report);
-    if (s->conf.node.socket[0] != '\0' && socket_path(s->conf.node.socket, own, NULL) == 0) {
-        conf_read_env(&s->conf, environ, &s->report);
-        if (socket_path(s->conf.node.socket, used, NULL) == 0 && strcmp(own, used) != 0) {
-            cmd_notice("warning: using the socket %s from WEFT_NODE_SOCKET instead of %s from %s; "
-                       "unset the variable to use the node of that file",
-                    used, own, file);
-        }
-    }
-    settings_close(s);
-}
-
 const char *settings_peek_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES])
 {
     char file[PATH_MAX];
@@ -182,6 +158,38 @@ void settings_await_node(const struct cli *cli)
     }
 }
 
+static bool is_same_file(const char *a, const char *b)
+{
+    struct stat first;
+    struct stat second;
+
+    return strcmp(a, b) == 0 ||
+           (stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev &&
+                   first.st_ino == second.st_ino);
+}
+
+/* The environment must not lead a command to another node than the file of --config names. */
+static int check_named_file(const struct cli *cli, const struct settings *s, const char *path)
+{
+    const struct conf_origin *origin = &s->conf.origins[conf_find("node", "socket") - conf_table];
+    char own[SOCKET_PATH_BYTES];
+
+    if (!cli->flag[CLI_CONFIG].given || origin->source == CONF_FLAG) {
+        return CLI_EXIT_DONE;
+    }
+    if (s->has_bad_file) {
+        return settings_check(s);
+    }
+    if (origin->source == CONF_FILE || s->file_socket[0] == '\0' ||
+            (socket_path(s->file_socket, own, NULL) == 0 && is_same_file(own, path))) {
+        return CLI_EXIT_DONE;
+    }
+    return cmd_fail(CLI_EXIT_USAGE,
+            "%s names the socket %s, but WEFT_NODE_SOCKET names %s; unset the variable, or choose "
+            "a socket with -S",
+            cli->flag[CLI_CONFIG].text, s->file_socket, path);
+}
+
 /* If --socket or $WEFT_NODE_SOCKET specifies the socket, errors in the other settings are
  * ignored, because they only matter to the node. A client never checks for contradictory
  * settings, or for a key file that only the service can read. The flag and the variable accept
@@ -203,6 +211,9 @@ int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES])
     }
     if (code == CLI_EXIT_DONE && socket_path_find(s->conf.node.socket, path, &err) != 0) {
         code = cmd_fail(CLI_EXIT_CONFIG, "%s", err.text);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = check_named_file(cli, s, path);
     }
     settings_close(s);
     return code;

@@ -8,6 +8,9 @@
 struct settings {
     struct conf conf;
     struct conf_report report; /* all errors that were found */
+    /* What the file alone has yielded, before the environment and the flags were applied. */
+    char file_socket[CONF_SOCKET_BYTES];
+    bool has_bad_file;
 };
 
 /* Reads the settings from all sources. If `file` is NULL, the settings file is given by --config or
@@ -26,9 +29,6 @@ int settings_check(const struct settings *settings);
 /* Returns checkpoint.align_timeout, or its default if the setting is invalid. */
 uint64_t settings_align_timeout_ms(const struct cli *cli);
 
-/* Prints a warning if $WEFT_NODE_SOCKET overrides a different socket in the file of --config. */
-void settings_warn_of_overridden_socket(const struct cli *cli);
-
 /* Like settings_socket, but prints nothing. Returns `path`, or NULL if it is unknown or if the
  * settings come from a pipe, which can be read only once. */
 const char *settings_peek_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES]);
@@ -38,5 +38,6 @@ const char *settings_peek_socket(const struct cli *cli, char path[static CONF_SO
 void settings_await_node(const struct cli *cli);
 
 /* Determines the path of the node's local socket from --socket, $WEFT_NODE_SOCKET or the
- * settings. Returns 0, or the exit code after an error message. */
+ * settings. Returns 0, or the exit code after an error message. It is an error if the variable
+ * contradicts the file of --config. */
 int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES]);

@@ -338,19 +338,14 @@ class Commands(Advice):
         self.refused(node, "own KV entries; choose another name", "kv", "set", "weft:x", "y")
         self.works(node, "kv", "set", "x", "y")
 
-    def test_repeated_flag_warns_of_the_value_that_is_ignored(self):
+    def test_second_settings_file_is_refused_and_other_flags_take_their_last_value(self):
         first, last = self.path("first.ini", "[node]\n"), self.path("last.ini", "[node]\n")
-        code, said = weft("check-config", "-c", first, "-c", last, "-o", "text", "-o", "text")
-        self.assertEqual((code, said.count("takes one value")), (DONE, 1))
-        self.assertIn(f'"{last}" applies and "{first}" is ignored', said)
-
-    def test_repeated_flag_is_silent_if_the_values_are_equal_or_the_command_is_quiet(self):
-        first, last = self.path("first.ini", "[node]\n"), self.path("last.ini", "[node]\n")
-        for flags in (("-c", first, "-c", last, "-q"),
-                      ("-c", first, "-c", str(first).replace("first.ini", "./first.ini")),
-                      ("-c", first, "--timeout", "60s", "--timeout", "1m")):
+        for flags in (("-c", first, "-c", last, "-q"), ("-c", first, last)):
             code, said = weft("check-config", *flags)
-            self.assertEqual((code, said.count("takes one value")), (DONE, 0), said)
+            self.assertEqual(code, 2, said)
+            self.assertIn("--config", said)
+        code, said = weft("check-config", "-c", first, "-c", first, "-o", "json", "-o", "text")
+        self.assertEqual((code, said), weft("check-config", "-c", first))
 
     def test_no_node(self):
         path = self.path("s")

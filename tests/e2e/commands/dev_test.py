@@ -123,14 +123,17 @@ class DevCluster(DevTest):
         said = self.shell(f"{check} mistyped.invalid:7741' --resolve", 78)
         self.assertIn('cannot resolve "mistyped.invalid"', said)
 
-    def test_socket_variable_that_overrides_an_explicit_file_causes_a_warning(self):
+    def test_socket_variable_must_not_contradict_an_explicit_file(self):
         self.dev()
         second = self.shell("sed -n 's/^socket *= *//p' weft-dev/2.ini").strip()
-        ask = f"WEFT_NODE_SOCKET={second} weft info -o json -c weft-dev/"
-        warning, answer = self.shell(ask + "3.ini").splitlines()
-        self.assertIn(f"using the socket {second} from WEFT_NODE_SOCKET instead of", warning)
-        self.assertIn('"id":"2"', answer)
-        self.assertNotIn("warning", self.shell(ask + "2.ini"))
+        ask = f"WEFT_NODE_SOCKET={second} weft info -o json -c "
+        for command in (ask + "weft-dev/3.ini", ask + "weft-dev/3.ini -q -s log.level=info",
+                        f"cat weft-dev/3.ini | {ask}/dev/stdin"):
+            self.assertIn(f"but WEFT_NODE_SOCKET names {second}", self.shell(command, 2))
+        self.assertIn("mistyped.ini", self.shell(ask + "mistyped.ini", 78))
+        for rest in ("weft-dev/2.ini", "/dev/null", f"weft-dev/3.ini -S {second}",
+                     f"weft-dev/3.ini -s node.socket={second}"):
+            self.assertIn('"id":"2"', self.shell(ask + rest))
 
     def test_a_killed_node_can_be_restarted_and_stops_with_the_others(self):
         dev = self.dev()
