@@ -1,6 +1,7 @@
 /* The stored format of a spool directory: the files that `weft send --from` keeps in it.
  *
  *   .sent-RECORDS-SERIAL-NAME   a taken file, which is being sent
+ *   .held-…                     a committed file that may still be open (spool_held_posix.h)
  *   .kept-RECORDS-SERIAL-NAME   a file that was modified after it was taken
  *   .source                     the source's name, unless the command line gives it
  *   .source.sending-RECORDS     the marker, an empty file that identifies the oldest open file
@@ -21,6 +22,7 @@
 /* The names of the marker, the plan and the lock file also begin with the name of this file. */
 #define SPOOL_SOURCE_FILE ".source"
 #define SPOOL_TAKEN_PREFIX ".sent-"
+#define SPOOL_HELD_PREFIX ".held-"
 
 /* RECORDS of a file that an earlier command took, while that file waits for its turn. */
 #define SPOOL_UNNUMBERED UINT64_MAX

@@ -20,6 +20,7 @@
 #include "base/files/directory_posix.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
+#include "cli/formats/decompress.h"
 #include "cli/send/spool/spool_format.h"
 
 enum {
@@ -33,6 +34,11 @@ bool spool_listing_is_blocked(const struct spool_entry *entry)
 {
     return entry->state == SPOOL_BEING_WRITTEN || entry->state == SPOOL_UNREADABLE ||
            entry->state == SPOOL_UNMOVABLE;
+}
+
+bool spool_listing_is_settling(const struct spool_entry *entry)
+{
+    return entry->state == SPOOL_SETTLING || entry->state == SPOOL_UNTERMINATED;
 }
 
 static void free_entries(struct spool_entry *entries, size_t count)
@@ -108,7 +114,8 @@ static bool is_own_file(const char *name)
 
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ||
            bytes_starts_with(text, bytes_text(SPOOL_SOURCE_FILE)) ||
-           bytes_starts_with(text, bytes_text(SPOOL_TAKEN_PREFIX));
+           bytes_starts_with(text, bytes_text(SPOOL_TAKEN_PREFIX)) ||
+           bytes_starts_with(text, bytes_text(SPOOL_HELD_PREFIX));
 }
 
 /* Classifies an entry without a system call, so that ignored files cost very little. */
@@ -342,6 +349,27 @@ bool spool_listing_has_writer(int directory, const char *name)
     return has_writer;
 }
 
+bool spool_listing_is_closed(int directory, const char *name)
+{
+    int fd = openat(directory, name, OPEN_FLAGS);
+    bool is_closed =
+            fd >= 0 && spool_listing_leases(fd) == SPOOL_LEASES_COMPLETE && try_lease(fd) == 0;
+
+    descriptor_close(&fd);
+    return is_closed;
+}
+
+/* A compressed file is exempt, because its own format reveals a missing end. */
+static bool ends_inside_record(int fd, uint64_t size, uint8_t terminator)
+{
+    uint8_t head[DECOMPRESS_MAGIC_BYTES];
+    ssize_t got = pread(fd, head, sizeof(head), 0);
+    uint8_t last;
+
+    return got > 0 && decompress_detect(bytes_of(head, (size_t)got), true) == COMPRESSION_NONE &&
+           pread(fd, &last, 1, (off_t)size - 1) == 1 && last != terminator;
+}
+
 static bool is_stable_for(
         const struct spool_listing *l, const struct spool_entry *entry, uint64_t duration_ms)
 {
@@ -366,9 +394,14 @@ static enum spool_state check_complete(
             entry->status.modified_ns / 1000000000 + EMPTY_S > (uint64_t)time(NULL)) {
         return SPOOL_EMPTY;
     }
-    return is_stable_for(l, entry, SPOOL_SETTLE_MS) ? SPOOL_READY
-           : entry->has_changed                     ? SPOOL_BEING_WRITTEN
-                                                    : SPOOL_SETTLING;
+    if (!is_stable_for(l, entry, SPOOL_SETTLE_MS)) {
+        return entry->has_changed ? SPOOL_BEING_WRITTEN : SPOOL_SETTLING;
+    }
+    if (!is_stable_for(l, entry, SPOOL_UNTERMINATED_MS) &&
+            ends_inside_record(fd, entry->status.size, l->terminator)) {
+        return entry->has_changed ? SPOOL_BEING_WRITTEN : SPOOL_UNTERMINATED;
+    }
+    return SPOOL_READY;
 }
 
 int spool_listing_open(const struct spool_listing *l, int directory, struct spool_entry *entry)

@@ -9,13 +9,15 @@
  * a file is complete once its size and modification time have stayed the same for
  * SPOOL_SETTLE_MS. That time is measured on our monotonic clock, so the clock of a file server
  * does not matter, and it runs for all files of a listing at once. An empty file is the exception:
- * `job > file` may write nothing for a long time, so the file must be a day old. */
+ * `job > file` may write nothing for a long time, so the file must be a day old. So is a file that
+ * ends inside a record, which must stay the same for SPOOL_UNTERMINATED_MS. */
 #pragma once
 
 #include "base/files/directory.h"
 
 enum {
     SPOOL_SETTLE_MS = 5000,
+    SPOOL_UNTERMINATED_MS = 60000,
 };
 
 enum spool_state {
@@ -24,6 +26,7 @@ enum spool_state {
     /* Files that probably become ready soon. */
     SPOOL_JUST_CREATED, /* it is empty, and its writer may be about to open it */
     SPOOL_SETTLING, /* it has not been observed for SPOOL_SETTLE_MS yet */
+    SPOOL_UNTERMINATED, /* It ends inside a record. Later files wait for it, to stay in order. */
     /* Files that should be sent, but cannot be. */
     SPOOL_BEING_WRITTEN,
     SPOOL_UNREADABLE,
@@ -61,8 +64,9 @@ struct spool_entry {
 };
 
 struct spool_listing {
-    /* The caller sets these three before each refresh. */
+    /* The caller sets these four before each refresh. */
     const char *include; /* A shell pattern that selects files, or NULL for all files. */
+    uint8_t terminator; /* The byte that ends a record. */
     bool is_trusted; /* every file is known to be complete */
     bool is_followed; /* the command keeps running, so waiting is cheap */
 
@@ -85,6 +89,12 @@ enum spool_leases spool_listing_leases(int fd);
 
 /* True if a lease shows that a program has the file open for writing. */
 bool spool_listing_has_writer(int directory, const char *name);
+
+/* True if a lease proves that no program has the file open for writing. */
+bool spool_listing_is_closed(int directory, const char *name);
+
+/* True if the file is sent soon, unless it changes. */
+bool spool_listing_is_settling(const struct spool_entry *entry);
 
 /* True if the file should be sent, but cannot be. */
 bool spool_listing_is_blocked(const struct spool_entry *entry);

@@ -16,6 +16,7 @@
 #include "base/keyring.h"
 #include "base/macros.h"
 #include "base/text/format.h"
+#include "cli/send/spool/spool_held_posix.h"
 
 enum {
     DIRECTORY_MODE = 0777,
@@ -27,6 +28,7 @@ enum {
     WAITING_ENTRIES_PER_MS = 10,
     /* Bounds the cost of a large directory that changes all the time. */
     CHANGED_ENTRIES_PER_MS = 50,
+    HELD_FILE_MS = 10, /* Each held file adds this to the pause between two checks of them. */
 };
 
 static const char LOCK_FILE[] = SPOOL_SOURCE_FILE ".lock";
@@ -75,6 +77,8 @@ static size_t find_upcoming(void *context, struct spool_candidate *files, size_t
             (void)sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
             (void)close(fd);
             files[count++] = (struct spool_candidate){entry->name, entry->status};
+        } else if (entry->state == SPOOL_UNTERMINATED) {
+            break;
         }
     }
     return count;
@@ -88,6 +92,16 @@ static void report_kept(void *context, const struct spool_file *file, const char
             "%s/%s was modified while it was being sent, and only its first %" PRIu64
             " records are committed; it is kept as %s/%s",
             s->path, spool_format_former_name(file), file->end - file->begin, s->path, name);
+}
+
+static int dispose(void *context, const struct spool_file *file)
+{
+    struct spool *s = context;
+
+    if (s->is_pipe_output || spool_listing_is_closed(s->fd, file->name)) {
+        return s->directory.ops->remove(&s->directory, file->name);
+    }
+    return spool_held_add(&s->directory, file);
 }
 
 /* --- life cycle --- */
@@ -142,7 +156,8 @@ static void init(struct spool *s, const char *path)
                     .has_writer = has_writer,
                     .find_upcoming = find_upcoming,
                     .on_kept = report_kept,
-                    .context = s});
+                    .context = s,
+                    .dispose = dispose});
 }
 
 int spool_load_source(struct spool *s, struct error *err)
@@ -256,6 +271,9 @@ static int take_listed(struct spool *s, struct error *err)
         if (rc != 0) {
             return rc;
         }
+        if (entry->state == SPOOL_UNTERMINATED) {
+            s->cursor = s->listing.count;
+        }
         /* The output of a pipe must stay in order. */
         if (s->is_pipe_output && spool_listing_is_blocked(entry)) {
             spool_report_describe(entry, s->path, err);
@@ -289,7 +307,7 @@ static bool has_waiting_file(const struct spool_listing *l)
     for (size_t i = 0; i < l->count; i++) {
         const struct spool_entry *entry = &l->entries[i];
 
-        if (spool_listing_is_blocked(entry) || entry->state == SPOOL_SETTLING ||
+        if (spool_listing_is_blocked(entry) || spool_listing_is_settling(entry) ||
                 entry->state == SPOOL_JUST_CREATED) {
             return true;
         }
@@ -403,7 +421,9 @@ static int check_path(struct spool *s, bool is_followed, struct error *err)
 static bool awaits_initial_file(const struct spool_listing *l)
 {
     for (size_t i = 0; i < l->count; i++) {
-        if (l->entries[i].state == SPOOL_SETTLING && l->entries[i].is_initial) {
+        /* An entry that is still ready is waiting for an earlier one. */
+        if ((spool_listing_is_settling(&l->entries[i]) || l->entries[i].state == SPOOL_READY) &&
+                l->entries[i].is_initial) {
             return true;
         }
     }
@@ -426,6 +446,7 @@ static int refresh(struct spool *s, bool is_followed, struct error *err)
 
     spool_report_listing(&s->report, l, s->path);
     l->include = s->include;
+    l->terminator = s->terminator;
     l->is_trusted = s->is_pipe_output;
     l->is_followed = is_followed;
     spool_queue_cancel_plan(&s->queue);
@@ -469,10 +490,20 @@ static int refresh_and_take(struct spool *s, struct error *err)
 
 /* --- sending --- */
 
+static void check_held(struct spool *s)
+{
+    size_t count = spool_held_check(&s->directory, &s->report, &s->queue.kept);
+
+    s->held_due_ms = client_now_ms() + IDLE_PAUSE_MS + s->listing.count + count * HELD_FILE_MS;
+}
+
 int spool_next(struct spool *s, int *fd, struct error *err)
 {
     int rc;
 
+    if (!s->is_pipe_output && client_now_ms() >= s->held_due_ms) {
+        check_held(s);
+    }
     s->opened_fd = -1;
     rc = spool_queue_resume_next(&s->queue, err);
     rc = rc == 0 ? take_listed(s, err) : rc;

@@ -6,7 +6,8 @@
  * The directory is polled, and the regular files of each listing are taken in the order of their
  * names. A producer should write a file under a hidden or temporary name and then rename it. As a
  * safeguard, a file that is still being written is passed over until it is complete, and a file
- * that changes after it was taken is renamed to .kept-… instead of being removed.
+ * that changes after it was taken is renamed to .kept-… instead of being removed. A file whose
+ * writers cannot be detected is removed only after a day (spool_held_posix.h).
  *
  * If the path stops leading to the open directory, that directory is listed one last time. A
  * follower then moves to the directory at the path, but only after every taken file is committed,
@@ -43,6 +44,7 @@ struct spool {
 
     /* The owner sets these after spool_open. */
     const char *include; /* A shell pattern that selects files, or NULL for all files. */
+    uint8_t terminator; /* The byte that ends a record. */
     /* A pipe writes the files, so they are complete and announced by spool_wake. */
     bool is_pipe_output;
     struct spool_report report;
@@ -62,6 +64,7 @@ struct spool {
 
     /* Files that are taken. The owner tells the queue what it has read and what is committed. */
     struct spool_queue queue;
+    uint64_t held_due_ms; /* When the held files are checked next. */
     int opened_fd; /* The file that spool_next is about to return. */
 };
 

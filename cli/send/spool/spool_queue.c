@@ -399,7 +399,8 @@ static int keep_file(struct spool_queue *q, const struct spool_file *file, struc
 
 static int remove_file(struct spool_queue *q, const struct spool_file *file, struct error *err)
 {
-    int rc = q->directory->ops->remove(q->directory, file->name);
+    int rc = q->hooks.dispose != NULL ? q->hooks.dispose(q->hooks.context, file)
+                                      : q->directory->ops->remove(q->directory, file->name);
 
     return rc == 0 || rc == ERR_NOT_FOUND ? 0
                                           : directory_fail(q->directory, "remove", file->name, err);
@@ -518,6 +519,7 @@ static int remove_committed(struct spool_queue *q, struct error *err)
             break;
         }
         file->end = next->begin;
+        (void)q->directory->ops->stat(q->directory, file->name, &file->status);
         rc = was_written_after(q, file, next) ? keep_file(q, file, err) : remove_file(q, file, err);
         pop_oldest(q);
     }

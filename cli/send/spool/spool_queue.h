@@ -53,6 +53,9 @@ struct spool_hooks {
     /* Reports that a modified file has been renamed to `name` instead of being removed. */
     void (*on_kept)(void *context, const struct spool_file *file, const char *name);
     void *context;
+    /* Disposes of a committed file, and returns a code as a directory operation does. If this is
+     * NULL, the file is removed. */
+    int (*dispose)(void *context, const struct spool_file *file);
 };
 
 struct spool_queue {

@@ -25,6 +25,10 @@ static const struct {
                 " will be sent once it has not changed for 5 s, because its writers cannot be "
                 "detected here",
                 "files must stay unchanged for 5 s"},
+        [SPOOL_UNTERMINATED] = {"",
+                " ends inside a line and may be incomplete, so it and the later files will be sent "
+                "once it has not changed for a minute",
+                "files end inside a line"},
         [SPOOL_BEING_WRITTEN] = {"", " is still being written", "files are still being written"},
         [SPOOL_UNREADABLE] = {"cannot read ", ": ", "files cannot be read"},
         [SPOOL_UNMOVABLE] = {"cannot rename ", " in order to send it: ", "files cannot be renamed"},
@@ -47,7 +51,8 @@ static const struct {
                 "entries are not regular files"},
 };
 
-_Static_assert(SPOOL_SETTLE_MS == 5000, "the messages state this time");
+_Static_assert(SPOOL_SETTLE_MS == 5000 && SPOOL_UNTERMINATED_MS == 60000,
+        "the messages state these times");
 
 void spool_report_line(const struct spool_report *r, bool is_problem, const char *format, ...)
 {

@@ -1,7 +1,9 @@
 """`weft send --from`: the files of a directory, each record once."""
 
+import concurrent.futures
 import lzma
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -31,7 +33,7 @@ class Spool(Files):
 
     def left(self):
         return [name for name in os.listdir(self.spool)
-                if name != ".source" and not name.startswith(".source.sending-")]
+                if name != ".source" and not name.startswith((".source.sending-", ".held-"))]
 
     def send_from(self, number, *args):
         return Program(self, self.nodes[number - 1], "send", self.stage(), "--from", self.spool,
@@ -282,6 +284,46 @@ class Spool(Files):
         self.assertIn("/empty until it has contents or is a day old", result.stderr)
         self.assertEqual(sorted(self.left()), ["empty", "growing"])
         self.arrives([b"0", b"1", b"2"])
+
+    def without_leases(self):
+        """Runs the command as on a file system that hides the writers of its files."""
+        return self.traced(["-e", "inject=fcntl:error=EINVAL"])[0]
+
+    @needs("strace")
+    def test_file_that_may_be_open_is_held_for_a_day_and_kept_if_it_grows(self):
+        self.sink(2, None, "--follow")
+        self.put("whole", [b"3"])
+        with open(os.path.join(self.spool, "stalled"), "wb", buffering=0) as upload:
+            upload.write(b"1\n")
+            self.assertEqual(self.without_leases().returncode, DONE)
+            upload.write(b"2\n")
+        result = self.without_leases()
+        self.assertEqual(result.returncode, NO, result.stderr)
+        self.assertIn("/stalled was modified after it was sent, and only its first 2 bytes",
+                      result.stderr)
+        held, kept = sorted(pathlib.Path(self.spool).glob(".*-*"))
+        self.assertEqual((kept.name[:6], kept.read_bytes()), (".kept-", b"1\n2\n"))
+        prefix, seconds, rest = held.name.split("-", 2)
+        held.rename(held.with_name(f"{prefix}-{int(seconds) - 86400}-{rest}"))
+        self.assertEqual(self.without_leases().returncode, DONE)
+        self.assertEqual(os.listdir(self.spool), [kept.name])
+        self.arrives([b"1", b"3"])
+
+    @needs("strace")
+    def test_file_that_may_be_open_and_ends_inside_a_line_delays_later_files(self):
+        self.sink(2, None, "--follow")
+        self.put("a", [b"1"])
+        self.put("c", [b"3"])
+        with open(os.path.join(self.spool, "b"), "wb", buffering=0) as upload:
+            upload.write(b"2")
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                run = pool.submit(self.without_leases)
+                wait_until("the first file is sent", lambda: lines_in(self.dirs[1]))
+                self.assertEqual(lines_in(self.dirs[1]), [b"1"])
+                upload.write(b"2\n")
+        self.assertIn("/b ends inside a line", run.result().stderr)
+        self.end_well(self.send_from(1))
+        self.arrives([b"1", b"22", b"3"])
 
     @needs("strace")
     def test_file_that_cannot_be_read_or_renamed_is_reported(self):

@@ -43,7 +43,7 @@ static int run_again(struct fixture *f, uint64_t committed)
 
     spool_queue_close(&f->queue);
     spool_queue_init(&f->queue, &f->directory,
-            (struct spool_hooks){open_file, has_writer, find_upcoming, NULL, f});
+            (struct spool_hooks){open_file, has_writer, find_upcoming, NULL, f, NULL});
     return spool_queue_recover(&f->queue, "shop", committed, &skip, &f->err);
 }
 

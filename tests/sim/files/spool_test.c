@@ -312,7 +312,7 @@ static bool run_command(struct world *w, uint64_t steps)
 
     w->disk.steps_left = steps;
     spool_queue_init(&s.queue, &s.directory,
-            (struct spool_hooks){open_file, has_writer, find_upcoming, on_kept, &s});
+            (struct spool_hooks){open_file, has_writer, find_upcoming, on_kept, &s, NULL});
     s.queue.is_pipe_output = w->scenario->is_pipe_output;
     rc = begin(&s, &err);
     while (rc == 0 && (rc = open_next_file(&s, &err)) == 1) {
