@@ -465,7 +465,6 @@ static const struct rule {
         {CLI_LISTEN, CLI_HEADER, false},
         {CLI_LISTEN, CLI_SKIP_LINES, false},
         {CLI_LISTEN, CLI_SKIP_LONG, false},
-        {CLI_LISTEN, CLI_BINARY, false},
 };
 
 static int check_rules(const struct cli *cli, struct error *err)

@@ -8,6 +8,7 @@
 #include "cli/formats/block.h"
 #include "cli/formats/json_error.h"
 #include "cli/formats/quotes.h"
+#include "shuffle/wire/wire.h"
 
 void rows_init(struct rows *r, const struct rows_options *options, size_t record_max)
 {
@@ -455,6 +456,12 @@ __attribute__((noinline)) static int take_first(
     if (!record_key_has_header(&r->keys.options)) {
         check_column_order(r, row->record.body);
         return ROWS_RECORD;
+    }
+    if (row->record.body.size > SHUFFLE_HEADER_MAX) {
+        return error_set(err, ERR_INVALID,
+                "the header of %.300s is larger than 64 KiB; to send the rows without it, use "
+                "--skip-lines 1, omit --header, and select the key by number",
+                r->name);
     }
     if (record_key_take_header(&r->keys, row->record.body, &is_first, &why) != 0) {
         return refuse_header(r, row->record.body, why.text, err);

@@ -119,3 +119,8 @@ enum text_verdict text_examine(struct text *t, struct bytes next, bool is_last)
     }
     return t->verdict;
 }
+
+bool text_may_be_binary(const struct text *t)
+{
+    return t->verdict == TEXT_UNDECIDED && is_binary(t);
+}

@@ -20,6 +20,10 @@
 
 #include "base/bytes.h"
 
+/* The parts of the message that refuses an input, after its name. */
+#define TEXT_REFUSAL "is not text, but binary data or a damaged file"
+#define TEXT_REMEDY "add --binary to send it as it is"
+
 enum {
     TEXT_SAMPLE_BYTES = 1 << 20,
 };
@@ -48,3 +52,6 @@ struct text {
 /* Examines the next bytes of the file. `is_last` means that no more follow. The verdict is reached
  * when the sample is complete, and further bytes are then ignored. */
 enum text_verdict text_examine(struct text *t, struct bytes next, bool is_last);
+
+/* True if there is no verdict yet, but the file would be binary if it ended here. */
+bool text_may_be_binary(const struct text *t);

@@ -52,5 +52,5 @@ int body_next(struct body_reader *r, struct body_record *record, struct error *e
 int body_check(const struct rows_options *options, const struct body *body, size_t *longest_bytes,
         struct error *err);
 
-/* Returns true if the body deserves the warning that a binary file gets (cli/formats/text.h). */
+/* Returns true if the body consists of lines that are not text (cli/formats/text.h). */
 bool body_has_binary_lines(const struct rows_options *options, const struct body *body);

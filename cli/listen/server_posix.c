@@ -386,16 +386,6 @@ static void add_to_body(struct server_client *c, const char *data, size_t size)
     }
 }
 
-static void warn_if_binary(struct server *s, const struct body *body)
-{
-    if (!s->has_logged_binary && body_has_binary_lines(&s->intake.options->files.rows, body)) {
-        s->has_logged_binary = true;
-        cmd_notice(
-                "the lines of a request are not text, but binary or damaged data, so its records "
-                "are probably meaningless");
-    }
-}
-
 static void submit(struct server_client *c)
 {
     struct server *s = c->server;
@@ -408,8 +398,11 @@ static void submit(struct server_client *c)
         refuse_compressed(c);
     } else if (body_check(&input->rows, &r->body, &r->longest_bytes, &err) != 0) {
         refuse(c, MHD_HTTP_BAD_REQUEST, "%s", err.text);
+    } else if (!input->accepts_binary && body_has_binary_lines(&input->rows, &r->body)) {
+        refuse(c, MHD_HTTP_BAD_REQUEST, "%s",
+                "the body is not text, but binary or damaged data; a listener accepts such lines "
+                "only with --binary");
     } else {
-        warn_if_binary(s, &r->body);
         c->state = CLIENT_SUBMITTED;
         s->mhd.suspend_connection(c->connection);
         intake_submit(&s->intake, r);

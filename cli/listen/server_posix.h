@@ -48,7 +48,6 @@ struct server {
     size_t shared_bytes;
     uint64_t sweep_ms; /* When to look for incomplete headers, or UINT64_MAX. */
     struct refusals refusals;
-    bool has_logged_binary;
     bool must_run; /* A connection was resumed, which libmicrohttpd does not notice by itself. */
 };
 

@@ -12,9 +12,11 @@
 
 #include "api/client_posix.h"
 #include "base/text/read_json.h"
+#include "base/xmalloc.h"
 #include "cli/common/cmd.h"
 #include "cli/common/settings_posix.h"
 #include "cli/formats/magic.h"
+#include "cli/formats/text.h"
 #include "cli/send/input/suggestion_posix.h"
 #include "cli/send/replay_posix.h"
 #include "clients/c/sources_sinks/source_status_posix.h"
@@ -106,6 +108,19 @@ static int refuse_magic(const struct send_input_options *options, size_t index,
     return ERR_INVALID;
 }
 
+/* Returns false for a pipe, and for a file that is mostly NULs. They are checked as they are read. */
+static bool is_binary_file(const char *path)
+{
+    const size_t capacity = (size_t)2 * TEXT_SAMPLE_BYTES;
+    uint8_t *sample = xmalloc(capacity);
+    struct input_file_preview preview = input_file_peek(path, true, sample, capacity);
+    struct text text = {.verdict = TEXT_UNDECIDED};
+
+    (void)text_examine(&text, bytes_of(sample, preview.size), preview.is_complete);
+    free(sample);
+    return text.verdict == TEXT_IS_BINARY;
+}
+
 /* Reads the first rows as they will be read when they are sent. Prints a message if it fails. */
 static int check_rows(const struct send_input_options *options, size_t index, struct rows *rows,
         struct error *err)
@@ -129,6 +144,10 @@ static int check_rows(const struct send_input_options *options, size_t index, st
             magic_find_for_keys(bytes_of(text, preview.size), preview.is_complete,
                     &options->rows.keys, &magic) == MAGIC_FOUND) {
         return refuse_magic(options, index, preview.compression, magic, err);
+    }
+    if (send_input_are_checked(options) && is_binary_file(path)) {
+        rc = error_set(err, ERR_INVALID, "%.300s " TEXT_REFUSAL "; " TEXT_REMEDY, rows->name);
+        return cmd_fail(rc, "%s", err->text);
     }
     while ((rc = rows_next(rows, &row, err)) > ROWS_MORE) {
     }

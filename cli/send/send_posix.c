@@ -21,7 +21,6 @@ enum {
     BLOCKER_BYTES = 160,
     BLOCKER_MS = 100, /* The timeout of a request that asks what is blocking the source. */
     BLOCKER_EVERY_MS = 1000, /* The time between two such requests. */
-    MODE_MS = 10000, /* The timeout of a request that asks for the stage's mode. */
 };
 
 enum send_state {
@@ -449,24 +448,6 @@ struct json_object *send_request_info(const char *socket, int timeout_ms)
     return info;
 }
 
-/* Returns false if the node does not answer in time. */
-static bool is_exactly_once(void *context)
-{
-    const struct send_options *options = ((const struct send *)context)->options;
-    struct json_object *info;
-    struct json_object *stage;
-    bool is_so;
-
-    if (options->socket == NULL) {
-        return false;
-    }
-    info = send_request_info(options->socket, MODE_MS);
-    stage = find_object(json_field(info, "stages"), "name", bytes_text(options->files.stage));
-    is_so = bytes_equal_text(json_text(stage, "mode"), "exactly-once");
-    json_close(info);
-    return is_so;
-}
-
 /* Returns what a stalled source is waiting for. The node knows this only while records are in
  * flight. */
 static const char *describe_blocker(struct send *s, uint64_t now_ms)
@@ -621,7 +602,7 @@ static void warn_of_doubtful_records(const struct send_input *f)
     if (f->rows.keyless.count > 0) {
         warn_of_keyless(f);
     }
-    if (f->rows.bad_encoding.count > 0 && !f->has_sent_binary && !f->options->accepts_binary) {
+    if (f->rows.bad_encoding.count > 0 && !f->options->accepts_binary) {
         warn_of_bad_encoding(&f->rows);
     }
     if (f->rows.quoted.count > 0) {
@@ -757,7 +738,6 @@ int send_run(int fd, const struct send_options *options)
 
     send_input_init(&s.files, &options->files);
     s.files.warn = print_warning;
-    s.files.is_exactly_once = is_exactly_once;
     s.files.context = &s;
     progress_init(
             &s.progress, options->shows_progress, send_input_include_terminal(&options->files));

@@ -126,7 +126,7 @@ struct weft_source *weft_source_attach_named(
         int fd, const char *stage, uint32_t sinks, enum weft_format format, const char *name);
 
 /* Sets the CSV header, which sinks receive as the event WEFT_HEADER and not as a record. Call this
- * when the source is ready, before the first record. A header above 64 KiB is ignored. */
+ * when the source is ready, before the first record. A header above 64 KiB fails the source. */
 void weft_source_set_header(struct weft_source *source, const void *header, size_t size);
 
 /* These two send a record in the format WEFT_HASHED or WEFT_LAMINAR. */

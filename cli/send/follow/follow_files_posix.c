@@ -14,6 +14,7 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "cli/formats/magic.h"
+#include "cli/formats/text.h"
 #include "cli/send/input/input_file_posix.h"
 
 enum {
@@ -246,6 +247,27 @@ static void close_file(void *handle)
     free(file);
 }
 
+/* Refuses to begin following a binary file. Damage in a log that is already being followed must
+ * not stop its later lines. */
+static int check_text(struct open_file *file, struct error *err)
+{
+    struct text text = {.verdict = TEXT_UNDECIDED};
+    uint8_t *sample;
+    size_t size;
+    int rc;
+
+    if (file->directory->has_position || !send_input_are_checked(file->directory->options)) {
+        return 0;
+    }
+    sample = xmalloc(TEXT_SAMPLE_BYTES);
+    rc = read_plain(file, 0, sample, TEXT_SAMPLE_BYTES, &size, err);
+    if (rc == 0 && text_examine(&text, bytes_of(sample, size), true) == TEXT_IS_BINARY) {
+        rc = error_set(err, ERR_INVALID, "%.300s " TEXT_REFUSAL "; " TEXT_REMEDY, file->name);
+    }
+    free(sample);
+    return rc;
+}
+
 /* Sets up the decompression of a rotated file, and refuses a format that does not consist of lines.
  * NUL bytes at the beginning are left over from a truncation. */
 static int check_format(struct open_file *file, bool is_live, struct error *err)
@@ -279,7 +301,7 @@ static int check_format(struct open_file *file, bool is_live, struct error *err)
                                       &magic)) == MAGIC_FOUND) {
         return error_set(err, ERR_INVALID, "%.300s %s", file->name, magic->what);
     }
-    return 0;
+    return is_live ? check_text(file, err) : 0;
 }
 
 static int open_file(void *context, const char *name, void **handle, struct error *err)

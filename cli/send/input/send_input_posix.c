@@ -144,10 +144,6 @@ static void note_progress(struct send_input *f, const uint8_t *end, bool is_boun
  * The rules are in cli/formats/text.h and cli/formats/magic.h. After an error, the file
  * cannot be sent. */
 
-static const struct magic NOT_TEXT = {
-        .what = "is not text, but binary data or a damaged file; move it out of the directory, or "
-                "add --binary to send it as it is"};
-
 /* A spool deletes its files, so it checks each one before it sends any of it: it reads enough to
  * know whether the file is text, and all of a compressed file, whose checksum comes last. */
 static int inspect_file(struct send_input *f, struct error *err)
@@ -170,22 +166,6 @@ static int inspect_file(struct send_input *f, struct error *err)
         }
     }
     return 0;
-}
-
-/* Input that does not come from a spool is not deleted, so it is sent even if it is not text. */
-static void warn_if_binary(struct send_input *f, struct bytes next, bool is_last)
-{
-    struct error warning;
-
-    if (f->text.verdict == TEXT_UNDECIDED &&
-            text_examine(&f->text, next, is_last) == TEXT_IS_BINARY) {
-        (void)error_set(&warning, 0,
-                "%.300s is not text, but binary data or a damaged file, so its records are "
-                "probably meaningless; if they are intended, add --binary",
-                f->rows.name);
-        f->warn(f->context, warning.text);
-        f->has_sent_binary = true;
-    }
 }
 
 /* True if the first line may turn out to be a whole file with carriage returns as line ends. Only a
@@ -216,10 +196,6 @@ static int check_format(struct send_input *f, struct error *err)
         begin.size--; /* This line feed is not part of the file. */
     }
     status = magic_find_for_keys(begin, in->ended, &f->options->rows.keys, &magic);
-    if (status == MAGIC_NONE && f->options->spool != NULL && f->text.verdict == TEXT_IS_BINARY) {
-        status = MAGIC_FOUND;
-        magic = &NOT_TEXT;
-    }
     f->needs_input = status == MAGIC_MORE || (status == MAGIC_NONE && awaits_end_of_file(f, begin));
     if (status != MAGIC_FOUND) {
         return 0;
@@ -229,6 +205,25 @@ static int check_format(struct send_input *f, struct error *err)
     (void)error_set(err, ERR_INVALID, "%s %s", f->rows.name, text);
     free(text);
     return ERR_INVALID;
+}
+
+/* The verdict on a pipe may take until its end, so its lines wait while they look binary. */
+static int check_content(struct send_input *f, struct error *err)
+{
+    int rc = check_format(f, err);
+
+    if (rc != 0 || f->needs_input) {
+        return rc;
+    }
+    if (f->text.verdict == TEXT_IS_BINARY) {
+        return error_set(err, ERR_INVALID, "%.300s " TEXT_REFUSAL "; %s" TEXT_REMEDY, f->rows.name,
+                f->options->spool != NULL ? "move it out of the directory, or " : "");
+    }
+    if (text_may_be_binary(&f->text) && !send_input_is_skipping(f) &&
+            input_unread(&f->rows.input).size < SHUFFLE_BODY_MAX) {
+        f->needs_input = true;
+    }
+    return 0;
 }
 
 /* --- reading --- */
@@ -404,7 +399,7 @@ static int read_rows(struct send_input *f, struct error *err)
     if (rc < 0) {
         return reject_file(f, rc);
     }
-    warn_if_binary(f, bytes_of(room, size), rc == INPUT_FILE_END);
+    (void)text_examine(&f->text, bytes_of(room, size), rc == INPUT_FILE_END);
     if (rc == INPUT_FILE_END) {
         end_file(f, room);
     } else if (size > 0) {
@@ -458,15 +453,9 @@ int send_input_put_row(struct send_input *f, const struct row *row, struct error
 
 /* The first file's header goes to every sink, so that each of them writes a complete CSV file: it
  * is sent as a HEADER frame, and also as a record for at-most-once sinks.
- * Exactly-once sinks recognize that record by the frame, so they get neither if it is too long. */
+ * Exactly-once sinks recognize that record by the frame. */
 void send_input_put_header(struct send_input *f, struct bytes header)
 {
-    if (header.size > SHUFFLE_HEADER_MAX &&
-            (f->options->name != NULL || f->is_exactly_once(f->context))) {
-        f->warn(f->context,
-                "the header is larger than 64 KiB, so it is not written to the committed files");
-        return;
-    }
     weft_source_set_header(f->source, header.data, header.size);
     if (f->options->name != NULL) {
         return;
@@ -670,7 +659,7 @@ int send_input_send(struct send_input *f, struct error *err)
     bool sends_one = sends_one_record(f);
     uint64_t sent_before = f->records;
     int status = ROWS_RECORD;
-    int rc = f->is_idle ? next_input(f, err) : reject_if_failed(f, check_format(f, err));
+    int rc = f->is_idle ? next_input(f, err) : reject_if_failed(f, check_content(f, err));
 
     if (rc != 0 || f->needs_input || f->is_idle) {
         return rc;

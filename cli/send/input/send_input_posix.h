@@ -14,8 +14,6 @@ struct send_input {
     /* Prints a warning at once, because a service never reaches the end of its input. The owner
      * sets this after send_input_init. */
     void (*warn)(void *context, const char *text);
-    /* Asks the node whether the stage is exactly-once. The owner sets this too. */
-    bool (*is_exactly_once)(void *context);
     void *context;
     enum weft_format format;
     struct rows rows;
@@ -51,7 +49,6 @@ struct send_input {
     /* The spool's current file is being read only to check it. It is then read again and sent. */
     bool is_inspecting;
     bool has_content; /* The current file is not empty, and its end has not been handled yet. */
-    bool has_sent_binary; /* A file that is not text has been reported. */
     bool needs_input; /* Everything that was read has been sent. */
     bool is_announcement_due; /* The hook `on_send` has yet to be called for this file. */
     bool is_idle; /* The spool has no file ready. */

@@ -164,11 +164,13 @@ class Requests(Listening):
         self.assert_stored(b"yes", b"yes", b"yes")
         wait_until("a refusal is logged", lambda: "status 403: without" in self.listener.said())
 
-    def test_binary_lines_are_sent_with_one_warning(self):
+    def test_binary_lines_are_refused(self):
         self.start()
-        for _ in range(2):
-            self.assertEqual(self.post(bytes(range(256)), LINES), (200, {"committed": 2}))
-        self.assertEqual(self.listener.said().count("not text"), 1)
+        self.assert_refused(self.post(bytes(range(256)), LINES), 400, "only with --binary")
+
+    def test_binary_lines_are_sent_on_request(self):
+        self.start("--binary")
+        self.assertEqual(self.post(bytes(range(256)), LINES), (200, {"committed": 2}))
 
     def test_late_request_does_not_await_the_commit_interval(self):
         self.start_sink(interval="1h")

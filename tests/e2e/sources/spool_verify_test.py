@@ -99,14 +99,17 @@ class Contents(Spooling):
         self.assertEqual(self.run_spool(DONE, "--binary"), "")
         self.arrives(small.removesuffix(b"\n").split(b"\n"))
 
-    def test_binary_input_without_a_spool_is_sent_with_one_warning(self):
+    def test_binary_input_without_a_spool_is_refused_before_any_record_is_sent(self):
         self.sink("--follow")
-        data = zlib.compress(joined(ROWS[:5000])) + b"\n"
-        sent = self.send(self.node, data)
-        self.assertEqual(sent.returncode, DONE)
-        self.assertRegex(sent.stderr, b"^weft: standard input is not text.*add --binary\n$")
-        self.assertEqual(self.send(self.node, data, "--binary").stderr, b"")
-        self.arrives(data.split(b"\n")[:-1] * 2)
+        small, large = (zlib.compress(joined(ROWS[:5000])) * times + b"\n" for times in (1, 200))
+        text, path = self.put("text", joined(ROWS)), self.put("data", small)
+        for data, args in ((small, ()), (large, ()), (b"", (text, path)),
+                           (b"", (path, "--follow", "--name", "log"))):
+            sent = self.send(self.node, data, *args)
+            self.assertEqual(sent.returncode, NO)
+            self.assertRegex(sent.stderr, b"(standard input|/data) is not text.*add --binary")
+        self.assertEqual(self.send(self.node, small, "--binary").stderr, b"")
+        self.arrives(small.split(b"\n")[:-1])
 
     def test_file_with_content_but_no_record_is_reported_even_if_quiet(self):
         self.sink("--follow")
@@ -122,18 +125,17 @@ class Contents(Spooling):
             self.assertEqual(sent.returncode, DONE)
             self.assertIn(b"/t contains no records", sent.stderr)
 
-    def test_long_header_reaches_only_at_most_once_sinks(self):
-        table = b"k," + b"x" * 70_000 + b"\n1,2\n"
-        sink = self.sink()
-        sent = self.send_well(self.node, table, "--csv", "--key-field", "k")
-        self.assertIn(b"the header is larger than 64 KiB", sent.stderr)
-        self.end_well(sink)
-        self.assertEqual(lines_in(self.out), [b"1,2"])
-        sink = self.recv(self.node, stage="printed")
-        sent = self.node.run("send", "printed", "--csv", "--key-field", "k", self.put("t", table))
-        self.assertEqual(sent.returncode, DONE)
-        self.end_well(sink)
-        self.assertEqual(sink.lines(), table.splitlines())
+    def test_long_header_is_refused_and_can_be_skipped(self):
+        table, flags = b"k," + b"x" * 70_000 + b"\n1,2\n", ("--csv", "--key-field", "k")
+        self.sink("--follow")
+        sent = self.send(self.node, table, *flags)
+        self.assertEqual(sent.returncode, NO)
+        self.assertIn(b"the header of standard input is larger than 64 KiB", sent.stderr)
+        self.put("t", table)
+        self.assertIn("/t is larger than 64 KiB", self.run_spool(NO, *flags))
+        self.assertEqual(self.left(), ["t"])
+        self.send_well(self.node, table, "--csv", "--key-field", "1", "--skip-lines", "1")
+        self.arrives([b"1,2"])
 
     def test_log_in_latin_1_with_nul_bytes_is_sent(self):
         self.sink("--follow")

@@ -194,17 +194,20 @@ class KeysInFiles(Shared):
             [[str(i), f'a, "b"\nc{i}'] for i in range(90)],
         )
 
-    def test_sources_with_other_columns_are_reported_and_delivered(self):
-        first = b"customer,cents\nann,100\n"
+    def test_output_stops_before_the_rows_of_other_columns(self):
+        first, keys = b"customer,cents\nann,100\n", ("--csv", "--key-field", "customer")
         for name, second, is_other in (("same", b'"customer",cents\r\nbob,200\r\n', False),
                                        ("other", b"cents,customer\n200,bob\n", True)):
             with self.subTest(name):
                 sink = self.recv(self.nodes[1], "--sources", "2", stage=name)
-                for node, data in zip(self.nodes, (first, second)):
-                    self.send_well(node, data, "--csv", "--key-field", "customer", stage=name)
-                self.end_well(sink)
-                self.assertEqual(joined(sink.lines()), first + second)
-                self.assertEqual("has different columns" in sink.said(), is_other, sink.said())
+                self.send_well(self.nodes[0], first, *keys, stage=name)
+                sent = self.nodes[1].run("send", name, *keys, input=second)
+                self.assertEqual(sent.returncode, NO if is_other else 0)
+                if is_other:
+                    self.fails_with(sink, "has different columns")
+                else:
+                    self.end_well(sink)
+                self.assertEqual(joined(sink.lines()), first if is_other else first + second)
 
     def test_a_wrong_column_of_a_file_is_reported_before_any_sink_is_there(self):
         path = self.path("towns.csv", "id,town\n1,a\n")
@@ -251,7 +254,10 @@ class Lines(Shared):
 
     def test_any_byte_goes_through(self):
         data = bytes(range(256)).replace(b"\n", b"") + b"\n"
-        self.assertEqual(self.carried(data), data)
+        sink = self.recv(self.nodes[1])
+        self.send_well(self.nodes[0], data, "--binary")
+        self.end_well(sink)
+        self.assertEqual(joined(sink.lines()), data)
 
     def test_null_ends_records_in_its_place(self):
         self.assertEqual(self.carried(b"a b\n\nc\n", "--null"), b"a b\0\0c\0")

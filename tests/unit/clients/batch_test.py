@@ -172,6 +172,11 @@ class Readers(unittest.TestCase):
         self.assertRaisesRegex(WeftError, "has no CSV header", self.batch([b"", b"1,2"]).csv)
         batch = self.batch([b"a,b", b"1,2"], [b"b,a", b"3,4"])
         self.assertRaisesRegex(WeftError, "different columns", batch.csv, header=False)
+        self.assertRaisesRegex(WeftError, "different columns", list, batch.table())
+
+    def test_table_needs_a_header(self):
+        self.assertRaisesRegex(WeftError, r"no CSV header.*text\(\)", list,
+                               Batch.of(["1,2"]).table())
 
     def test_file_that_ends_within_a_record_is_rejected(self):
         parts = [b"h", b"one", b"", b"\0\0\0\0\0"]

@@ -60,14 +60,7 @@ class Batch:
         """
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
         files = self._read_files()
-        headers = list(filter(None, map(_read_header, files)))
-        if len(headers) > 1 and len({columns_of(found.decode(errors="surrogateescape"))
-                                     for found in headers}) > 1:
-            raise WeftError(f"batch {self.number} mixes records from sources with different "
-                            "columns; send them to different stages")
-        if header and not headers:
-            raise WeftError(f"batch {self.number} has no CSV header; send one with "
-                            "`weft send --csv --header`, or call csv(header=False)")
+        headers = self._read_headers(files, "csv(header=False)" if header else None)
         first, blocks = _find_first_line(headers, itertools.chain(*files))
         rows = Rows(self.number, first.rstrip(b"\r"), *format_)
         convert = functools.partial(rows.convert, requote=requote or escape is not None)
@@ -77,6 +70,20 @@ class Batch:
     def _read_files(self) -> list[Iterator[list[bytes]]]:
         """Returns the contents of each file, in the form of `read_parts`."""
         return list(map(read_parts, self._paths))
+
+    def _read_headers(self, files: list[Iterator[list[bytes]]],
+                      alternative: Optional[str]) -> list[bytes]:
+        """Returns the headers of the files. If there is an `alternative`, which is a call that
+        needs no header, it is an error that no file has one."""
+        headers = list(filter(None, map(_read_header, files)))
+        if len(headers) > 1 and len({columns_of(found.decode(errors="surrogateescape"))
+                                     for found in headers}) > 1:
+            raise WeftError(f"batch {self.number} mixes records from sources with different "
+                            "columns; send them to different stages")
+        if alternative and not headers:
+            raise WeftError(f"batch {self.number} has no CSV header; send one with "
+                            f"`weft send --csv --header`, or call {alternative}")
+        return headers
 
     def _blocks(self) -> Iterator[list[bytes]]:
         for parts in self._read_files():
@@ -97,8 +104,9 @@ class Batch:
         return (record.decode(encoding) for record in self)
 
     def table(self, encoding: str = "utf-8") -> Iterator[str]:
-        """Yields the CSV header and then the records as text, which suits `csv.DictReader`."""
-        yield self.header.decode(encoding)
+        """Yields the CSV header and then the records as text, which suits `csv.DictReader`. Raises
+        `WeftError` if the sources have sent no header, or different columns."""
+        yield self._read_headers(self._read_files(), "text()")[0].decode(encoding)
         yield from self.text(encoding)
 
     @property
