@@ -4,6 +4,8 @@
 #include "cli/formats/json_error.h"
 #include "cli/formats/magic.h"
 #include "cli/formats/text.h"
+#include "clients/c/sources_sinks/separators.h"
+#include "shuffle/wire/wire.h"
 
 #define LINES_HINT "to send one record on each line, use the content type application/x-ndjson"
 
@@ -229,4 +231,22 @@ bool body_has_binary_lines(const struct rows_options *options, const struct body
 
     return body->has_lines && must_be_text(options, body) &&
            text_examine(&text, bytes_of(body->data, body->size), true) == TEXT_IS_BINARY;
+}
+
+uint32_t body_splitting_separators(const struct rows_options *options, const struct body *body)
+{
+    struct body_reader r;
+    struct body_record record;
+    uint32_t splitting = 0;
+
+    /* body_check has rejected the listener's own separator. */
+    if (!contains(bytes_of(body->data, body->size), options->ends_with_nul ? '\n' : '\0')) {
+        return 0;
+    }
+    body_reader_init(&r, options, body);
+    while (body_next(&r, &record, NULL) == 1) {
+        splitting |= separators_splitting(record.data, SHUFFLE_GRANT_SEPARATORS);
+    }
+    body_reader_close(&r);
+    return splitting;
 }

@@ -54,3 +54,6 @@ int body_check(const struct rows_options *options, const struct body *body, size
 
 /* Returns true if the body consists of lines that are not text (cli/formats/text.h). */
 bool body_has_binary_lines(const struct rows_options *options, const struct body *body);
+
+/* Returns the flags of SHUFFLE_GRANT_SEPARATORS that would split a record of a valid body. */
+uint32_t body_splitting_separators(const struct rows_options *options, const struct body *body);

@@ -4,6 +4,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "cli/common/cmd.h"
+#include "clients/c/sources_sinks/separators.h"
 #include "clients/c/sources_sinks/source_posix.h"
 
 enum {
@@ -108,6 +109,7 @@ static void open_source(struct intake *in)
     weft_source_set_timeout(in->source, 0);
     weft_source_on_event(in->source, on_event, in);
     source_omit_empty_commits(in->source);
+    source_trust_separator(in->source, send_input_separator(&options->files));
     in->records = 0;
     in->is_hurried = false;
     in->state = INTAKE_ATTACHING;
@@ -188,7 +190,14 @@ static bool send_requests(struct intake *in)
     struct error err;
 
     for (struct intake_request *r = in->requests; r != NULL; r = next) {
+        uint32_t splitting = r->splitting & source_separators(in->source);
+
         next = r->next;
+        if (splitting != 0 && r->end == 0) {
+            settle(in, r, r->records == 0 ? INTAKE_SPLIT : INTAKE_UNKNOWN,
+                    separators_explain(splitting));
+            continue;
+        }
         if (r->longest_bytes > max_bytes) {
             (void)error_set(&err, 0, "a record is longer than the %s bytes that the sinks accept",
                     format_count(max_bytes, count));
@@ -232,6 +241,7 @@ static uint64_t hurry_late_requests(struct intake *in, uint64_t now_ms)
 
 void intake_submit(struct intake *in, struct intake_request *request)
 {
+    request->splitting = body_splitting_separators(&in->options->files.rows, &request->body);
     LIST_APPEND(intake_request, &in->requests, request, next);
 }
 

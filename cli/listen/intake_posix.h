@@ -16,6 +16,7 @@
 enum intake_outcome {
     INTAKE_COMMITTED,
     INTAKE_TOO_LONG, /* Nothing was sent, because a record exceeds the limit of the sinks. */
+    INTAKE_SPLIT, /* Nothing was sent, because a sink would write a record as two. */
     INTAKE_NOT_SENT,
     INTAKE_UNKNOWN, /* Any of the records may be committed, now or later. */
 };
@@ -29,6 +30,7 @@ struct intake_request {
     uint64_t deadline_ms;
 
     struct intake_request *next;
+    uint32_t splitting; /* The separators that would split one of its records. */
     uint64_t records; /* The number of its records that were passed to the source. */
     uint64_t end; /* The source's count after its last record, or 0 until that was passed. */
 };

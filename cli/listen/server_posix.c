@@ -205,6 +205,9 @@ static void on_outcome(
     case INTAKE_TOO_LONG:
         refuse(c, MHD_HTTP_CONTENT_TOO_LARGE, "%s", reason);
         break;
+    case INTAKE_SPLIT:
+        refuse(c, MHD_HTTP_BAD_REQUEST, "%s", reason);
+        break;
     case INTAKE_NOT_SENT:
         refuse(c, MHD_HTTP_SERVICE_UNAVAILABLE, "nothing was sent; %s", reason);
         break;

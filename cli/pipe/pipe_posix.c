@@ -229,6 +229,7 @@ static void open_batches(struct pipe *p)
     uint32_t interval_ms = (uint32_t)p->cli->flag[CLI_COMMIT_INTERVAL].number;
     struct status_subject subject = subject_of(p);
 
+    subject.separators = p->cli->flag[CLI_NULL].given ? SHUFFLE_GRANT_NULS : SHUFFLE_GRANT_LINES;
     p->dir.batches = batches_open_for_pipe(&subject, cli_sources(p->cli),
             (struct job_list){.names = cli_source_names(p->cli), .warn = warn},
             interval_ms != 0 ? interval_ms : INTERVAL_MS);

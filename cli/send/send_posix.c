@@ -753,6 +753,7 @@ int send_run(int fd, const struct send_options *options)
             fd, options->files.stage, options->sinks, s.files.format, options->files.name);
     send_set_node(s.source, options);
     s.files.source = s.source;
+    source_trust_separator(s.source, send_input_separator(&options->files));
     source_status_enable(source_status_of(s.source), options->socket);
     weft_source_set_timeout(s.source, 0);
     weft_source_on_event(s.source, on_source_event, &s);

@@ -602,8 +602,9 @@ const char *weft_source_error(const struct weft_source *source);
 void weft_source_set_timeout(struct weft_source *source, int timeout_ms);
 
 /* Sends a copy of a record of up to 16 MiB. The key is the whole record, except for a byte-order
- * mark at its beginning and a carriage return at its end. A line feed is part of the key, so
- * remove it from lines that are read from a file.
+ * mark at its beginning and a carriage return at its end. Remove the line feed from lines that
+ * are read from a file. If a sink writes lines, a record is rejected if it has a line feed that is
+ * not quoted or escaped as in CSV. So is a record with a NUL if a sink has --null.
  *
  * Records are collected for 2 ms, unless weft_source_flush sends them earlier. This function
  * waits while 576 KiB of records, or one larger record, are queued in the program. */

@@ -125,8 +125,9 @@ static void notify_record_max(struct shuffle_streams *st, const struct shuffle_s
 
     for (size_t i = 0; i < source->placement.sinks_count; i++) {
         grant.record_max = MIN(grant.record_max, source->streams[i]->record_max);
+        grant.flags |= source->streams[i]->separators;
     }
-    if (grant.record_max > 0 || source->mode->is_exactly_once) {
+    if (grant.record_max > 0 || grant.flags != 0) {
         shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT, &grant);
     }
 }

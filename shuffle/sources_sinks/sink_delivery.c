@@ -273,6 +273,7 @@ bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
 {
     sink->output.credit_limit = MAX(sink->output.credit_limit, grant->limit);
     sink->output.record_max = grant->record_max;
+    sink->output.separators = grant->flags & SHUFFLE_GRANT_SEPARATORS;
     return shuffle_sink_on_ack(st, sink, grant->taken);
 }
 

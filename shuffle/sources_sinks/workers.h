@@ -64,6 +64,7 @@ struct shuffle_worker {
     uint64_t progress_ms;
     uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
     uint32_t record_max;
+    uint32_t separators; /* The flags of SHUFFLE_GRANT_SEPARATORS in its latest GRANT. */
     uint32_t interval_ms; /* the commit interval in its latest GRANT */
     struct shuffle_pending_echoes echoes;
     struct shuffle_wire_sender sender; /* The latest SENDER that the worker was sent. */

@@ -306,6 +306,11 @@ enum shuffle_grant_flag {
     SHUFFLE_GRANT_SMALL_START = 4096,
     /* In the first GRANT of a handle's sink: it asks for a struct shuffle_ack_page. */
     SHUFFLE_GRANT_ACK_PAGE = 8192,
+    /* From a sink, between nodes, and to a source's program: a sink ends each record with a line
+     * feed, or with a NUL, so the program must send no record that this would split. */
+    SHUFFLE_GRANT_LINES = 16384,
+    SHUFFLE_GRANT_NULS = 32768,
+    SHUFFLE_GRANT_SEPARATORS = SHUFFLE_GRANT_LINES | SHUFFLE_GRANT_NULS,
 };
 
 /* How a peer stops, as the flags of a GRANT between nodes report it (shuffle/peers/leave.h). */

@@ -5,6 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "shuffle/wire/wire.h"
+
 bool send_input_is_stdin(const char *path)
 {
     return strcmp(path, "-") == 0;
@@ -33,6 +35,11 @@ enum weft_format send_input_format(const struct send_input_options *options)
            : record_key_is_whole(&rows->keys)     ? WEFT_WHOLE
            : record_key_is_substring(&rows->keys) ? WEFT_KEYED
                                                   : WEFT_HASHED;
+}
+
+uint32_t send_input_separator(const struct send_input_options *options)
+{
+    return options->rows.ends_with_nul ? SHUFFLE_GRANT_NULS : SHUFFLE_GRANT_LINES;
 }
 
 bool send_input_are_decompressed(const struct send_input_options *options)

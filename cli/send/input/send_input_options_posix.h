@@ -62,3 +62,6 @@ bool send_input_are_checked(const struct send_input_options *options);
 
 /* True if one of the files, or standard input, is a terminal. */
 bool send_input_include_terminal(const struct send_input_options *options);
+
+/* Returns the flag of SHUFFLE_GRANT_SEPARATORS for the byte at which the input is split. */
+uint32_t send_input_separator(const struct send_input_options *options);

@@ -417,7 +417,17 @@ int send_input_read(struct send_input *f, struct error *err)
 
 /* --- sending --- */
 
-/* The source is ready, so it accepts the record unless it has failed. `hash` is the hash of the
+/* Returns ERR_INVALID if the source has rejected the latest row, and ERR_IO if it has failed. */
+static int refuse_row(const struct send_input *f, struct error *err)
+{
+    if (!weft_source_is_ready(f->source)) {
+        return error_set(err, ERR_IO, "%s", weft_source_error(f->source));
+    }
+    return error_set(err, ERR_INVALID, "cannot send record %llu of %.250s: %s",
+            (unsigned long long)f->rows.input.count, f->rows.name, weft_source_error(f->source));
+}
+
+/* The source is ready, so the call does not wait. `hash` is the hash of the
  * key, if the format needs it. This function is inline because it runs for every record. */
 static inline int send_row(
         struct send_input *f, const struct row *row, uint64_t hash, struct error *err)
@@ -441,9 +451,12 @@ static inline int send_row(
         rc = weft_source_send_laminar(f->source, data, size, f->options->to, row->record.vnode);
         break;
     }
+    if (rc != WEFT_OK) {
+        return refuse_row(f, err);
+    }
     f->records++;
     f->bytes += size;
-    return rc == WEFT_OK ? 0 : error_set(err, ERR_IO, "%s", weft_source_error(f->source));
+    return 0;
 }
 
 int send_input_put_row(struct send_input *f, const struct row *row, struct error *err)
@@ -533,6 +546,10 @@ static int send_next(struct send_input *f, struct error *err)
         set_line_limit(f);
     } else if (status == ROWS_RECORD) {
         rc = send_input_put_row(f, &row, err);
+        if (rc == ERR_INVALID) {
+            note_progress(f, start, !was_skipping);
+            return reject_file(f, rc);
+        }
     } else if (resume_is_due(&f->resume)) {
         rc = verify(f, err);
         status = ROWS_RECORD; /* The withheld bytes may contain more rows. */

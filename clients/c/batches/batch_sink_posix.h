@@ -68,6 +68,7 @@ struct batch_sink {
     char *names; /* The names of those sources, or NULL. */
     atomic_uint_least64_t max_bytes; /* The limit for the size of the directory. */
     uint32_t interval_ms; /* The commit interval that the program wants. */
+    uint32_t separators;
     bool is_pipe; /* A pipe keeps its lock even while the node is gone, because it then exits. */
     struct lease lease;
     atomic_bool needs_operator; /* `progress.reason` is a wait that does not end by itself. */

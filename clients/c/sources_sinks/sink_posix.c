@@ -31,6 +31,7 @@ struct weft_sink {
     bool is_committing;
     bool is_left_out;
     uint32_t interval_ms; /* The commit interval that each GRANT states. */
+    uint32_t separators; /* The flags that each GRANT states. */
     bool holds_records; /* The program is reading records in the receive buffer. */
     bool is_drained; /* The node has announced the end of the input. */
     uint64_t records; /* The total number of records. Valid only if is_drained is set. */
@@ -59,6 +60,7 @@ static void queue_grant(struct weft_sink *s)
                     .limit = s->acked_bytes + SINK_WINDOW_BYTES,
                     .record_max = SHUFFLE_RECORD_MAX,
                     .interval_ms = s->interval_ms,
+                    .flags = s->separators,
             });
     s->granted_records = s->acked_records;
     s->granted_bytes = s->acked_bytes;
@@ -198,6 +200,7 @@ struct weft_sink *sink_open(const char *path, int fd, const struct sink_options 
     s->list = options->list;
     s->is_committing = shuffle_role_commits(attach.role);
     s->interval_ms = options->interval_ms;
+    s->separators = options->separators;
     s->batch = batch_of(s, bytes_of(NULL, 0));
     stream_open(&s->stream, path, fd, options->stage, &attach);
     /* LaminarDB's records are limited only by the maximum size of a frame. */

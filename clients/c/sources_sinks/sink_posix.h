@@ -26,6 +26,8 @@ struct sink_options {
     /* SINK_SHARED: the names of those sources, or NULL. The list must outlive the sink. */
     struct job_list *list;
     enum weft_format format;
+    /* SHUFFLE_GRANT_LINES or SHUFFLE_GRANT_NULS if the program ends records with that byte. */
+    uint32_t separators;
     /* SINK_FIXED_WORKER: the number of sinks that must attach. */
     uint32_t workers;
     /* SINK_COMMITTING and SINK_SHARED must set this. Named sources that have ended after this
