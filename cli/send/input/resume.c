@@ -11,6 +11,7 @@ enum {
     /* The flags of an encoded position. */
     FOLLOWS_ADDED_END = 1,
     IS_IN_SPOOL = 2,
+    HAS_COVER = 4,
 };
 
 static const char MAGIC[] = "ws\1";
@@ -37,7 +38,8 @@ struct resume_file resume_file_of(struct bytes position)
 {
     struct resume_file file = {0};
 
-    if (position.size == RESUME_POSITION_MAX && bytes_starts_with(position, bytes_text(MAGIC)) &&
+    if (position.size >= RESUME_POSITION_BYTES + RESUME_FILE_BYTES &&
+            bytes_starts_with(position, bytes_text(MAGIC)) &&
             (position.data[sizeof(MAGIC) - 1] & IS_IN_SPOOL) != 0) {
         struct reader reader = reader_of(bytes_skip(position, RESUME_POSITION_BYTES));
 
@@ -51,16 +53,22 @@ bool resume_expect(struct resume *r, struct bytes position, uint64_t records)
 {
     struct reader reader = reader_of(position);
     struct bytes magic = reader_take(&reader, sizeof(MAGIC) - 1);
+    uint8_t flags = reader_u8(&reader);
 
     assert(r->read_bytes == 0);
-    r->committed.follows_added_end = (reader_u8(&reader) & FOLLOWS_ADDED_END) != 0;
+    r->committed.follows_added_end = (flags & FOLLOWS_ADDED_END) != 0;
     r->committed.offset = reader_u64le(&reader);
     r->committed.hash = reader_u64le(&reader);
     r->committed.line_max = reader_u32le(&reader);
+    (void)reader_take(&reader, r->file.serial == 0 ? 0 : RESUME_FILE_BYTES);
+    if ((flags & HAS_COVER) != 0) {
+        r->committed.covered_bytes = reader_u32le(&reader);
+        r->committed.covered_hash = reader_u64le(&reader);
+    }
     r->committed_records = records;
-    r->is_verifying =
-            position.size == (r->file.serial == 0 ? RESUME_POSITION_BYTES : RESUME_POSITION_MAX) &&
-            bytes_equal_text(magic, MAGIC) && r->committed.line_max > 0;
+    r->is_verifying = !reader.failed && reader.rest.size == 0 && bytes_equal_text(magic, MAGIC) &&
+                      r->committed.line_max > 0;
+    r->is_cover_due = r->committed.covered_bytes > 0;
     return r->is_verifying;
 }
 
@@ -108,21 +116,27 @@ void resume_advance(struct resume *r, const struct input *in, const uint8_t *end
     }
 }
 
-struct bytes resume_encode(
-        const struct resume *r, const struct input *in, uint8_t memory[static RESUME_POSITION_MAX])
+struct bytes resume_encode(const struct resume *r, const struct input *in, bool covers,
+        uint8_t memory[static RESUME_POSITION_MAX])
 {
     struct writer w = writer_of(memory, RESUME_POSITION_MAX);
     bool follows_added_end = r->added_end != 0 && r->hashed_bytes == r->added_end;
 
     writer_put(&w, bytes_text(MAGIC));
-    writer_u8(&w,
-            (follows_added_end ? FOLLOWS_ADDED_END : 0) | (r->file.serial != 0 ? IS_IN_SPOOL : 0));
+    writer_u8(&w, (follows_added_end ? FOLLOWS_ADDED_END : 0) |
+                          (r->file.serial != 0 ? IS_IN_SPOOL : 0) | (covers ? HAS_COVER : 0));
     writer_u64le(&w, r->hashed_bytes);
     writer_u64le(&w, hash_stream_value(r->hash));
     writer_u32le(&w, (uint32_t)in->line_max);
     if (r->file.serial != 0) {
         writer_u64le(&w, r->file.begin);
         writer_u64le(&w, r->file.serial);
+    }
+    if (covers) {
+        size_t size = (size_t)(r->read_bytes - r->hashed_bytes);
+
+        writer_u32le(&w, (uint32_t)size);
+        writer_u64le(&w, hash_xxh3(bytes_of(in->data + in->end - size, size)));
     }
     assert(!w.failed);
     return writer_bytes(&w);
@@ -164,4 +178,29 @@ enum resume_result resume_verify(
     }
     r->is_verifying = false;
     return RESUME_MATCHES;
+}
+
+bool resume_verify_cover(struct resume *r, const struct input *in, struct error *err)
+{
+    const struct resume_position *committed = &r->committed;
+    struct bytes unread = input_unread(in);
+    char size[FORMAT_TEXT_BYTES];
+
+    assert(r->is_cover_due && !r->is_verifying);
+    if (unread.size >= committed->covered_bytes &&
+            hash_xxh3(bytes_of(unread.data, committed->covered_bytes)) == committed->covered_hash) {
+        r->is_cover_due = false;
+        return true;
+    }
+    (void)error_set(err, ERR_INVALID,
+            "its first %s bytes differ from those that were being sent when the earlier command "
+            "stopped",
+            format_count(committed->offset + committed->covered_bytes, size));
+    return false;
+}
+
+bool resume_is_covered(const struct resume *r, const struct input *in)
+{
+    return r->read_bytes - input_unread(in).size <=
+           r->committed.offset + r->committed.covered_bytes;
 }

@@ -16,9 +16,14 @@
  * of records before the position is compared as well. Long records may or may not have been left
  * out by --skip-long, and both counts are accepted.
  *
- * After a crash, some committed records may follow the position. They are skipped by count. The
- * position contains the limit for the length of a line, so that --skip-long leaves out the same
- * lines among them as it did before.
+ * After a crash, some committed records may follow the position. They are skipped by count. So that
+ * they can be verified too, each run of records is preceded by a position that *covers* the bytes
+ * which are about to be sent. It has a flag, and ends with their size and their hash:
+ *
+ *   size u32, hash u64
+ *
+ * The position also contains the limit for the length of a line, so that --skip-long leaves out the
+ * same lines among those records as it did before.
  *
  * The caller ends every file with a line feed, and adds one if it is missing. A last line that
  * later gains only its line feed therefore still matches, and one that has grown does not.
@@ -34,7 +39,9 @@
 
 enum {
     RESUME_POSITION_BYTES = 24,
-    RESUME_POSITION_MAX = RESUME_POSITION_BYTES + 16, /* The size for a file of a spool. */
+    RESUME_FILE_BYTES = 16,
+    RESUME_COVER_BYTES = 12,
+    RESUME_POSITION_MAX = RESUME_POSITION_BYTES + RESUME_FILE_BYTES + RESUME_COVER_BYTES,
     /* Every sink accepts a record of this size, so --skip-long never leaves one out. */
     RESUME_SHORT_BYTES = 64 << 10,
 };
@@ -49,6 +56,8 @@ struct resume_position {
     uint64_t offset;
     uint64_t hash;
     uint32_t line_max;
+    uint32_t covered_bytes; /* The bytes after `offset` that have the next hash, or 0. */
+    uint64_t covered_hash;
     /* The position follows a line feed that the input did not have. */
     bool follows_added_end;
 };
@@ -76,6 +85,9 @@ struct resume {
     uint64_t long_records;
     /* The committed position has not been reached and compared yet. */
     bool is_verifying;
+    /* The bytes that the position covers have not been compared yet. The caller clears this if no
+     * committed record follows the position. */
+    bool is_cover_due;
 };
 
 void resume_init(struct resume *r);
@@ -108,9 +120,10 @@ void resume_filled(struct resume *r, size_t size, bool is_added);
 /* Hashes the buffer's bytes up to `end`, unless they are hashed already. */
 void resume_advance(struct resume *r, const struct input *in, const uint8_t *end);
 
-/* Encodes the position after the hashed bytes, which must end at a record boundary. */
-struct bytes resume_encode(
-        const struct resume *r, const struct input *in, uint8_t memory[static RESUME_POSITION_MAX]);
+/* Encodes the position after the hashed bytes, which must end at a record boundary. If `covers` is
+ * set, the position covers the rest of the buffer. */
+struct bytes resume_encode(const struct resume *r, const struct input *in, bool covers,
+        uint8_t memory[static RESUME_POSITION_MAX]);
 
 /* Compares the input with the committed position, once all complete records up to that position
  * have been handled, or the input has ended before it. `left_out` is the number of long lines
@@ -118,3 +131,10 @@ struct bytes resume_encode(
  * as in "its first 6 bytes differ". */
 enum resume_result resume_verify(
         struct resume *r, const struct input *in, uint64_t left_out, struct error *err);
+
+/* Compares the bytes that the verified position covers with the unread bytes, once enough of them
+ * have been read or the file has ended. Returns false, and describes it, if there is a difference. */
+bool resume_verify_cover(struct resume *r, const struct input *in, struct error *err);
+
+/* True if the bytes that have been parsed end within those that the committed position covers. */
+bool resume_is_covered(const struct resume *r, const struct input *in);

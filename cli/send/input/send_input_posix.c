@@ -62,6 +62,7 @@ static int expect_position(struct send_input *f, struct error *err)
     if (!resume_expect(&f->resume, position, committed - skip - file.begin)) {
         return refuse_input(f, "its position was stored by a program, not by weft send", err);
     }
+    f->resume.is_cover_due &= skip > 0;
     return 0;
 }
 
@@ -121,9 +122,45 @@ static int verify(struct send_input *f, struct error *err)
     return 0;
 }
 
+/* Compares the committed records after the position. They lie in one file, which for an input
+ * other than a spool may be the next one. Returns ROWS_MORE if more bytes are needed, ROWS_RECORD
+ * if they match, or an error. */
+static int verify_cover(struct send_input *f, struct error *err)
+{
+    struct spool *spool = f->options->spool;
+    size_t size = input_unread(&f->rows.input).size;
+    struct error reason;
+
+    if (size < f->resume.committed.covered_bytes && (f->fd >= 0 || (size == 0 && spool == NULL))) {
+        return ROWS_MORE;
+    }
+    if (resume_verify_cover(&f->resume, &f->rows.input, &reason)) {
+        return ROWS_RECORD;
+    }
+    return spool != NULL ? spool_queue_refuse_changed(&spool->queue, reason.text, err)
+                         : refuse_input(f, reason.text, err);
+}
+
+/* Puts a position before the row that has just been read, which covers the rest of the buffer. The
+ * source has no open frame, so it sends the position before that row. */
+static void cover_buffer(struct send_input *f, const struct row *row)
+{
+    const struct input *in = &f->rows.input;
+    const uint8_t *start = row->record.body.data;
+    uint8_t memory[RESUME_POSITION_MAX];
+
+    /* The record lacks any byte-order mark that begins its line. */
+    while (start > in->data && start[-1] != in->terminator) {
+        start--;
+    }
+    resume_advance(&f->resume, in, start);
+    source_put_position(f->source, resume_encode(&f->resume, in, true, memory));
+    f->needs_cover = false;
+}
+
 /* Notes that all records before `end` in the row buffer have been sent or skipped. Unless
  * `is_boundary` is set, `end` lies inside a line that is being skipped, where a source cannot
- * resume. A file of a spool has no position before its first record, because that position would
+ * resume. A file of a spool has no position until it has a record, because that position would
  * replace the last one of the previous file. */
 static void note_progress(struct send_input *f, const uint8_t *end, bool is_boundary)
 {
@@ -135,7 +172,7 @@ static void note_progress(struct send_input *f, const uint8_t *end, bool is_boun
     resume_advance(&f->resume, &f->rows.input, end);
     if (is_boundary && !send_input_is_skipping(f) && f->sinks != NULL &&
             (f->options->spool == NULL || records_in_file(f) > 0)) {
-        source_put_position(f->source, resume_encode(&f->resume, &f->rows.input, memory));
+        source_put_position(f->source, resume_encode(&f->resume, &f->rows.input, false, memory));
     }
 }
 
@@ -543,8 +580,12 @@ static int send_next(struct send_input *f, struct error *err)
         resume_count(&f->resume, row.record.body.size);
     } else if (status == ROWS_RECORD && send_input_is_skipping(f)) {
         f->committed_skipped++;
+        f->committed_verified += resume_is_covered(&f->resume, in) ? 1 : 0;
         set_line_limit(f);
     } else if (status == ROWS_RECORD) {
+        if (f->needs_cover) {
+            cover_buffer(f, &row);
+        }
         rc = send_input_put_row(f, &row, err);
         if (rc == ERR_INVALID) {
             note_progress(f, start, !was_skipping);
@@ -660,7 +701,7 @@ int send_input_skip_committed(struct send_input *f, uint64_t committed, struct e
 }
 
 /* The first record of an input is sent alone, so that its position follows it at once. A commit
- * within the first read would otherwise leave nothing to verify. A short file of a spool needs no
+ * within the first read would otherwise not show how the input is divided into records. A short file of a spool needs no
  * such step, because the position at its end follows as quickly. */
 static bool sends_one_record(const struct send_input *f)
 {
@@ -686,13 +727,18 @@ int send_input_send(struct send_input *f, struct error *err)
         f->options->hooks->on_send(
                 f->options->hooks->context, f->source, f->options->spool->queue.file);
     }
+    f->needs_cover = f->has_positions;
     while (status > ROWS_MORE && can_process_row(f) && !(sends_one && f->records > sent_before)) {
         if (f->header != NULL) {
             rc = send_header_to_next_sink(f, err);
             status = rc == 0 ? status : rc;
             continue;
         }
-        if (f->format == WEFT_WHOLE && f->rows.lines_to_skip == 0 && !sends_one &&
+        if (f->resume.is_cover_due && !f->resume.is_verifying) {
+            status = verify_cover(f, err);
+            continue;
+        }
+        if (f->format == WEFT_WHOLE && f->rows.lines_to_skip == 0 && !f->needs_cover &&
                 !send_input_is_skipping(f)) {
             send_input_put_lines(f);
         }

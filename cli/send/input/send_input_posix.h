@@ -33,6 +33,7 @@ struct send_input {
     /* Positions are computed for every named source, unless a pipe supplies its own. */
     bool has_positions;
     struct resume resume;
+    bool needs_cover; /* The next record must be preceded by a position that covers it. */
     /* Bytes after the end of the row buffer that wait for the verification. */
     size_t withheld_bytes;
     /* The latest byte of the current file is not the end of a line. */

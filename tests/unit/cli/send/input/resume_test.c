@@ -57,7 +57,7 @@ static struct bytes position_after(struct reading *r, const char *text, bool add
     begin(r);
     feed(r, bytes_text(text), INPUT_READ_BYTES, false);
     feed(r, bytes_text(adds_end ? "\n" : ""), 1, true);
-    position = resume_encode(&r->resume, &r->input, r->position);
+    position = resume_encode(&r->resume, &r->input, false, r->position);
     end(r);
     return position;
 }
@@ -167,7 +167,7 @@ TEST(position_in_a_spool_names_its_file)
     begin(&r);
     feed(&r, bytes_text("earlier\n"), INPUT_READ_BYTES, false);
     resume_begin_file(&r.resume, (struct resume_file){.begin = 1200, .serial = 7});
-    position = resume_encode(&r.resume, &r.input, r.position);
+    position = resume_encode(&r.resume, &r.input, false, r.position);
     assert_int_equal(resume_file_of(position).begin, 1200);
     assert_int_equal(resume_file_of(position).serial, 7);
     assert_true(resume_expect(&r.resume, position, 0));
