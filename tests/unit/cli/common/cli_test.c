@@ -192,6 +192,9 @@ static const struct refused refused[] = {
         {"weft send laminar --raw --to 1 --csv", "cannot be used together"},
         {"weft send words --raw --to 1", "not with \"words\""},
         {"weft send words --to 2 --to=3", "--to can be used only once"},
+        {"weft send words --json a --json b", "separate them with commas"},
+        {"weft send words --from d --include a --include b", "give one pattern"},
+        {"weft recv words --commit-to d --sources 2 --sources a", "but not both"},
         {"weft send words --to 1 --sinks 2", "cannot be used together"},
         {"weft send words --to 1 --name a", "fixed partitions"},
         {"weft send words --to 1 --from spool", "fixed partitions"},
@@ -510,4 +513,17 @@ TEST(invalid_partition_is_a_usage_error)
     }
     assert_int_equal(parse(&line, "weft recv a --partition 0/3"), ERR_INVALID);
     assert_contains(line.err.text, "add --commit-to DIR");
+}
+
+TEST(repeated_lists_are_joined)
+{
+    struct line line;
+
+    assert_int_equal(parse(&line, "weft pipe a b --dir d --sources x --ok-exit 1 --sources y,z "
+                                  "--ok-exit 3 --sources w -- cat"),
+            0);
+    assert_string_equal(cli_source_names(&line.cli), "x,y,z,w");
+    assert_true(cli_is_ok_exit(&line.cli, 1) && cli_is_ok_exit(&line.cli, 3));
+    assert_int_equal(parse(&line, "weft recv a --sources 2 --sources 3"), 0);
+    assert_int_equal(cli_sources(&line.cli), 3);
 }
