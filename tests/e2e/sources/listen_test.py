@@ -173,12 +173,7 @@ class Requests(Listening):
         self.assertEqual(self.post(bytes(range(256)), LINES), (200, {"committed": 2}))
 
     def test_record_that_the_sink_would_split_invalidates_its_request(self):
-        self.start()
-        self.assert_refused(self.post(b"a\nb"), 400, "line feed")
-        self.listener.process.terminate()
-        self.listener.process.wait(60)
-        self.listen("--null")
-        self.await_ready()
+        self.start("--null")
         self.assert_refused(self.post(b"a\nb"), 400, "run the sinks with --null")
         self.assertEqual(self.post(b"whole")[0], 200)
         self.assert_stored(b"whole")

@@ -285,9 +285,13 @@ class Spool(Files):
         self.assertEqual(sorted(self.left()), ["empty", "growing"])
         self.arrives([b"0", b"1", b"2"])
 
-    def without_leases(self):
-        """Runs the command as on a file system that hides the writers of its files."""
-        return self.traced(["-e", "inject=fcntl:error=EINVAL"])[0]
+    def without_leases(self, *names):
+        """Runs the command as if the writers of these files, which are sent in this order and have
+        one record each, could not be detected."""
+        taken = [f".sent-{at:020}-{at + 1:020}-{name}" for at, name in enumerate(names)]
+        paths = [word for name in (*names, *taken)
+                 for word in ("-P", os.path.join(self.spool, name))]
+        return self.traced([*paths, "-e", "inject=fcntl:error=EINVAL"])[0]
 
     @needs("strace")
     def test_file_that_may_be_open_is_held_for_a_day_and_kept_if_it_grows(self):
@@ -295,29 +299,28 @@ class Spool(Files):
         self.put("whole", [b"3"])
         with open(os.path.join(self.spool, "stalled"), "wb", buffering=0) as upload:
             upload.write(b"1\n")
-            self.assertEqual(self.without_leases().returncode, DONE)
+            self.assertEqual(self.without_leases("stalled", "whole").returncode, DONE)
             upload.write(b"2\n")
-        result = self.without_leases()
-        self.assertEqual(result.returncode, NO, result.stderr)
-        self.assertIn("/stalled was modified after it was sent, and only its first 2 bytes",
-                      result.stderr)
+        self.fails_with(self.send_from(1),
+                        "/stalled was modified after it was sent, and only its first 2 bytes")
         held, kept = sorted(pathlib.Path(self.spool).glob(".*-*"))
         self.assertEqual((kept.name[:6], kept.read_bytes()), (".kept-", b"1\n2\n"))
         prefix, seconds, rest = held.name.split("-", 2)
         held.rename(held.with_name(f"{prefix}-{int(seconds) - 86400}-{rest}"))
-        self.assertEqual(self.without_leases().returncode, DONE)
+        self.end_well(self.send_from(1))
         self.assertEqual(os.listdir(self.spool), [kept.name])
         self.arrives([b"1", b"3"])
 
     @needs("strace")
     def test_file_that_may_be_open_and_ends_inside_a_line_delays_later_files(self):
         self.sink(2, None, "--follow")
+        self.placed(2)
         self.put("a", [b"1"])
         self.put("c", [b"3"])
         with open(os.path.join(self.spool, "b"), "wb", buffering=0) as upload:
             upload.write(b"2")
             with concurrent.futures.ThreadPoolExecutor() as pool:
-                run = pool.submit(self.without_leases)
+                run = pool.submit(self.without_leases, "a", "b", "c")
                 wait_until("the first file is sent", lambda: lines_in(self.dirs[1]))
                 self.assertEqual(lines_in(self.dirs[1]), [b"1"])
                 upload.write(b"2\n")
