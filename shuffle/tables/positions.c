@@ -40,7 +40,9 @@ bool shuffle_positions_add(struct shuffle_positions *positions,
         return false;
     }
     drop_superseded(positions, routed);
-    if (positions->count < SHUFFLE_POSITIONS_MAX) {
+    if (positions->count == 0 ||
+            (positions->count < SHUFFLE_POSITIONS_MAX &&
+                    positions->items[positions->count - 1].records < position->records)) {
         positions->count++;
     }
     added = &positions->items[positions->count - 1];

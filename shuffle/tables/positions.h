@@ -5,9 +5,9 @@
  * A program that resumes reads its input from that position, and skips the records between
  * the position and the cut.
  *
- * More than one position is needed only while records wait to be routed. If the list is full,
- * a new position replaces the newest one. That is safe, because a program can resume from any
- * earlier position. */
+ * More than one position is needed only while records wait to be routed. A new position
+ * replaces the newest one if no record lies between them, or if the list is full. That is safe,
+ * because a program can resume from any earlier position. */
 #pragma once
 
 #include "shuffle/wire/wire.h"

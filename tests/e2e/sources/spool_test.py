@@ -326,7 +326,7 @@ class Spool(Files):
                 upload.write(b"2\n")
         self.assertIn("/b ends inside a line", run.result().stderr)
         self.end_well(self.send_from(1))
-        self.arrives([b"1", b"22", b"3"])
+        self.arrives([b"1", b"3", b"22"])  # A file that is seen to change delays no other.
 
     @needs("strace")
     def test_file_that_cannot_be_read_or_renamed_is_reported(self):

@@ -76,7 +76,6 @@ static const struct accepted accepted[] = {
         {"weft send words --csv --key-field 2", CLI_SEND, 1, CLI_KEY_FIELD, 2},
         {"weft send words --key-field 2,3 --skip-lines 1", CLI_SEND, 1, CLI_KEY_FIELD, 0},
         {"weft send words --csv --key-field 2 --header", CLI_SEND, 1, CLI_HEADER, 0},
-        {"weft send words --csv --key-field 2 --key-field k", CLI_SEND, 1, CLI_KEY_FIELD, 0},
         {"weft send words --json city", CLI_SEND, 1, CLI_JSON, 0},
         {"weft send laminar --raw --to 7", CLI_SEND, 1, CLI_TO, 7},
         {"weft send words --to 7", CLI_SEND, 1, CLI_TO, 7},

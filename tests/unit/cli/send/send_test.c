@@ -5,6 +5,7 @@
 
 #include "base/macros.h"
 #include "cli/common/cli.h"
+#include "cli/send/input/resume.h"
 #include "cli/send/send_posix.h"
 
 enum {
@@ -121,7 +122,7 @@ TEST(a_source_attaches_with_its_stage_and_format)
     peer_expect_end(&p, CLI_EXIT_FAILURE, "weft: the node is shutting down\n");
 }
 
-TEST(first_record_of_a_name_is_followed_by_its_position)
+TEST(records_of_a_name_are_preceded_by_a_position_that_covers_them)
 {
     struct send_options options = USUAL;
     struct shuffle_wire_position position;
@@ -134,9 +135,15 @@ TEST(first_record_of_a_name_is_followed_by_its_position)
     peer_send(&p, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){0});
     attach(&p);
     peer_write(&p, "a\nb\nc\n", 6);
+    peer_expect(&p, SHUFFLE_TAG_POSITION, &position);
+    assert_int_equal(position.records, 0);
+    assert_int_equal(position.position.size, RESUME_POSITION_BYTES + RESUME_COVER_BYTES);
     peer_expect(&p, SHUFFLE_TAG_DATA, &data);
     peer_expect(&p, SHUFFLE_TAG_POSITION, &position);
     assert_int_equal(position.records, 1);
+    peer_expect(&p, SHUFFLE_TAG_POSITION, &position);
+    assert_int_equal(position.records, 1);
+    assert_int_equal(position.position.size, RESUME_POSITION_BYTES + RESUME_COVER_BYTES);
     peer_expect(&p, SHUFFLE_TAG_DATA, &data);
     peer_expect(&p, SHUFFLE_TAG_POSITION, &position);
     assert_int_equal(position.records, 3);
