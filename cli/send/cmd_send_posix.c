@@ -108,7 +108,7 @@ static int refuse_magic(const struct send_input_options *options, size_t index,
     return ERR_INVALID;
 }
 
-/* Returns false for a pipe, and for a file that is mostly NULs. They are checked as they are read. */
+/* Returns false for a pipe or a file that is mostly NULs, which are checked as they are read. */
 static bool is_binary_file(const char *path)
 {
     const size_t capacity = (size_t)2 * TEXT_SAMPLE_BYTES;

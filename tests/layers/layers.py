@@ -87,7 +87,7 @@ ARROWS = {
     "cli/formats": ["base/text", "shuffle/wire"],
     "cli/common": ["api"],
     "cli/admin": ["cli/common"],
-    "cli/send/spool": ["base/files", "api"],
+    "cli/send/spool": ["base/files", "api", "cli/formats"],
     "cli/send/input": ["cli/send/spool", "cli/formats", "cli/common", "clients/c/sources_sinks"],
     "cli/send/follow": ["cli/send/input"],
     "cli/send": ["cli/send/follow"],

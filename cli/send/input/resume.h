@@ -133,7 +133,7 @@ enum resume_result resume_verify(
         struct resume *r, const struct input *in, uint64_t left_out, struct error *err);
 
 /* Compares the bytes that the verified position covers with the unread bytes, once enough of them
- * have been read or the file has ended. Returns false, and describes it, if there is a difference. */
+ * have been read or the file has ended. If they differ, returns false and describes that. */
 bool resume_verify_cover(struct resume *r, const struct input *in, struct error *err);
 
 /* True if the bytes that have been parsed end within those that the committed position covers. */

@@ -701,8 +701,8 @@ int send_input_skip_committed(struct send_input *f, uint64_t committed, struct e
 }
 
 /* The first record of an input is sent alone, so that its position follows it at once. A commit
- * within the first read would otherwise not show how the input is divided into records. A short file of a spool needs no
- * such step, because the position at its end follows as quickly. */
+ * within the first read would otherwise not show how the input is divided into records. A short
+ * file of a spool needs no such step, because the position at its end follows as quickly. */
 static bool sends_one_record(const struct send_input *f)
 {
     if (f->options->spool == NULL) {
