@@ -140,8 +140,7 @@ class Table(Flow):
     HEADER = b"key\tsource\tnumber"
 
     def __init__(self, story, node, stage, **kwargs):
-        super().__init__(story, node, stage, "--csv", "--delimiter", "\t", "--key-field", "key",
-                         **kwargs)
+        super().__init__(story, node, stage, "--csv", "--delimiter", "\t", key="key", **kwargs)
 
     def feed(self):
         self.stdin.write(self.HEADER + b"\n")
@@ -198,7 +197,7 @@ class CsvFiles(Files):
             with open(os.path.join(self.dirs[0], name), "rb") as f:
                 self.assertNotIn(Table.HEADER, f.read())
         self.send_well(self.nodes[1], b"id,city\n1,a\n", "--csv", "--key-field", "city")
-        wait_until("it is told", lambda: "send them to different stages" in sink.said())
+        wait_until("it is told", lambda: "use different stages" in sink.said())
         with open(os.path.join(self.dirs[0], final_names(self.dirs[0])[-1]), "rb") as f:
             self.assertEqual(f.read(), b"id,city\n1,a\n")
 

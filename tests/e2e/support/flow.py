@@ -50,10 +50,10 @@ def committed(said):
 class Flow(Program):
     """A `weft send` that a thread feeds until it is told that it is enough."""
 
-    def __init__(self, story, node, stage, *args, rate=10000):
+    def __init__(self, story, node, stage, *args, rate=10000, key="1"):
         self.name = story.programs()
         super().__init__(
-            story, node, "send", stage, "--key-field", "1", "-o", "json", *args,
+            story, node, "send", stage, "--key-field", key, "-o", "json", *args,
             stdin=subprocess.PIPE,
         )
         self.prefix = self.name.rsplit("-", 1)[1].encode()
