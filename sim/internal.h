@@ -171,6 +171,8 @@ struct world_node {
     bool was_at_address; /* The node was at its advertised address when it was last reached. */
     uint64_t first_seed; /* Its seeds are the nodes from this number on. */
     size_t seeds_count;
+    struct addr seed_addrs[GOSSIP_SEEDS_MAX]; /* The core borrows these two arrays. */
+    struct node_seed seed_entries[GOSSIP_SEEDS_MAX];
     bool is_up;
     bool is_starting; /* The node has yet to start for the first time. */
     bool is_paused;

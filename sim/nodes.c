@@ -80,17 +80,29 @@ void world_create_node(struct world *w, uint64_t number)
 
 /* --- starting --------------------------------------------------------------------- */
 
+/* A node whose number lies among or next to those of its seeds is in the list itself, as if all
+ * nodes shared one configuration. */
 void world_send_seeds(const struct world *w, struct world_node *n)
 {
-    struct addr seeds[GOSSIP_SEEDS_MAX];
     size_t count = 0;
+    size_t entries_count;
 
     for (uint64_t i = n->first_seed; i <= w->options.nodes && count < n->seeds_count; i++) {
         if (i != n->number && w->nodes[i]->address != 0) {
-            seeds[count++] = world_gossip_addr(w->nodes[i]->address);
+            struct node_seed *entry = &n->seed_entries[count];
+
+            n->seed_addrs[count] = world_gossip_addr(w->nodes[i]->address);
+            *entry = (struct node_seed){.addrs = &n->seed_addrs[count++], .addrs_count = 1};
+            (void)addr_format(entry->addrs, entry->text);
         }
     }
-    node_seeds(&n->core, seeds, count);
+    entries_count = count;
+    if (n->number >= n->first_seed && n->number <= n->first_seed + count &&
+            count < GOSSIP_SEEDS_MAX) {
+        n->seed_entries[entries_count++] = (struct node_seed){.is_own = true};
+    }
+    node_seeds(&n->core, n->seed_addrs, count);
+    node_set_seed_entries(&n->core, n->seed_entries, entries_count);
 }
 
 /* Advances the counters as if the node had run for about a month, and had written or deleted a KV

@@ -186,34 +186,6 @@ static void check_seeds_resolve(struct settings *s)
     }
 }
 
-/* Host names are not resolved here, so a name may be any node. */
-static bool has_other_seeds(const struct conf *conf)
-{
-    for (size_t i = 0; i < conf->cluster.seed.count; i++) {
-        struct addr seed;
-
-        if (!addr_parse_host(bytes_text(conf->cluster.seed.items[i].host), &seed)) {
-            return true;
-        }
-        seed.port = conf->cluster.seed.items[i].port;
-        if (advertise_has_other_seeds(&conf->gossip.bind, &conf->gossip.advertise, &seed, 1)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void warn_of_missing_expect(const struct conf *conf)
-{
-    char commits[CONF_DIR_BYTES + sizeof(STORE_COMMITS)];
-
-    (void)snprintf(commits, sizeof(commits), "%s/" STORE_COMMITS, conf->node.data_dir);
-    if (conf->checkpoint.expect == 0 && conf->node.data_dir[0] != '\0' && has_other_seeds(conf) &&
-            access(commits, F_OK) != 0 && errno == ENOENT) {
-        cmd_notice("warning: " PROCESS_EXPECT_WARNING);
-    }
-}
-
 static void warn_of_memory_limit(const struct conf *conf)
 {
     char text[CONF_WARNING_BYTES];
@@ -281,7 +253,6 @@ int cmd_check_config(const struct cli *cli)
     if (cli->flag[CLI_RESOLVE].given) {
         check_seeds_resolve(s);
     }
-    warn_of_missing_expect(&s->conf);
     warn_of_memory_limit(&s->conf);
     is_valid = s->report.mistakes == 0;
     if (cli_is_json(cli)) {

@@ -370,6 +370,14 @@ void node_seeds(struct node *n, const struct addr *addrs, size_t count)
     }
 }
 
+void node_set_seed_entries(struct node *n, const struct node_seed *entries, size_t count)
+{
+    assert(count <= COMMIT_SEEDS_MAX);
+    node_leave_fast_path(n);
+    n->seeds.entries = entries;
+    n->seeds.count = count;
+}
+
 void node_set_has_seeds(struct node *n, bool has_seeds, bool has_unresolved_seeds)
 {
     node_leave_fast_path(n);

@@ -132,6 +132,18 @@ bool advertise_has_other_seeds(const struct addr *bind, const struct addr *adver
     return ours == 0;
 }
 
+bool advertise_has_own_seed(const struct addr *bind, const struct addr *seeds, size_t seed_count)
+{
+    for (size_t i = 0; i < seed_count; i++) {
+        if (is_own_seed(&seeds[i], bind) ||
+                (!addr_is_loopback(bind) && addr_is_loopback(&seeds[i]) &&
+                        seeds[i].port == bind->port)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The machine's other addresses are kept, because they can move to another machine. */
 size_t advertise_remove_own_seeds(const struct addr *bind, struct addr *seeds, size_t seed_count)
 {

@@ -57,6 +57,10 @@ struct advertise_choice advertise_auto(
 bool advertise_has_other_seeds(const struct addr *bind, const struct addr *advertised,
         const struct addr *seeds, size_t seed_count);
 
+/* Returns true if one of the seeds stands for this node. That includes a loopback address with its
+ * port if the node is bound elsewhere, because a machine's own name may resolve to 127.0.1.1. */
+bool advertise_has_own_seed(const struct addr *bind, const struct addr *seeds, size_t seed_count);
+
 /* Removes the seeds that lead back to this node through loopback, and returns how many remain.
  * Debian resolves a machine's own name to 127.0.1.1, and a node would otherwise wait for that seed
  * to answer. */

@@ -162,6 +162,23 @@ static bool has_other_seeds(const struct process *p)
                            &p->advertised.host, seeds, count));
 }
 
+static void pass_seed_entries_to_node(struct process *p)
+{
+    for (size_t i = 0; i < p->seeds.name_count; i++) {
+        const struct seeds_uv_name *name = &p->seeds.names[i];
+        struct node_seed *entry = &p->seed_entries[i];
+
+        *entry = (struct node_seed){.addrs = name->addrs,
+                .addrs_count = name->addr_count,
+                .is_own = advertise_has_own_seed(
+                        gossip_udp_uv_bound(&p->gossip_udp_uv), name->addrs, name->addr_count)};
+        (void)snprintf(entry->text, sizeof(entry->text),
+                strchr(name->seed->host, ':') != NULL ? "[%s]:%u" : "%s:%u", name->seed->host,
+                (unsigned)name->seed->port);
+    }
+    node_set_seed_entries(&p->node, p->seed_entries, p->seeds.name_count);
+}
+
 static void pass_seeds_to_node(struct process *p)
 {
     struct addr seeds[SEEDS_ADDRS_MAX];
@@ -169,6 +186,7 @@ static void pass_seeds_to_node(struct process *p)
 
     count = advertise_remove_own_seeds(gossip_udp_uv_bound(&p->gossip_udp_uv), seeds, count);
     node_seeds(&p->node, seeds, count);
+    pass_seed_entries_to_node(p);
     process_check_seeds(p);
 }
 
@@ -338,10 +356,6 @@ static void log_start(struct process *p)
             addr_format(&p->shuffle_bound, shuffle), p->socket);
     log_memory(p);
     log_keys(p);
-    if (conf->checkpoint.expect == 0 && p->store.dir_fd >= 0 && has_other_seeds(p) &&
-            commit_log_head(&p->node.commit.decided.log) == 0) {
-        log_line(&p->log, LOG_WARN, PROCESS_EXPECT_WARNING);
-    }
 }
 
 /* A node without a configuration works but joins no cluster, so the log explains how to join

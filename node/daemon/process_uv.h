@@ -85,6 +85,7 @@ struct process {
     uint64_t suspended_us; /* The total time for which the machine has been suspended. */
 
     struct seeds_uv seeds;
+    struct node_seed seed_entries[CONF_SEEDS_MAX]; /* The node borrows these. */
     bool is_seed_unreachable[CONF_SEEDS_MAX]; /* The latest results of process_check_seeds. */
     struct gossip_udp_uv gossip_udp_uv;
     struct shuffle_tcp shuffle_tcp;
@@ -94,12 +95,6 @@ struct process {
     struct store_writer store_writer;
     struct node node;
 };
-
-/* The warning for a node that has other seeds, but neither commits nor checkpoint.expect. */
-#define PROCESS_EXPECT_WARNING                                                                     \
-    "checkpoint.expect is not set and this node has never committed, so nodes that start "         \
-    "without reaching each other could commit the same records twice; set it to the number of "    \
-    "nodes in the cluster"
 
 /* Runs the node in the foreground until it has left. Returns the exit code. If that is not 0, `err`
  * may hold a message that has not been logged yet. `on_active` may be NULL, and is called each time

@@ -112,12 +112,29 @@ static uint64_t find_needed_node(const struct commit *c)
                    : 0;
 }
 
+static void explain_seeds(const struct commit *c, struct error *why)
+{
+    if (c->seeds.live_count > c->seeds.count / 2) {
+        (void)error_set(why, 0, "waiting for the seeds to report any existing commit history");
+    } else {
+        (void)error_set(why, 0,
+                "waiting for most seeds before the first commit; start or connect%s, or set "
+                "checkpoint.expect",
+                c->seeds.missing);
+    }
+}
+
+bool commit_trouble_lacks_quorum(const struct commit *c)
+{
+    return !commit_quorum_is_possible(c) || commit_quorum_awaits_seeds(c);
+}
+
 uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why)
 {
     uint64_t needed = find_needed_node(c);
     uint64_t diskless = find_diskless_member(c);
 
-    assert(!commit_quorum_is_possible(c));
+    assert(commit_trouble_lacks_quorum(c));
     if (c->decided.roster.history != 0) {
         explain_voters(c, why);
         return find_first_absent(c);
@@ -137,6 +154,8 @@ uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why
                 "%" PRIu64 " --force",
                 c->options.id);
         return c->options.id;
+    } else if (commit_quorum_awaits_seeds(c)) {
+        explain_seeds(c, why);
     } else if (diskless != 0) {
         (void)error_set(why, 0,
                 "waiting for a majority of the %" PRIu32
@@ -218,7 +237,7 @@ enum commit_trouble commit_find_trouble(const struct commit *c, struct error *wh
         explain_foreign(c, foreign, why);
         return COMMIT_TROUBLE_HISTORY;
     }
-    if (!commit_quorum_is_possible(c)) {
+    if (commit_trouble_lacks_quorum(c)) {
         (void)commit_trouble_explain_quorum(c, why);
         return COMMIT_TROUBLE_MAJORITY;
     }

@@ -3,6 +3,9 @@
 
 #include "agreement/commit/state/state.h"
 
+/* Returns whether gossip shows too few voters, expected nodes or seeds for the next epoch. */
+bool commit_trouble_lacks_quorum(const struct commit *c);
+
 enum commit_trouble {
     COMMIT_TROUBLE_NONE,
     /* This node cannot write to its data_dir. */

@@ -2,7 +2,11 @@
  *
  * Epoch n + 1 is decided by a majority of the voters in the state after epoch n. There are two
  * epochs for which no such majority exists, and each of them starts a new history: the first epoch
- * of a cluster, and the epoch of a forced recovery. They need every participant that responds. */
+ * of a cluster, and the epoch of a forced recovery. They need every participant that responds.
+ *
+ * The first epoch also needs more than half of `expect` nodes, or without `expect` more than half
+ * of the leader's seeds. Of nodes that have the same seeds but cannot reach each other, only one
+ * side can therefore found a history. A seed that takes no part in commits counts if it is live. */
 #pragma once
 
 #include "agreement/commit/state/state.h"
@@ -28,3 +32,9 @@ size_t commit_quorum_count_present(const struct commit *c);
 
 /* Returns whether the nodes that gossip shows as present could form a quorum. */
 bool commit_quorum_is_possible(const struct commit *c);
+
+/* Returns whether the next epoch is the first one, and needs most of the seeds. */
+bool commit_quorum_needs_seeds(const struct commit *c);
+
+/* Returns whether the first epoch has to wait for seeds, whatever the participants answer. */
+bool commit_quorum_awaits_seeds(const struct commit *c);

@@ -10,8 +10,9 @@
  *     returns to a history that a forced recovery has replaced.
  *
  * Otherwise both histories continue separately, each with its own leader. That happens when
- * unconnected nodes start without `expect`, or when enough empty nodes start while all nodes with
- * the state are down. Nodes publish their history in gossip, so each side can ignore the other. */
+ * unconnected nodes start with different seeds, or when enough empty nodes start while all nodes
+ * with the state are down. Nodes publish their history in gossip, so each side can ignore the
+ * other. */
 #pragma once
 
 #include "agreement/commit/state/state.h"

@@ -454,6 +454,26 @@ struct node_life {
     int exit_code;
 };
 
+enum {
+    NODE_SEED_TEXT_BYTES = 272, /* Room for the longest host name and a port. */
+};
+
+/* An entry of `cluster.seed`. */
+struct node_seed {
+    char text[NODE_SEED_TEXT_BYTES];
+    /* The addresses that the entry has at present. They are borrowed. */
+    const struct addr *addrs;
+    size_t addrs_count;
+    bool is_own; /* One of the addresses leads to this node. */
+};
+
+struct node_live_seeds {
+    const struct node_seed *entries; /* Borrowed, and set by node_set_seed_entries. */
+    size_t count;
+    /* When most seeds will have been live for long enough, or 0 while too few are live. */
+    uint64_t settled_ms;
+};
+
 /* Checks and updates of the members (node_gossip.c). */
 struct node_member_checks {
     uint64_t changed_id; /* A member whose changes the other cores have not seen yet, or 0. */

@@ -156,6 +156,7 @@ struct node {
     struct node_key_changes key_changes;
     struct node_key_history key_history;
     struct node_unknown_senders unknown_senders;
+    struct node_live_seeds seeds;
 
     /* node/monitor and node/admission: parts.h names the file of each part. */
     struct node_backlog backlog;

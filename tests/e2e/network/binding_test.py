@@ -1,6 +1,6 @@
 """Connections leave from the bound address, and unsuitable addresses and seeds are reported."""
 
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import ClusterTest, agree, free_port, wait_until
 from support.hosts import HostsTest, ip
 from support.programs import DONE
 
@@ -45,24 +45,31 @@ class Binding(HostsTest):
         self.assertNotIn("no connected interface", log)
 
 
-class Expect(ClusterTest):
-    def test_a_node_with_seeds_warns_until_its_first_commit(self):
-        warning = "checkpoint.expect is not set"
-        a, b = self.start_nodes(2)
+class FirstCommit(ClusterTest):
+    def commits(self, node, *more):
+        return node.run("send", "s", *more, input=b"x\n")
 
-        def warns(*more):
-            result = b.run("check-config", "/dev/null", "-s", f"node.data_dir={self.data_dir(2)}",
-                           "-s", f"cluster.seed={a.gossip_addr()}", *more, text=True)
-            self.assertEqual(result.returncode, DONE, result)
-            return warning in result.stderr
+    def test_the_first_commit_waits_for_most_seeds_and_names_the_missing_ones(self):
+        addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
+        nodes = [self.cluster.node(number, seeds=addresses, **{
+            "node.data_dir": self.data_dir(number), "gossip.bind": address})
+            for number, address in enumerate(addresses, 1)]
+        self.spawn(nodes[2].start(), "recv", "s", "--commit-to", self.path("out"), "--follow")
+        advice = f"connect {addresses[0]} {addresses[1]}, or set checkpoint.expect"
+        wait_until("the node names the missing seeds",
+                   lambda: advice in nodes[2].run("health", text=True).stdout)
+        self.assertNotEqual(self.commits(nodes[2], "--timeout", "2s").returncode, DONE)
+        self.assertEqual(nodes[2].info()["commits"]["epoch"], "0")
+        nodes[1].start()
+        self.assertEqual(self.commits(nodes[2]).returncode, DONE)
 
-        self.assertNotIn(warning, a.log())
-        b.stop()
-        self.assertTrue(warns())
-        self.assertFalse(warns("-s", "checkpoint.expect=2"))
-        self.assertFalse(warns("-s", f"gossip.bind={a.gossip_addr()}"))
-        self.spawn(b.start(), "recv", "s", "--commit-to", self.path("out"))
-        self.assertEqual(b.run("send", "s", input=b"x\n").returncode, DONE)
-        b.stop()
-        self.assertFalse(warns())
-        self.assertEqual(b.start().log().count(warning), 2)
+    def test_a_seed_counts_once_under_several_names_and_at_an_address_it_does_not_advertise(self):
+        port, own_port = free_port(), free_port()
+        self.cluster.node(2, seeds=[], **{
+            "gossip.bind": f"127.0.0.1:{port}", "gossip.advertise": f"127.0.0.2:{port}"}).start()
+        seeds = [f"127.0.0.1:{port}", f"localhost:{own_port}", f"127.0.0.1:{own_port}",
+                 f"127.0.0.1:{free_port()}"]
+        node = self.cluster.node(1, seeds=seeds, **{
+            "node.data_dir": self.data_dir(1), "gossip.bind": f"127.0.0.1:{own_port}"}).start()
+        self.spawn(node, "recv", "s", "--commit-to", self.path("out"))
+        self.assertEqual(self.commits(node).returncode, DONE)

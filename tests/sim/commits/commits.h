@@ -61,8 +61,8 @@ struct node_options commits_settings(uint32_t expect, uint64_t align_timeout_ms)
  * reserved. */
 void commits_limit_memory(struct node_options *settings, size_t memory_budget_bytes);
 
-/* A condition for world_within: all running nodes have stored the first epoch. Without `expect`,
- * two nodes that know of no epoch could each found a history. */
+/* A condition for world_within: all running nodes have stored the first epoch. Until then, a
+ * fault can delay the first epoch for as long as it lasts. */
 bool commits_have_begun(struct world *w, uint64_t unused);
 
 /* Starts the programs, and returns when an epoch is decided. The world has the settings

@@ -320,11 +320,11 @@ static bool is_active(struct world *w, uint64_t node)
 
 static const char *const stage_of[] = {NULL, "orders", "events"};
 
-/* Two unconnected nodes each found a history. The first `with_cuts` of them, counted from node 2,
- * also commit records. Then the network is repaired. */
+/* Two unconnected nodes each found a history, because their `expect` is too low. The first
+ * `with_cuts` of them, counted from node 2, also commit records. Then the network is repaired. */
 static void found_two_histories(struct cluster *c, uint64_t with_cuts, uint64_t histories[static 3])
 {
-    create(c, 2, 0, 1);
+    create(c, 2, 1, 1);
     c->all.agreement.allows_histories = true;
     world_isolate(c->w, 1);
     for (uint64_t node = 1; node <= 2; node++) {
