@@ -15,6 +15,7 @@
 #include "agreement/commit/state/action_queue.h"
 #include "agreement/commit/state/history.h"
 #include "agreement/commit/state/leadership.h"
+#include "agreement/commit/state/participants.h"
 
 /* The decision of a cut may omit the voters, which are then the current ones. */
 static void apply_decision(struct commit *c, uint64_t now_ms, struct epoch_value value)
@@ -160,12 +161,14 @@ static void dispatch(
 bool commit_receive(struct commit *c, uint64_t now_ms, uint64_t from, struct control_memory *memory,
         struct bytes text)
 {
+    const struct shuffle_member_entry *sender = shuffle_members_find(c->members, from);
     struct epoch_message msg;
 
     if (!epoch_message_read(memory, text, &msg)) {
         return false;
     }
-    if (!c->options.has_disk) {
+    if (!c->options.has_disk ||
+            (sender != NULL && commit_participants_is_too_old(c, &sender->facts))) {
         return true;
     }
     /* A probe or a reply does not show that its sender acts as the leader. */

@@ -396,6 +396,9 @@ static int check_arguments(const struct cli *cli, struct error *err)
         return error_set(err, ERR_INVALID, "an argument is missing; usage: weft %s %s", verb->name,
                 verb->arguments);
     }
+    if (cli->verb == CLI_FORGET_SOURCE && (cli->arguments_count > 1) == cli->flag[CLI_ALL].given) {
+        return error_set(err, ERR_INVALID, "give either the name of a source or --all");
+    }
     if (cli->arguments_count > verb->arguments_max) {
         return error_set(err, ERR_INVALID, "unexpected argument \"%s\"; usage: weft %s%s%s",
                 cli->arguments[verb->arguments_max], verb->name,

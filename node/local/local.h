@@ -189,6 +189,7 @@ struct local_client {
     size_t wait_text_bytes;
     struct local_forget forget;
     struct commit_partition_forget forget_partitions;
+    struct commit_names_forget forget_names;
 };
 
 enum local_action_type {

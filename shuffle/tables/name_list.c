@@ -27,6 +27,14 @@ bool shuffle_name_is_generated(const struct shuffle_name *name)
     return true;
 }
 
+bool shuffle_name_is_disposable(const struct shuffle_name *name)
+{
+    const struct bytes suffix = bytes_text(SHUFFLE_DISPOSABLE_SUFFIX);
+
+    return shuffle_name_is_generated(name) &&
+           bytes_equal(bytes_skip(name->name, name->name.size - suffix.size), suffix);
+}
+
 const struct shuffle_name *shuffle_names_find(
         const struct shuffle_names *names, struct bytes stage, struct bytes name)
 {

@@ -40,6 +40,10 @@ bool shuffle_name_has_same_source(const struct shuffle_name *a, const struct shu
 /* True for names of 32 hexadecimal digits, which pipes and `send --from` generate. */
 bool shuffle_name_is_generated(const struct shuffle_name *name);
 
+/* True for a generated name that ends in SHUFFLE_DISPOSABLE_SUFFIX. It serves a single run, so the
+ * cluster need not remember it. The suffix tells it from a user's checksum or UUID. */
+bool shuffle_name_is_disposable(const struct shuffle_name *name);
+
 /* Returns the entry for this stage and name, or NULL. */
 const struct shuffle_name *shuffle_names_find(
         const struct shuffle_names *names, struct bytes stage, struct bytes name);

@@ -106,6 +106,9 @@ enum {
     SHUFFLE_ATTACH_MAX = 6 + 1 + 255 + SHUFFLE_SINK_OPTIONS_BYTES,
 };
 
+/* The last digits of a generated source name (shuffle/tables/name_list.h). */
+#define SHUFFLE_DISPOSABLE_SUFFIX "3ef7d15b"
+
 /* Returns the largest payload allowed for a tag, or 0 for an unknown tag that must not be
  * skipped. `max_frame_bytes` is the setting shuffle.max_frame. */
 size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes);

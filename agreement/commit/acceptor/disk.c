@@ -1,10 +1,12 @@
 #include "agreement/commit/acceptor/disk.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/deadline.h"
 #include "base/hash.h"
+#include "base/xmalloc.h"
 #include "agreement/commit/acceptor/messenger.h"
 #include "agreement/commit/state/action_queue.h"
 #include "agreement/commit/state/history.h"
@@ -96,16 +98,43 @@ static bool encode_entry(struct commit *c, struct commit_write *write)
     return commit_journal_append(&c->disk.journal, &acceptor, write);
 }
 
+struct writer commit_disk_encode_snapshot(struct commit *c)
+{
+    struct writer w = {.data = NULL};
+
+    if (!commit_messenger_encode_state(c)) {
+        return w;
+    }
+    w.size = strlen(c->text);
+    w.capacity = w.size + 1;
+    w.data = xmemdup(c->text, w.capacity);
+    if (c->decided.archive.count > 0) {
+        writer_u8(&w, '\0');
+        (void)commit_archive_list(&c->decided.archive, bytes_of(NULL, 0), SIZE_MAX, &w);
+    }
+    return w;
+}
+
+struct bytes commit_disk_state_in(struct bytes snapshot)
+{
+    struct bytes rest = snapshot;
+    struct bytes text = bytes_cut(&rest, '\0');
+
+    return text.size > 0 ? text : snapshot;
+}
+
 static bool encode_snapshot(struct commit *c, struct commit_write *write)
 {
     const uint64_t parts[] = {c->options.seed, c->options.generation, c->disk.journal.file_id};
     size_t room_bytes = c->options.journal_room_bytes;
+    struct writer snapshot = commit_disk_encode_snapshot(c);
 
-    if (!commit_messenger_encode_state(c)) {
+    if (snapshot.data == NULL) {
         return false;
     }
     *write = commit_journal_snapshot(&c->disk.journal, hash_words(parts, 3) | 1,
-            bytes_text(c->text), room_bytes != 0 ? room_bytes : COMMIT_JOURNAL_ROOM_BYTES);
+            writer_bytes(&snapshot), room_bytes != 0 ? room_bytes : COMMIT_JOURNAL_ROOM_BYTES);
+    free(snapshot.data);
     return true;
 }
 
@@ -259,15 +288,18 @@ static bool restore_acceptor(struct commit *c, const struct commit_journal_accep
 }
 
 /* No program is attached yet and no term has begun, so nothing has to react to the changes. */
-static bool restore_snapshot(struct commit *c, struct control_memory *memory, struct bytes text)
+static bool restore_snapshot(struct commit *c, struct control_memory *memory, struct bytes snapshot)
 {
+    struct bytes text = commit_disk_state_in(snapshot);
     struct epoch_message msg;
     const struct epoch_state *state = &msg.state;
     struct commit_journal_acceptor acceptor;
     struct commit_changes changes;
     bool is_loaded;
 
-    if (!epoch_message_read(memory, text, &msg) || msg.kind != EPOCH_STATE) {
+    if (!epoch_message_read(memory, text, &msg) || msg.kind != EPOCH_STATE ||
+            (text.size < snapshot.size && !commit_archive_receive(&c->decided.archive,
+                                                  bytes_skip(snapshot, text.size + 1)))) {
         return false;
     }
     is_loaded = commit_decided_load(&c->decided, state, &changes);

@@ -81,6 +81,13 @@ enum {
     COMMIT_DISK_RECOVERY_MS = 30000,
 };
 
+/* Returns a snapshot of the state, whose `data` the caller frees. It is a STATE, and if any names
+ * are archived, a NUL and a listing with all buckets. `data` is NULL if the STATE is too long. */
+struct writer commit_disk_encode_snapshot(struct commit *c);
+
+/* Returns the STATE with which a snapshot begins. */
+struct bytes commit_disk_state_in(struct bytes snapshot);
+
 /* --- recovery after a restart --- */
 
 /* Recovery rebuilds the state of an earlier run from the snapshot and the entries of its journal

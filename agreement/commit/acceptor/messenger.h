@@ -17,15 +17,17 @@ void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_m
 bool commit_messenger_encode(struct commit *c, const struct epoch_message *msg);
 void commit_messenger_send_encoded(struct commit *c, uint64_t peer);
 
-/* Encodes this node's whole state as a STATE into `c->text`. Returns false if it is too long. */
+/* Encodes this node's whole state as a STATE into `c->text`, with only the checksums of its
+ * archive. Returns false if it is too long. */
 bool commit_messenger_encode_state(struct commit *c);
 
 /* Sends this node's state in a STATE, PROMISE or STATE_REQUEST. The peer answers a request unless
  * it has fewer epochs than this node. The state may be abridged (learner/catch_up.h). */
 void commit_messenger_send_state(struct commit *c, uint64_t peer, enum epoch_kind kind);
 
-/* Sends a STATE that is not abridged, to a peer that has shown that it needs one. */
-void commit_messenger_send_whole_state(struct commit *c, uint64_t peer);
+/* Sends a STATE that is not abridged, to a peer that has shown that it needs one. If the peer lacks
+ * too many buckets of the archive, it gets some of those first. */
+void commit_messenger_send_whole_state(struct commit *c, uint64_t peer, struct bytes known_buckets);
 
 /* Frees the copy that commit_messenger_send_whole_state keeps for further peers. */
 void commit_messenger_drop_cached_state(struct commit *c);

@@ -13,6 +13,7 @@
 #include "agreement/commit/state/participants.h"
 
 enum {
+    ARCHIVE_WARNING_NAMES = COMMIT_ARCHIVE_NAMES_MAX / 4 * 3,
     IDS_BYTES = CONTROL_VOTERS_MAX * sizeof(" 18446744073709551615"),
 };
 
@@ -260,4 +261,27 @@ uint64_t commit_trouble_find_node(const struct commit *c, enum commit_trouble tr
         return commit_trouble_explain_quorum(c, &unused);
     }
     return trouble == COMMIT_TROUBLE_HISTORY && foreign != NULL ? foreign->id : 0;
+}
+
+bool commit_find_name_warning(const struct commit *c, struct error *why)
+{
+    for (size_t i = 0; i < c->members->count; i++) {
+        const struct shuffle_member *facts = &c->members->items[i].facts;
+
+        if (facts->live && !facts->has_left && commit_participants_is_too_old(c, facts)) {
+            (void)error_set(why, 0,
+                    "node %" PRIu64 " takes no part in commits, because its release cannot keep "
+                    "the cluster's archive of source names; upgrade it",
+                    facts->id);
+            return true;
+        }
+    }
+    if (c->decided.archive.count < ARCHIVE_WARNING_NAMES) {
+        return false;
+    }
+    (void)error_set(why, 0,
+            "the archive of finished source names holds %zu of %d, and new names wait when it is "
+            "full; to free room, run: weft forget source STAGE --all",
+            c->decided.archive.count, COMMIT_ARCHIVE_NAMES_MAX);
+    return true;
 }

@@ -28,3 +28,6 @@ enum commit_trouble commit_find_trouble(const struct commit *c, struct error *wh
 
 /* Returns the node that the present trouble concerns, or 0 if it concerns none or several. */
 uint64_t commit_trouble_find_node(const struct commit *c, enum commit_trouble trouble);
+
+/* Returns whether the archive of names is filling up or excludes a node, and describes that. */
+bool commit_find_name_warning(const struct commit *c, struct error *why);

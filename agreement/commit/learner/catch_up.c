@@ -123,6 +123,15 @@ static bool join_history(struct commit *c, const struct epoch_state *state)
 void commit_catch_up_adopt(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state)
 {
+    if (commit_archive_receive(&c->decided.archive, state->archive) && state->is_abridged) {
+        /* The sender has more buckets for this node than fit into one answer. */
+        c->catch_up.after_abridged = (struct commit_state_request){.peer = from,
+                .epoch = state->epoch,
+                .sent_ms = now_ms,
+                .timeout_ms = TIMEOUT_MIN_MS};
+        commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
+        return;
+    }
     switch (commit_history_classify(c, state)) {
     case COMMIT_STANDING_SAME:
         /* A state with the same latest epoch proves that the placements are current. */
@@ -146,7 +155,8 @@ void commit_catch_up_adopt(
         break;
     case COMMIT_STANDING_FOREIGN:
         /* commit_catch_up_tick requests the whole state of another history. */
-        if (!state->is_abridged && join_history(c, state)) {
+        if (!state->is_abridged && commit_archive_can_load(&c->decided.archive, state->archive) &&
+                join_history(c, state)) {
             commit_learner_load(c, now_ms, state);
         }
         break;

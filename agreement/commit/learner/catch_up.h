@@ -4,7 +4,11 @@
  * Full tables take hundreds of kilobytes, and in an election every member sends its state to the
  * leader. A large state is therefore abridged, unless it answers the request of a lagging node, or
  * the refusal of a lagging voter. An abridged state cannot be adopted. A node that learns from one
- * that it lags requests the whole state, from one sender at a time. */
+ * that it lags requests the whole state, from one sender at a time.
+ *
+ * A request lists the buckets of the archive that its sender has (tables/archive.h), and the answer
+ * includes the others. If they do not fit, the answer is abridged and includes some of them, and
+ * the lagging node asks again at once. */
 #pragma once
 
 #include "agreement/commit/state/state.h"

@@ -4,23 +4,29 @@
  * requests, and lists the resulting changes in the next epoch. A name can be granted or removed
  * only if no source holds it: the previous source has ended, or its node is not live.
  *
- * Eviction. When the table is full, each new name replaces a name whose source has ended.
- * Pipes and `send --from` generate a name for every run, and these must not push out the names
- * that users have chosen. A user's name is therefore evicted only while users hold more than
- * half of the table. If no name can be evicted, the new source waits. */
+ * Eviction. When the table is full, each new name replaces a name whose source has ended. A user's
+ * name moves into the archive (tables/archive.h), and returns from there when a source asks for it.
+ * Pipes and `send --from` generate a disposable name for every run, which is dropped instead. A
+ * user's name is evicted only while users hold more than half of the table, and the archive has
+ * room. If no name can be evicted, the new source waits.
+ *
+ * While a node of a lower level than COMMIT_ARCHIVE_LEVEL takes part, all evicted names are
+ * dropped. */
 #pragma once
 
 #include "agreement/commit/state/state.h"
 
-/* Returns whether the table has room for another name, possibly after an eviction. */
-bool commit_name_plan_has_room(const struct commit *c);
+/* Returns whether the table has room for that name, possibly after an eviction. */
+bool commit_name_plan_has_room(const struct commit *c, const struct shuffle_name *name);
 
 /* Returns whether the result of the request is already decided, and its sender has missed that. */
-bool commit_name_plan_is_outdated(
-        const struct shuffle_name *wanted, const struct shuffle_name *known);
+bool commit_name_plan_is_outdated(const struct commit *c, const struct shuffle_name *wanted);
 
 /* Turns the noted requests into the changes of the next epoch. The caller frees the list. */
 struct shuffle_names commit_name_plan_make(struct commit *c);
+
+/* Returns whether these changes move a name into the archive. */
+bool commit_name_plan_archives(const struct commit *c, const struct shuffle_names *changes);
 
 /* True for a request from the source that was granted a finished name. The request has the epoch of
  * that earlier end, and either reopens the name or finishes it again. */

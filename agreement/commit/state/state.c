@@ -51,6 +51,15 @@ const struct shuffle_name *commit_find_name(const struct commit *c, const struct
     return shuffle_names_find(&c->decided.named_sources, name->stage, name->name);
 }
 
+const struct shuffle_name *commit_recall_name(
+        const struct commit *c, const struct shuffle_name *name, struct shuffle_name *archived)
+{
+    if (commit_archive_find(&c->decided.archive, name, archived)) {
+        return archived;
+    }
+    return commit_find_name(c, name);
+}
+
 /* --- Paxos values --- */
 
 bool commit_value_parse(struct commit_value *value, struct bytes text)

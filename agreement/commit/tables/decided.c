@@ -171,6 +171,9 @@ static void set_name(
     if (known == NULL && !make_room(d, changes)) {
         return;
     }
+    if (known == NULL) {
+        commit_archive_remove(&d->archive, name);
+    }
     if (name->node != 0) {
         report_holder(changes, known, name);
     }
@@ -194,6 +197,30 @@ static void set_name(
     shuffle_names_set(&d->named_sources, &next);
 }
 
+/* Applies the removal of a name from the table or the archive. A removal without a name stands for
+ * all archived names of its stage. */
+static void apply_removal(struct commit_decided *d, struct commit_changes *changes,
+        const struct epoch_value *value, const struct shuffle_name *removal)
+{
+    const struct shuffle_name *known = find_name(d, removal);
+    struct shuffle_name archived;
+
+    if (removal->name.size == 0) {
+        commit_archive_remove_stage(&d->archive, removal->stage);
+    } else if (commit_archive_find(&d->archive, removal, &archived)) {
+        report_name(changes,
+                (struct commit_name_change){.before = &archived, .removal = COMMIT_FORGOTTEN});
+        commit_archive_remove(&d->archive, removal);
+    } else if (removal->ended != COMMIT_EVICTED_EPOCH) {
+        remove_name(d, changes, known, COMMIT_FORGOTTEN);
+    } else if (value->archives_names && known != NULL && !shuffle_name_is_disposable(known)) {
+        commit_archive_add(&d->archive, known);
+        remove_name(d, changes, known, COMMIT_ARCHIVED);
+    } else {
+        remove_name(d, changes, known, COMMIT_EVICTED);
+    }
+}
+
 static void apply_names(
         struct commit_decided *d, struct commit_changes *changes, const struct epoch_value *value)
 {
@@ -213,8 +240,7 @@ static void apply_names(
             continue;
         }
         if (name->is_removed) {
-            remove_name(d, changes, find_name(d, name),
-                    name->ended == COMMIT_EVICTED_EPOCH ? COMMIT_EVICTED : COMMIT_FORGOTTEN);
+            apply_removal(d, changes, value, name);
             d->removal_epoch = value->epoch;
             if (name->is_reopened) {
                 shuffle_unfinished_add_tombstone(&d->unfinished, name, value->epoch);
@@ -378,13 +404,14 @@ bool commit_decided_load(
 
     assert(state->epoch >= head);
     init_changes(changes);
-    if (state->is_abridged) {
+    if (state->is_abridged || !commit_archive_can_load(&d->archive, state->archive)) {
         return false;
     }
     if (is_new) {
         if (!commit_log_merge(&d->log, state->log)) {
             return false;
         }
+        commit_archive_load(&d->archive, state->archive);
         load_names(d, changes, state, head);
         load_unfinished(d, state, head);
     }
@@ -430,6 +457,14 @@ struct epoch_state commit_decided_export(
     return state;
 }
 
+static void clear_tables(struct commit_decided *d)
+{
+    clear_placements(d);
+    shuffle_names_clear(&d->named_sources);
+    shuffle_names_clear(&d->unfinished);
+    commit_partition_table_clear(&d->partitions);
+}
+
 void commit_decided_discard(struct commit_decided *d, struct commit_changes *changes)
 {
     init_changes(changes);
@@ -439,7 +474,7 @@ void commit_decided_discard(struct commit_decided *d, struct commit_changes *cha
         remove_name(d, changes, &d->named_sources.items[d->named_sources.count - 1],
                 COMMIT_REMOVED_IN_MISSED_EPOCH);
     }
-    commit_decided_close(d);
+    clear_tables(d);
     d->log.count = 0;
     d->cut_epoch = 0;
     d->removal_epoch = 0;
@@ -448,10 +483,8 @@ void commit_decided_discard(struct commit_decided *d, struct commit_changes *cha
 
 void commit_decided_close(struct commit_decided *d)
 {
-    clear_placements(d);
-    shuffle_names_clear(&d->named_sources);
-    shuffle_names_clear(&d->unfinished);
-    commit_partition_table_clear(&d->partitions);
+    clear_tables(d);
+    commit_archive_close(&d->archive);
 }
 
 void commit_decided_check(const struct commit_decided *d)
@@ -459,6 +492,7 @@ void commit_decided_check(const struct commit_decided *d)
     assert(d->cut_epoch <= commit_log_head(&d->log));
     assert((d->roster.history != 0) == (d->roster.voters_count > 0));
     assert(d->named_sources.count <= CONTROL_NAMES_MAX);
+    assert(d->archive.count <= COMMIT_ARCHIVE_NAMES_MAX);
     commit_partition_table_check(&d->partitions);
     for (size_t i = 1; i < d->log.count; i++) {
         assert(d->log.ranges[i - 1].last <= d->log.ranges[i].last);

@@ -18,6 +18,7 @@
 
 #include "base/actions.h"
 #include "base/array.h"
+#include "agreement/commit/tables/archive.h"
 #include "agreement/commit/tables/log.h"
 #include "agreement/commit/tables/partition_table.h"
 #include "agreement/commit/tables/roster.h"
@@ -49,6 +50,8 @@ struct commit_decided {
     /* The table of source names, and the latest epoch that removed a name from it. */
     struct shuffle_names named_sources;
     uint64_t removal_epoch;
+    /* The evicted names. No name is both here and in the table. */
+    struct commit_archive archive;
     /* The unfinished sources of jobs (shuffle/tables/unfinished.h), and the latest epoch that
      * emptied their table. */
     struct shuffle_names unfinished;
@@ -67,8 +70,10 @@ struct commit_decided {
 enum commit_removal {
     /* An operator has removed it with `weft forget source`. */
     COMMIT_FORGOTTEN,
-    /* It was evicted to make room for another name. */
+    /* It was evicted to make room for another name, and has left no trace. */
     COMMIT_EVICTED,
+    /* It was evicted into the archive. */
+    COMMIT_ARCHIVED,
     /* It was removed in an epoch that this node has missed, so the reason is unknown. */
     COMMIT_REMOVED_IN_MISSED_EPOCH,
 };
@@ -108,8 +113,8 @@ void commit_decided_apply(
 
 /* Adopts a stored or received state, which must not have fewer epochs. A state with the same epochs
  * only restores what an earlier release has dropped when it rewrote this node's file: the roster,
- * the partitions and their owners. Returns false, and changes nothing, if the state is abridged or
- * its log is malformed. */
+ * the partitions and their owners. Returns false, and changes nothing, if the state is abridged,
+ * its log is malformed, or a bucket of its archive has not been received. */
 bool commit_decided_load(
         struct commit_decided *d, const struct epoch_state *state, struct commit_changes *changes);
 
@@ -119,13 +124,14 @@ struct commit_state_lists {
     struct control_stage_epoch lagging[COMMIT_STAGES_MAX];
 };
 
-/* Returns the state that commit_decided_load reads, except for the text of its log. The result
+/* Returns the state that commit_decided_load reads, except for its log and its archive. The result
  * borrows from both arguments. */
 struct epoch_state commit_decided_export(
         const struct commit_decided *d, struct commit_state_lists *lists);
 
 /* Forgets all epochs, before the state of another history is loaded. The roster and the keeper
- * stay, so that loading can report how they change. */
+ * stay, so that loading can report how they change. So does the archive, whose buckets it may
+ * need. */
 void commit_decided_discard(struct commit_decided *d, struct commit_changes *changes);
 
 void commit_decided_close(struct commit_decided *d);

@@ -35,6 +35,8 @@ enum {
     /* The maximum size of an item, without its value. */
     ITEM_OVERHEAD_BYTES = 1 + 4 * 8 + COMMIT_DELTA_OVERHEAD_BYTES,
     ROOM_PER_SNAPSHOT_BYTE = 4,
+    /* With this limit, the largest archive still leaves the file below 16 MiB. */
+    ROOM_BYTES_MAX = 8 << 20,
 };
 
 static size_t round_up_to_sector(size_t size)
@@ -96,8 +98,9 @@ struct commit_write commit_journal_snapshot(
     j->base.size = 0;
     begin_frame(j, MAGIC_BYTES);
     memcpy(j->output.data, MAGIC, MAGIC_BYTES);
-    j->file_bytes = round_up_to_sector(j->output.size + 4 + state.size) +
-                    round_up_to_sector(MAX(room_bytes, ROOM_PER_SNAPSHOT_BYTE * state.size));
+    room_bytes = MAX(room_bytes, MIN(ROOM_PER_SNAPSHOT_BYTE * state.size, ROOM_BYTES_MAX));
+    j->file_bytes =
+            round_up_to_sector(j->output.size + 4 + state.size) + round_up_to_sector(room_bytes);
     reserve(&j->output, 4 + state.size);
     writer_u32le(&j->output, (uint32_t)j->file_bytes);
     writer_put(&j->output, state);

@@ -5,10 +5,10 @@
  *   │ header │ snapshot │ entry 1 │ entry 2 │ zeros │
  *   └────────┴──────────┴─────────┴─────────┴───────┘
  *
- * The snapshot is a STATE message. An entry contains the values that were decided since the
- * previous write, and the whole state of the acceptor. A file gets its final size before it gets
- * its name, so an entry needs only one sync and no change of metadata. When the file is full, a
- * new file with a new snapshot replaces it.
+ * The snapshot is a STATE message, followed by any archive of names. An entry contains the values
+ * that were decided since the previous write, and the whole state of the acceptor. A file gets its
+ * final size before it gets its name, so an entry needs only one sync and no change of metadata.
+ * When the file is full, a new file with a new snapshot replaces it.
  *
  * Recovery relies on one rule: an entry is written only after the previous one was synced, and
  * never after a write has failed. An invalid entry is therefore a torn write, on which no answer

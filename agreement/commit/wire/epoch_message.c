@@ -33,9 +33,12 @@ enum {
     IN_ACCEPT_AND_DECIDED = 1 << STEP_ACCEPT | 1 << STEP_DECIDED,
     IN_CANCEL = 1 << STEP_CANCEL,
     IN_REFUSE = 1 << STEP_REFUSE,
-    /* These two bits belong to no step, and stand for the forms of a state. */
+    /* These bits belong to no step, and stand for the forms of a state or a value. Release 0.15
+     * would ignore the archive, so the forms that concern it lack a field which 0.15 requires. */
     IN_WHOLE_STATE = OPTIONAL >> 1,
     IN_ABRIDGED_STATE = OPTIONAL >> 2,
+    IN_STATE_WITH_ARCHIVE = OPTIONAL >> 3,
+    IN_VALUE_WITHOUT_ARCHIVING = OPTIONAL >> 4,
 };
 
 /* A value or a state is always the first member of its message, so one table serves all steps that
@@ -66,7 +69,8 @@ static const struct field VALUE_FIELDS[] = {
         {"leader", DIGITS, V(proposer), 0, 0},
         {"generation", DIGITS, V(generation), 0, 0},
         {"attempt", DIGITS, V(attempt), 0, 0},
-        {"cut", BOOLEAN, V(has_cut), 0, 0},
+        {"cut", BOOLEAN, V(has_cut), 0, IN_VALUE_WITHOUT_ARCHIVING},
+        {"archives", BOOLEAN, V(archives_names), 0, OPTIONAL},
         {"keeper", DIGITS, V(keeper), 0, 0},
         {"place", PLACES, V(placements), V(placements_count), 0},
         {"members", ASCENDING_IDS, AT(msg.prepare_cut.members), AT(msg.prepare_cut.members_count),
@@ -108,7 +112,10 @@ static const struct field STATE_FIELDS[] = {
         {"passed", PASSED, S(passed_epochs), S(passed_epochs_count), OPTIONAL},
         {"partitions_epoch", DIGITS, S(partitions_epoch), 0, OPTIONAL},
         {"release_epoch", DIGITS, S(release_epoch), 0, OPTIONAL},
+        {"archive", BINARY, S(archive), 0, OPTIONAL},
+        {"known_buckets", BINARY, S(known_buckets), 0, OPTIONAL},
         {"log", TEXT, S(log), 0, IN_WHOLE_STATE},
+        {"ranges", TEXT, S(log), 0, IN_STATE_WITH_ARCHIVE},
         {"abridged", BOOLEAN, S(is_abridged), 0, OPTIONAL},
         {"log_end", TEXT, S(log), 0, IN_ABRIDGED_STATE},
         {"accepted", TEXT, S(accepted), 0, 0},
@@ -212,10 +219,16 @@ static unsigned phases_of(const struct wire *wire)
 {
     unsigned step = 1U << wire->step;
 
-    if (FORMATS[wire->step].fields == STATE_FIELDS && wire->msg.state.is_abridged) {
+    if (FORMATS[wire->step].fields == VALUE_FIELDS) {
+        return wire->msg.accept.archives_names ? step : step | IN_VALUE_WITHOUT_ARCHIVING;
+    }
+    if (FORMATS[wire->step].fields != STATE_FIELDS) {
+        return step;
+    }
+    if (wire->msg.state.is_abridged) {
         return step | IN_ABRIDGED_STATE;
     }
-    return step | IN_WHOLE_STATE;
+    return step | (wire->msg.state.archive.size > 0 ? IN_STATE_WITH_ARCHIVE : IN_WHOLE_STATE);
 }
 
 /* --- reading --- */

@@ -162,7 +162,7 @@ static void init(struct spool *s, const char *path)
 
 int spool_load_source(struct spool *s, struct error *err)
 {
-    uint8_t id[SHUFFLE_GENERATED_NAME_BYTES / 2];
+    uint8_t id[(SHUFFLE_GENERATED_NAME_BYTES - (sizeof(SHUFFLE_DISPOSABLE_SUFFIX) - 1)) / 2];
     int rc = spool_format_load_source(&s->directory, s->source, err);
 
     s->has_own_name = true;
@@ -173,6 +173,8 @@ int spool_load_source(struct spool *s, struct error *err)
     for (size_t i = 0; i < sizeof(id); i++) {
         (void)snprintf(s->source + 2 * i, 3, "%02x", id[i]);
     }
+    memcpy(s->source + 2 * sizeof(id), SHUFFLE_DISPOSABLE_SUFFIX,
+            sizeof(SHUFFLE_DISPOSABLE_SUFFIX));
     return spool_format_store_source(&s->directory, s->source, err) == 0 ? 0 : ERR_IO;
 }
 

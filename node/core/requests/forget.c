@@ -26,7 +26,7 @@ static void schedule_attempt(struct node *n)
 /* --- source names --- */
 
 /* Returns the source name that a waiting client wants to remove, which is stored as "STAGE
- * NAME". */
+ * NAME". The name is empty if the client wants to remove all finished names of the stage. */
 static struct shuffle_name wanted_by(const struct local_client *c)
 {
     struct shuffle_name name = {.name = bytes_of(c->wait_text, c->wait_text_bytes)};
@@ -48,12 +48,15 @@ static void begin_forgetting_name(
     assert(!w.failed);
     c->wait_text_bytes = w.size;
     c->wait_number = commit_head(&n->commit);
+    c->forget_names = (struct commit_names_forget){.fresh_epoch = c->wait_number + 1};
     schedule_attempt(n);
 }
 
 void node_forget_source(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    if (!shuffle_wire_is_stage(r->stage) || !shuffle_wire_is_stage(r->name)) {
+    if (r->all && r->name.size > 0) {
+        node_refuse_request(n, client, call, 2, "give either the name of a source or --all");
+    } else if (!shuffle_wire_is_stage(r->stage) || (!r->all && !shuffle_wire_is_stage(r->name))) {
         node_refuse_request(n, client, call, 2,
                 "the name of a stage or source must be 1 to 64 letters, digits, dots, dashes or "
                 "underscores");
@@ -66,13 +69,35 @@ void node_forget_source(struct node *n, uint32_t client, uint32_t call, const st
     }
 }
 
-/* Repeats the client's request to the leader. Returns false once it has answered with an error. */
+/* Repeats the client's request to the leader. Returns false once the client has been answered. */
+static bool continue_forgetting_all(struct node *n, uint32_t client, struct bytes stage)
+{
+    struct commit_names_forget *forget = &n->local.clients[client].forget_names;
+    struct error err;
+
+    if (!commit_forget_finished_names(&n->commit, n->now_ms, stage, forget)) {
+        return true;
+    }
+    if (forget->count > 0) {
+        node_end_waiting(n, client, 0, report_forgotten_names(stage, forget->count));
+        return false;
+    }
+    (void)error_set(&err, ERR_NOT_FOUND, "the stage %.*s has no finished sources", (int)stage.size,
+            (const char *)stage.data);
+    node_end_waiting(n, client, 1, report_error(err.text));
+    return false;
+}
+
+/* Repeats the client's request to the leader. Returns false once the client has been answered. */
 static bool continue_forgetting_name(struct node *n, uint32_t client)
 {
     const struct local_client *c = &n->local.clients[client];
     struct shuffle_name name = wanted_by(c);
     struct error err;
 
+    if (name.name.size == 0) {
+        return continue_forgetting_all(n, client, name.stage);
+    }
     if (commit_forget_source_name(&n->commit, n->now_ms, &name, c->wait_number, &err) != 0) {
         node_end_waiting(n, client, 1, report_error(err.text));
         return false;
@@ -89,7 +114,8 @@ static void log_removal(
     if (removal == COMMIT_FORGOTTEN) {
         why = "on request";
     } else if (removal == COMMIT_EVICTED) {
-        why = "because the table of names is full";
+        why = is_loss ? "because the table of names is full, and a node still runs Weft 0.15"
+                      : "because the table of names is full";
     }
     node_log(n, is_loss ? NODE_WARNING : NODE_NOTICE,
             "the source name %.*s of stage %.*s (%" PRIu64 " records) was removed %s%s",
@@ -101,8 +127,14 @@ static void log_removal(
 void node_on_source_name_removed(
         struct node *n, const struct shuffle_name *name, enum commit_removal removal)
 {
-    log_removal(n, name, removal);
+    struct shuffle_name archived;
+
     shuffle_streams_name_removed(&n->streams, n->now_ms, name);
+    if (removal == COMMIT_ARCHIVED ||
+            commit_archive_find(&n->commit.decided.archive, name, &archived)) {
+        return;
+    }
+    log_removal(n, name, removal);
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];
         struct shuffle_name wanted;

@@ -156,6 +156,7 @@ struct node_health {
     uint64_t unknown_key_ms; /* When gossip with an unknown key last arrived, or 0. */
     bool has_others; /* Another member was live at the latest check. */
     bool exceeds_expect; /* More nodes than `checkpoint.expect` were active at that check. */
+    bool has_name_warning; /* That check has found a warning about the archive of names. */
     /* A probe asks a member to connect to this node. */
     unsigned probes_unanswered;
     uint64_t probe_ms; /* When to send the next probe. */

@@ -213,6 +213,15 @@ char *report_source_name(const struct shuffle_name *name)
     return json_finish(object);
 }
 
+char *report_forgotten_names(struct bytes stage, size_t count)
+{
+    struct json_object *object = json_object_new_object();
+
+    json_add_bytes(object, "stage", stage);
+    json_add_number(object, "names", count);
+    return json_finish(object);
+}
+
 /* Adds the table of source names, unless it is empty. */
 static void add_names(struct json_object *object, const struct shuffle_names *names)
 {
@@ -293,6 +302,9 @@ static void add_commits(struct json_object *object, const struct node *n)
         add_obstacle(commits, waiting);
         add_voters(commits, n);
         add_names(commits, &n->commit.decided.named_sources);
+        if (n->commit.decided.archive.count > 0) {
+            json_add_number(commits, "archived_names", n->commit.decided.archive.count);
+        }
     }
 }
 

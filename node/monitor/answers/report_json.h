@@ -40,6 +40,7 @@ void report_add_checkpoint(struct json_object *object, const struct node *n);
 
 /* Describes a named source, in the same form as report_info. */
 char *report_source_name(const struct shuffle_name *name);
+char *report_forgotten_names(struct bytes stage, size_t count);
 
 /* Lists the voters that a `forget_node` request has removed, and the voters that remain. */
 char *report_forgotten_nodes(const struct node *n, const struct local_forget *forget);

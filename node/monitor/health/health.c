@@ -526,6 +526,28 @@ static void mention_old_member(const struct node *n, struct error *reason)
     }
 }
 
+static void mention_names(const struct node *n, struct error *reason)
+{
+    struct error warning;
+
+    if (reason != NULL && commit_find_name_warning(&n->commit, &warning)) {
+        size_t size = strlen(reason->text);
+
+        (void)snprintf(reason->text + size, sizeof(reason->text) - size, "; %s", warning.text);
+    }
+}
+
+static void log_names(struct node *n)
+{
+    bool was_warned = n->health.has_name_warning;
+    struct error warning;
+
+    n->health.has_name_warning = commit_find_name_warning(&n->commit, &warning);
+    if (n->health.has_name_warning && !was_warned) {
+        node_log(n, NODE_WARNING, "%s", warning.text);
+    }
+}
+
 /* Returns false, and sets the reason, if the node is not active. */
 static bool is_active(const struct node *n, struct error *reason)
 {
@@ -600,6 +622,7 @@ bool node_is_healthy(const struct node *n, struct error *reason)
         (void)error_set(reason, 0, "active with %zu live members%s", node_live_count(n) + 1, more);
     }
     mention_old_member(n, reason);
+    mention_names(n, reason);
     mention_limits(n, reason);
     mention_slow_disks(n, reason);
     return true;
@@ -663,6 +686,7 @@ void node_check_health(struct node *n)
     }
     send_probe(n);
     log_excess(n);
+    log_names(n);
     if ((gossip_is_unreachable(&n->gossip) || are_probes_failing(n)) &&
             !node_is_healthy(n, &reason) && node_may_log_again(n, &n->health.unreached_logged_ms)) {
         node_log(n, NODE_WARNING, "%s", reason.text);

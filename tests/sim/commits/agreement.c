@@ -1,5 +1,7 @@
 #include "tests/sim/commits/agreement.h"
 
+#include "agreement/commit/acceptor/disk.h"
+
 void agreement_init(struct agreement *a)
 {
     *a = (struct agreement){.terms = NULL};
@@ -143,7 +145,8 @@ static void read_snapshot(struct agreement *a, const struct world *w, const stru
     commit_journal_reader_close(&seen->journal);
     if (!commit_journal_reader_init(
                 &seen->journal, bytes_of(n->store.commits, n->store.commits_size)) ||
-            !epoch_message_read(&a->state_memory, seen->journal.snapshot, &msg) ||
+            !epoch_message_read(
+                    &a->state_memory, commit_disk_state_in(seen->journal.snapshot), &msg) ||
             msg.kind != EPOCH_STATE) {
         world_fail(w, n->number, "has stored a state that cannot be read");
     }

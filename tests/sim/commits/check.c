@@ -137,7 +137,17 @@ static bool are_same_names(const struct shuffle_names *a, const struct shuffle_n
     return a->count == b->count;
 }
 
-/* Nodes at the same epoch of a history hold identical tables of source names. */
+static bool are_same_archives(const struct commit_archive *a, const struct commit_archive *b)
+{
+    for (size_t i = 0; i < COMMIT_ARCHIVE_BUCKETS; i++) {
+        if (a->buckets[i].checksum != b->buckets[i].checksum) {
+            return false;
+        }
+    }
+    return a->count == b->count;
+}
+
+/* Nodes at the same epoch of a history hold identical tables and archives of source names. */
 static void check_names(struct world *w, const struct world_node *n)
 {
     const struct commit *own = &n->core.commit;
@@ -149,6 +159,7 @@ static void check_names(struct world *w, const struct world_node *n)
                 commit_head(&other->commit) == commit_head(own) &&
                 (!are_same_names(
                          &own->decided.named_sources, &other->commit.decided.named_sources) ||
+                        !are_same_archives(&own->decided.archive, &other->commit.decided.archive) ||
                         !are_same_names(
                                 &own->decided.unfinished, &other->commit.decided.unfinished))) {
             world_fail(w, n->number,

@@ -83,6 +83,33 @@ void full_tables_fill(struct world *w, size_t names)
     await_same_stored_state(w);
 }
 
+void full_tables_fill_archive(struct world *w, size_t names)
+{
+    const uint8_t position[SHUFFLE_POSITION_MAX] = {0};
+    char text[SHUFFLE_STAGE_MAX + 1];
+
+    await_same_stored_state(w);
+    for (uint64_t i = 1; i <= w->options.nodes; i++) {
+        struct commit *c = core_of(w, i);
+
+        if (c == NULL) {
+            continue;
+        }
+        while (c->decided.archive.count < names) {
+            (void)snprintf(text, sizeof(text), "old-%zu", c->decided.archive.count);
+            commit_archive_add(
+                    &c->decided.archive, &(struct shuffle_name){.stage = bytes_text("archive"),
+                                                 .name = bytes_text(text),
+                                                 .ended = OLD_EPOCH,
+                                                 .position = bytes_of(position, sizeof(position))});
+        }
+        commit_journal_abandon_file(&c->disk.journal);
+        c->disk.changed_version++;
+        node_leave_fast_path(world_node(w, i));
+    }
+    await_same_stored_state(w);
+}
+
 /* The other properties of a run depend on smaller divisors of its seed. */
 void full_tables_fill_by_seed(struct world *w)
 {
@@ -90,6 +117,7 @@ void full_tables_fill_by_seed(struct world *w)
 
     if (kind == 1) {
         full_tables_fill(w, CONTROL_NAMES_MAX);
+        full_tables_fill_archive(w, COMMIT_ARCHIVE_BUCKETS);
     } else if (kind % 2 == 0 && kind != 0) {
         full_tables_fill(w, COMMIT_SMALL_STATE_ENTRIES);
     }

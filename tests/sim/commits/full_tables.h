@@ -8,6 +8,10 @@
  * The first epoch must be decided, and no fault may have begun. */
 void full_tables_fill(struct world *w, size_t names);
 
-/* Fills the tables completely for some seeds. That slows a run down, so other seeds get just enough
- * entries for abridged states, and the remaining seeds get none. */
+/* Adds names of the stage "archive", with the longest positions, to the archive of each running
+ * node, under the same conditions. */
+void full_tables_fill_archive(struct world *w, size_t names);
+
+/* Fills the tables completely for some seeds, and gives them an archive. That slows a run down, so
+ * other seeds get just enough entries for abridged states, and the remaining seeds get none. */
 void full_tables_fill_by_seed(struct world *w);

@@ -50,8 +50,8 @@ static const struct shuffle_name *find(const struct cluster *c, uint64_t node, c
 
 static void make_up_name(enum kind kind, char name[static WORLD_STAGE_BYTES])
 {
-    (void)snprintf(
-            name, WORLD_STAGE_BYTES, kind == GENERATED ? "%032zx" : "job-%zu", names_count++);
+    (void)snprintf(name, WORLD_STAGE_BYTES,
+            kind == GENERATED ? "%024zx" SHUFFLE_DISPOSABLE_SUFFIX : "job-%zu", names_count++);
 }
 
 /* No epoch contains the entries that a test has added, so only a snapshot can store them. */
