@@ -173,7 +173,9 @@ class SqlAlchemy(EitherOrm, SharedPostgresTest):
     exhaust_pool = "held = engine.connect()"
     use_sqlite = "target['engine'] = sa.create_engine('sqlite://')"
     mistakes = {"session.connection().commit()": ENDED, "session.connection().rollback()": ENDED,
-                "session.close()": "has closed its session",
+                "session.close()": ENDED, "session.rollback()": ENDED,
+                "try: save('bad')\nexcept Exception: session.rollback()": ENDED,
+                "session.commit()\nwith suppress(Exception), session.begin(): save('bad')": ENDED,
                 "session.bind = engine.connect(); session.bind.begin()": "there uncommitted"}
 
     def test_options_and_listeners_end_with_their_call_even_if_it_fails(self):
@@ -197,31 +199,29 @@ def reject(connection, statement, multiparams, params, options):
         self.expect_lines("abc")
         self.assertEqual(self.count("tenant.lines"), 3)
 
-    def test_options_end_with_a_commit_or_rollback_unless_they_belong_to_the_bind(self):
+    def test_options_end_with_a_commit_unless_they_belong_to_the_bind(self):
         self.create_tenant()
         self.start("""
             tenant = {"schema_translate_map": {None: "tenant"}}
             session.commit()
-            for end in session.commit, session.rollback:
-                session.connection(execution_options=tenant)
-                save("tenant")
-                end()
-                save("-")
-                session.commit()
+            session.connection(execution_options=tenant)
+            save("tenant")
+            session.commit()
+            save("-")
+            session.commit()
             sql("SELECT 1")
             session.bind = session.get_bind().execution_options(**tenant)
             save("tenant")
             session.commit()
             save("tenant")""", "max_records=1")
         self.send("abc")
-        self.expect_lines("a--b--c--")
+        self.expect_lines("a-b-c-")
         self.assertEqual(self.count("tenant.lines"), 9)
 
     def test_results_can_be_streamed(self):
         self.start("""
-            for end, options in ((session.commit, {"stream_results": True}),
-                                 (session.rollback, {"yield_per": 1})):
-                end()
+            for options in {"stream_results": True}, {"yield_per": 1}:
+                session.commit()
                 rows = session.connection(execution_options=options).execute(sa.select(Line.line))
                 assert isinstance(rows.cursor, psycopg.ServerCursor)
                 assert lines[0] in rows.scalars().all()""", "max_records=1")
@@ -255,16 +255,26 @@ sys.exit(str([table.name for _, table in autogenerate.compare_metadata(context, 
 """)
         self.expect_exit(check, r"^\['lines'\]$")
 
-    def test_commit_and_rollback_affect_only_a_savepoint(self):
+    def test_commit_only_releases_a_savepoint_and_leaves_nothing_to_roll_back(self):
         self.start("""
             session.commit()
-            save("undone")
             session.rollback()
             session.close()
             if is_first():
                 raise ValueError""", "on_error='retry'")
         self.send("ab")
         self.expect_lines("ab")
+
+    def test_function_that_rolls_back_and_raises_has_found_a_bad_record(self):
+        self.start("""
+            try:
+                session.flush()
+            except Exception:
+                session.rollback()
+                raise""", "max_failed=1")
+        self.send(["a", "bad", "c"])
+        self.expect_lines("ac")
+        self.assertEqual(self.count("weft_failed"), 1)
 
     def test_begin_listener_applies_to_every_call_and_its_errors_blame_no_record(self):
         self.create_tenant()

@@ -33,8 +33,9 @@ __all__ = ["process", "retry_failed", "wait"]
 
 _SWALLOWED = ("the function has ignored an SQL error, so nothing was stored; to recover from an "
               "error, put the statement into a `with session.begin_nested():` block")
-_CLOSED = ("the function has closed its session without committing it, so nothing was stored; "
-           "leave the session open")
+_DISCARDED = ("the function has ended the transaction of its session with a rollback or by closing "
+              "it, so nothing was stored; leave the session open, and to undo the changes of one "
+              "record, put them into a `with session.begin_nested():` block")
 _UNCOMMITTED = ("the function has bound its session to another connection, and left changes there "
                 "uncommitted, so nothing was stored; commit the session and then that connection")
 _SAVEPOINT_CLAUSES = (expression.SavepointClause, expression.ReleaseSavepointClause,
@@ -53,7 +54,7 @@ def process(stage: str, engine: Union[Engine, sessionmaker[Any]],
     `engine` may also be a bound `sessionmaker`.
 
     Each call gets a new session, which Weft commits when the function returns. `session.commit()`
-    and `session.rollback()` affect only a savepoint inside Weft's transaction. `after_commit`
+    only releases a savepoint inside Weft's transaction, and a rollback is an error. `after_commit`
     listeners run after Weft's commit, and may overlap the next call for the same key. They have no
     timeout, and their exceptions are only logged.
     """
@@ -84,6 +85,7 @@ def _adapt(engine: Union[Engine, sessionmaker[Any]], function: Callable[[Batch, 
     maker.class_ = type(maker.class_.__name__, (_Session, maker.class_), {})
     event.listen(maker, "after_transaction_create", _Session.redirect_commit)
     event.listen(maker, "after_transaction_end", _Session.restore_options)
+    event.listen(maker, "after_transaction_end", _Session.note_end)
     return adaptor.connect, adaptor.adapt(function, functools.partial(_call, maker))
 
 
@@ -224,7 +226,8 @@ class _Session(Session):
         self.weft_phases: dict[sqlalchemy.Connection, _Phases] = {}  # Their latest transactions.
         self.weft_options: dict[sqlalchemy.Connection, Any] = {}  # Options that will be restored.
         self.weft_expired: list[tuple[Any, dict[str, Any]]] = []  # States and their former values.
-        self.was_closed_early = False
+        self.weft_committed: Optional[SessionTransaction] = None  # The function's latest commit.
+        self.has_discarded_changes = False
         super().__init__(bind=bind, **options)
 
     def __setattr__(self, name: str, value: Any) -> None:
@@ -265,6 +268,11 @@ class _Session(Session):
             for bind in self.weft_connections.values():
                 bind._execution_options = self.weft_options.pop(bind, bind._execution_options)
 
+    def note_end(self, transaction: SessionTransaction) -> None:
+        """Any end other than a commit may discard the changes of records that have succeeded."""
+        if transaction.parent is None and transaction is not self.weft_committed:
+            self.has_discarded_changes = True
+
     def release_connections(self, wrapper: _Connection) -> None:
         self.bind = None  # A session that the function has kept must not join a later call.
         for bind in self.weft_binds:
@@ -285,6 +293,7 @@ class _Session(Session):
                                   for state in map(attributes.instance_state, self)
                                   if not state.expired]
             self.expire_all()
+        self.weft_committed = transaction
         transaction.close()
 
     def run_first_phase(self, transaction: SessionTransaction) -> None:
@@ -304,11 +313,6 @@ class _Session(Session):
         with contextlib.closing(self), contextlib.suppress(exc.SQLAlchemyError):
             self.rollback()
 
-    def close(self) -> None:
-        """Notices that changes may be discarded which Weft was expected to commit."""
-        self.was_closed_early |= self.in_transaction()
-        super().close()
-
 
 def _call(maker: sessionmaker[_Session], function: Callable[[Batch, Session], object], batch: Batch,
           db: Connection, wrapper: _Connection) -> AfterCommit:
@@ -324,8 +328,8 @@ def _call(maker: sessionmaker[_Session], function: Callable[[Batch, Session], ob
         result = function(batch, session)
         if not session.is_active or db.pgconn.transaction_status == TransactionStatus.INERROR:
             raise Misuse(_SWALLOWED)
-        if session.was_closed_early:
-            raise Misuse(_CLOSED)
+        if session.has_discarded_changes:
+            raise Misuse(_DISCARDED)
         transaction = session.get_transaction() or session.begin()
         session.run_first_phase(transaction)
         if not outer.is_active or wrapper.in_nested_transaction():
