@@ -161,6 +161,15 @@ class EitherOrm:
         self.expect_lines("ab")
         self.assertIn("idle: 5\n", worker.log())
 
+    def test_stricter_isolation_level_is_refused_except_for_waiting(self):
+        self.start()
+        self.send("a")
+        for code in self.use_serializable:
+            with self.subTest(code):
+                worker = self.start(first=f"{code}\norm.wait(stage, **target); print('waited')")
+                self.expect_exit(worker, "WeftError: .* isolation level SERIALIZABLE, but")
+                self.assertIn("waited\n", worker.log())
+
     def test_wrong_password_and_other_database_are_explained(self):
         self.expect_exit(self.start(database=self.postgres.url(password="wrong")),
                          "WeftError: cannot use .*authentication failed")
@@ -172,6 +181,10 @@ class SqlAlchemy(EitherOrm, SharedPostgresTest):
     application = SQLALCHEMY
     exhaust_pool = "held = engine.connect()"
     use_sqlite = "target['engine'] = sa.create_engine('sqlite://')"
+    use_serializable = (
+        "target['engine'] = engine.execution_options(isolation_level='SERIALIZABLE')",
+        "target['engine'] = engine; sa.event.listen(engine, 'begin', lambda connection: "
+        "connection.exec_driver_sql('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE'))")
     mistakes = {"session.connection().commit()": ENDED, "session.connection().rollback()": ENDED,
                 "session.close()": ENDED, "session.rollback()": ENDED,
                 "try: save('bad')\nexcept Exception: session.rollback()": ENDED,
@@ -292,7 +305,6 @@ target["engine"], errors = engine, [KeyError("wrong"), OSError("passing")]
 
 @sa.event.listens_for(engine, "begin")
 def on_begin(connection):
-    connection.exec_driver_sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
     connection.exec_driver_sql("SET LOCAL search_path = tenant")
     if errors and connection.scalar(sa.text("SELECT current_setting('weft.role', true)")):
         raise errors.pop()
@@ -301,7 +313,6 @@ def on_begin(connection):
         self.expect_lines("abc")
         self.assertEqual((self.count("tenant.lines"), self.count("weft_failed")), (3, 0))
         self.assertRegex(worker.log(), "a begin listener .*KeyError")
-        self.assertEqual(worker.log().count("isolation level SERIALIZABLE, but"), 1, worker.log())
 
     def test_listeners_of_a_sessionmaker_surround_the_real_commit(self):
         self.postgres.query("ALTER TABLE lines ADD UNIQUE (line) INITIALLY DEFERRED")
@@ -370,6 +381,8 @@ class Django(EitherOrm, SharedPostgresTest):
     application = DJANGO
     exhaust_pool = "connection.pool.open(); held = connection.pool.getconn()"
     use_sqlite = "target['using'] = 'small'"
+    use_serializable = ("options['isolation_level'] = 4",
+                        "options['options'] = '-cdefault_transaction_isolation=serializable'")
     mistakes = {"transaction.commit()": ENDED, "connection.close()": ENDED,
                 "transaction.set_rollback(True)": IGNORED}
 
@@ -388,10 +401,6 @@ class Django(EitherOrm, SharedPostgresTest):
         self.assertCountEqual(self.lines(), ["a", "aa", "c", "cc", "d", "dd"])
         self.assertIn("ZeroDivisionError", worker.log())
         self.assertNotIn("DoesNotExist", worker.log())
-
-    def test_lowered_isolation_level_is_reported(self):
-        worker = self.start(first="options['isolation_level'] = 4")
-        self.wait_until("it is logged", lambda: "isolation level SERIALIZABLE, but" in worker.log())
 
     def test_lost_connection_of_another_alias_is_replaced_for_calls_and_hooks(self):
         worker = self.start("""

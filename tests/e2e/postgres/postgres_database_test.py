@@ -159,12 +159,20 @@ class DatabaseSetup(SharedPostgresTest):
         self.addCleanup(pool.close)
         self.expect_takeover(database=pool.start().url())
 
-    def test_defaults_of_the_server_do_not_change_the_isolation_level(self):
-        self.expect_takeover("""
+    def test_stricter_default_isolation_level_is_refused_unless_the_connection_overrides_it(self):
+        url = f"{self.postgres.url()}?options=-cdefault_transaction_isolation%3Dserializable"
+        self.expect_exit(self.worker(database=url), "isolation level SERIALIZABLE, but")
+        self.worker("""
+            def database(url=database):
+                db = psycopg.connect(url)
+                db.isolation_level = psycopg.IsolationLevel.READ_COMMITTED
+                return db
+
             def function(batch, db):
                 assert db.execute("SHOW transaction_isolation").fetchone() == ("read committed",)
-                store(batch, db)""", database=f"{self.postgres.url()}?options="
-                                              "-cdefault_transaction_isolation%3Dserializable")
+                store(batch, db)""", database=url)
+        self.send("ab")
+        self.expect_lines("ab")
 
     def test_connection_function_chooses_the_factories_of_the_function_only(self):
         self.expect_takeover("""

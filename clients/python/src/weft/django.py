@@ -17,7 +17,7 @@ except ImportError as error:
 from . import postgres
 from ._batches.batch import Batch
 from .postgres._database import DEFAULTS, Connection, fetch, has_state
-from .postgres._orm import Adaptor, check_isolation
+from .postgres._orm import Adaptor
 from .postgres._transaction import ENDED, AfterCommit, Misuse
 
 __all__ = ["process", "retry_failed", "wait"]
@@ -67,7 +67,6 @@ def _connect(using: str) -> tuple[Connection, BaseDatabaseWrapper]:
                            "CONN_MAX_AGE": None, "CONN_HEALTH_CHECKS": False}, using)
     with _installed(wrapper):  # Receivers of the signal connection_created may run queries.
         wrapper.ensure_connection()
-    check_isolation(wrapper.connection)
     (wrapper.weft_search_path,) = fetch(wrapper.connection, "SHOW search_path")
     return wrapper.connection, wrapper
 

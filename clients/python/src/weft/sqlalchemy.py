@@ -7,7 +7,6 @@ import contextlib
 import copy
 import functools
 import os
-import re
 import socket
 import threading
 import weakref
@@ -25,8 +24,8 @@ except ImportError as error:
 
 from . import postgres
 from ._batches.batch import Batch
-from .postgres._database import DEFAULTS, Connection, fetch, has_state
-from .postgres._orm import Adaptor, check_isolation
+from .postgres._database import DEFAULTS, Connection, check_isolation, fetch, has_state
+from .postgres._orm import Adaptor
 from .postgres._transaction import ENDED, AfterCommit, Function, ListenerError, Misuse
 
 __all__ = ["process", "retry_failed", "wait"]
@@ -40,8 +39,6 @@ _UNCOMMITTED = ("the function has bound its session to another connection, and l
                 "uncommitted, so nothing was stored; commit the session and then that connection")
 _SAVEPOINT_CLAUSES = (expression.SavepointClause, expression.ReleaseSavepointClause,
                       expression.RollbackToSavepointClause)
-_SET_ISOLATION = re.compile(r"(\s*SET\s+TRANSACTION\s+ISOLATION\s+LEVEL\s+)"
-                            r"(SERIALIZABLE|REPEATABLE\s+READ)", re.IGNORECASE)
 
 # A dialect's first connection registers types such as hstore, and the others must wait for that.
 _first_connections: weakref.WeakKeyDictionary[sqlalchemy.Dialect, Optional[threading.Lock]] = (
@@ -64,7 +61,7 @@ def process(stage: str, engine: Union[Engine, sessionmaker[Any]],
 def wait(stage: str, engine: Union[Engine, sessionmaker[Any]],
          timeout: Optional[float] = None) -> None:
     """Like [`weft.postgres.wait`](#weftpostgreswait)."""
-    postgres.wait(stage, _adaptor_of(engine).connect, timeout)
+    postgres.wait(stage, _adaptor_of(engine, has_function=False).connect, timeout)
 
 
 def retry_failed(stage: str, engine: Union[Engine, sessionmaker[Any]],
@@ -76,7 +73,7 @@ def retry_failed(stage: str, engine: Union[Engine, sessionmaker[Any]],
 def _adapt(engine: Union[Engine, sessionmaker[Any]], function: Callable[[Batch, Session], object]
            ) -> tuple[Callable[[], Connection], Function]:
     """Returns the arguments `database` and `function` of weft.postgres."""
-    adaptor = _adaptor_of(engine)
+    adaptor = _adaptor_of(engine, has_function=True)
     maker: Any = copy.copy(engine) if isinstance(engine, sessionmaker) else sessionmaker()
     with maker() as sample:
         if sample.twophase or "isolation_level" in getattr(sample, "execution_options", ()):
@@ -89,7 +86,8 @@ def _adapt(engine: Union[Engine, sessionmaker[Any]], function: Callable[[Batch, 
     return adaptor.connect, adaptor.adapt(function, functools.partial(_call, maker))
 
 
-def _adaptor_of(source: Union[Engine, sessionmaker[Any]]) -> Adaptor[_Connection]:
+def _adaptor_of(source: Union[Engine, sessionmaker[Any]],
+                has_function: bool) -> Adaptor[_Connection]:
     engine = source().bind if isinstance(source, sessionmaker) else source
     advice = 'use sqlalchemy.create_engine("postgresql+psycopg://...")'
     if not isinstance(engine, Engine):
@@ -98,10 +96,10 @@ def _adaptor_of(source: Union[Engine, sessionmaker[Any]]) -> Adaptor[_Connection
     if (engine.name, engine.driver) != ("postgresql", "psycopg") or engine.dialect.is_async:
         raise ValueError(f"engine uses {engine.name}+{engine.driver}, but Weft needs PostgreSQL "
                          f"and psycopg 3 without asyncio; {advice}")
-    return Adaptor(lambda: _connect(engine))
+    return Adaptor(lambda: _connect(engine, has_function))
 
 
-def _connect(engine: Engine) -> tuple[Connection, _Connection]:
+def _connect(engine: Engine, has_function: bool) -> tuple[Connection, _Connection]:
     """A copy of the pool has the same connection arguments and event listeners."""
     lock = _first_connections.setdefault(engine.dialect, threading.Lock())
     with lock or contextlib.nullcontext():
@@ -111,16 +109,11 @@ def _connect(engine: Engine) -> tuple[Connection, _Connection]:
     wrapper.detach()
     _set_keepalives(db)
     with wrapper.get_transaction() or wrapper.begin():  # A listener may set the isolation level.
-        wrapper.lowers_isolation = check_isolation(db)
+        (level,) = fetch(db, "SHOW transaction_isolation")
+    if has_function:
+        check_isolation(level)
     (wrapper.search_path,) = fetch(db, "SHOW search_path")
     return db, wrapper
-
-
-def _lower_isolation(wrapper: object, cursor: object, statement: str, parameters: object,
-                     *others: object) -> tuple[str, object]:
-    """The server would refuse to change the level of a transaction that has taken records."""
-    found = _SET_ISOLATION.match(statement)
-    return f"{found[1]}READ COMMITTED{statement[found.end():]}" if found else statement, parameters
 
 
 def _set_keepalives(db: Connection) -> None:
@@ -183,7 +176,6 @@ class _Connection(sqlalchemy.Connection):
     the engine_connect listeners, which cannot configure a connection inside a transaction."""
 
     search_path: str  # The path through which the worker finds its tables.
-    lowers_isolation = False
 
     def __init__(self, engine: Engine, pooled: Any = None) -> None:
         super().__init__(engine, pooled)
@@ -196,8 +188,6 @@ class _Connection(sqlalchemy.Connection):
         self._execution_options = self._initial_options
         del self.dispatch  # SQLAlchemy creates an empty set of listeners at the next access.
         self.dispatch = self.dispatch._join(self._initial_listeners)
-        if self.lowers_isolation:
-            event.listen(self, "before_cursor_execute", _lower_isolation, retval=True)
 
     def execute(self, statement: Any, parameters: Any = None, *,
                 execution_options: Any = None) -> Any:

@@ -105,6 +105,16 @@ def is_temporary(error: psycopg.Error) -> bool:
             or has_state(error, _TEMPORARY_STATES + _REPLICA_STATES))
 
 
+def check_isolation(level: str) -> None:
+    """Calls run in READ COMMITTED, where a function that relies on more would lose updates."""
+    level = level.upper().replace("_", " ")
+    if level in ("REPEATABLE READ", "SERIALIZABLE"):
+        raise WeftError(f"the connection has the isolation level {level}, but Weft's calls need "
+                        "READ COMMITTED; give the worker a connection, engine or alias whose "
+                        "isolation_level is READ COMMITTED, and let the function lock the rows "
+                        "that it reads before it changes them")
+
+
 def _parse(address: str) -> dict[str, Any]:
     address = re.sub(r"^postgresql\+psycopg://", "postgresql://", address)
     if scheme := re.match(r"(?!postgres(ql)?:)([\w+]+)://", address):
@@ -197,6 +207,10 @@ class Database:
         connection.commit()  # The user's function may have left a transaction open.
         connection.autocommit = True
         connection.prepare_threshold = None  # PgBouncer may not support prepared statements.
+        if self._may_alter:
+            chosen = connection.isolation_level
+            check_isolation(chosen.name if chosen else
+                            fetch(connection, "SHOW default_transaction_isolation")[0])
         self._check_tables(connection)
 
     def _connect(self) -> Connection:

@@ -5,36 +5,17 @@ inside it. The worker therefore begins and ends all transactions, as it does wit
 
 from __future__ import annotations
 
-import functools
-import logging
 from typing import Callable, Generic, TypeVar
 
 import psycopg
 
 from .._batches.batch import Batch
-from ._database import Connection, causes, fetch, has_state
+from ._database import Connection, causes, has_state
 from ._transaction import ENDED, Function, Misuse
 
 _Wrapper = TypeVar("_Wrapper")  # The ORM's object for one connection.
 _Function = TypeVar("_Function")
 _NO_SAVEPOINT_STATE = "3B001"
-
-_log = logging.getLogger("weft")
-
-
-def check_isolation(db: Connection) -> bool:
-    """Returns True, and logs a warning, if Weft lowers the isolation level of a new connection."""
-    (level,) = fetch(db, "SHOW transaction_isolation")
-    is_lowered = level in ("repeatable read", "serializable")
-    if is_lowered:
-        _warn_once(level.upper())
-    return is_lowered
-
-
-@functools.cache
-def _warn_once(level: str) -> None:
-    _log.warning("the application uses the isolation level %s, but Weft's calls run in READ "
-                 "COMMITTED; lock the rows that the function reads before it changes them", level)
 
 
 class Adaptor(Generic[_Wrapper]):
