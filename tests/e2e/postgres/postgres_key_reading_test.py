@@ -79,16 +79,20 @@ class KeyReading(SharedPostgresTest):
         self.send_in_order(lines[20:])
         self.expect_lines(lines)
 
-    def test_workers_warn_only_if_their_key_is_not_the_key_of_the_sources(self):
+    def test_workers_stop_only_if_their_key_is_not_the_key_of_the_sources(self):
         for _ in range(2):
-            self.worker("weft.postgres._moves.COMPARING_SHARE = 1", "key='user', max_records=99")
+            self.worker(options="key='user', max_records=99")
         self.expect_sinks(2)
         lines = [json.dumps({"user": number % 20, "n": number}) for number in range(200)]
         self.send(lines, "--json", "user")
         self.wait_until("the results are stored", lambda: self.count("lines") == 200)
         self.assertEqual(self.logs().strip(), "")
-        self.send(lines, "--json", "n")
-        self.wait_until("a worker warns", lambda: "is not the key of its sources" in self.logs())
+        self.start_sending(lines)
+        for worker in self.workers:
+            self.expect_exit(worker, "is not the key of its sources")
+        self.assertEqual((self.count("lines"), self.count("weft_queue")), (200, 0))
+        self.worker()
+        self.wait_until("the batches are processed", lambda: self.count("lines") == 400)
 
     def test_worker_without_key_reports_queued_records_while_the_sources_are_quiet(self):
         keyed = self.holder(["a"], options="key=bytes")

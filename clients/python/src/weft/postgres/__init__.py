@@ -47,8 +47,8 @@ def process(stage: str, database: Address, function: Function, *,
     - `database` is a libpq connection string, or a thread-safe function that returns a new
       connection.
     - `key` gives each key [its own queue](postgres.md#a-queue-for-each-key). It is the name of a
-      JSON field or CSV column, or a function `key(record)`. **It must select the same key as the
-      sources do**, or records can be processed out of order.
+      JSON field or CSV column, or a function `key(record)`. It must select the same key as the
+      sources do.
     - `threads` is the number of calls that this worker runs at once. Values above 1 require `key`.
     - `max_failed` is the number of [failed records](postgres.md#failed-records) that the stage's
       workers may skip and set aside in the table `weft_failed`.

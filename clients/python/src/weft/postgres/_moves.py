@@ -10,8 +10,7 @@ records again before it moves any others, because its `key` may have been correc
 from __future__ import annotations
 
 import collections
-import contextlib
-import logging
+import math
 import time
 from typing import Callable, Optional, Sequence, Union
 
@@ -22,14 +21,14 @@ from ._database import Session, fetch_all, has_temporary_state, involves
 from ._failed import describe
 from ._inbox import Inbox
 from ._record_key import KeyReader, show_key
-from ._transaction import BEGIN, Rules, Temporary, execute, literals
+from ._transaction import BEGIN, Misuse, Rules, Temporary, execute, literals
 
 RECORDS_MAX = 2000  # A transaction takes this many records of a batch, or more from small batches.
 BATCHES_MAX = 200
 READING_S = 0.25  # A slow key function gets fewer records, because other workers are waiting.
 RECENT_RECORDS = 100  # The stage is failing if most of this many records have no readable key.
 COMPARING_SHARE = 0.02  # The share of its time for which a worker compares the batches of an epoch.
-WARN_AGAIN_S = 600.0
+COMPARING_CREDIT_S = 100.0  # A worker saves up its share of this much time for a burst of batches.
 # The transaction does not wait for the disk. If a crash undoes it, the batch is moved again.
 # Without weft.trims_keys, revision 2 of weft_enqueue would change the keys.
 _BEGIN = ("SET LOCAL weft.is_moving = on; SET LOCAL weft.trims_keys = on; "
@@ -40,8 +39,6 @@ _NEXT_RECORDS = """
 _OTHER_BATCHES = """
     SELECT header, substr(records, 1, 65536) FROM weft_batches
     WHERE (stage, epoch, cut, part) = (%s, %s, %s, 0) AND attachment <> %s LIMIT 2"""
-
-_log = logging.getLogger("weft")
 
 
 def read_again(session: Session, key: str, read_key: KeyReader, rules: Rules, count: int) -> bool:
@@ -93,7 +90,7 @@ class Moves:
         self._has_read_again = False
         self._were_unreadable: collections.deque[bool] = collections.deque(maxlen=RECENT_RECORDS)
         self._key_error = ""
-        self._compare_at = 0.0
+        self._compare_at = -math.inf
 
     @property
     def problem(self) -> Optional[str]:
@@ -179,20 +176,20 @@ class Moves:
 
     def _compare_batches(self, claim: Claim, names: list[Optional[bytes]]) -> None:
         """The batches of one epoch have no key of their sources in common. Looks for the worker's
-        keys at the beginning of other batches."""
+        keys at the beginning of other batches, and raises `Misuse` if it finds one."""
         began, own = time.monotonic(), set(names)
         rows = fetch_all(self._session.connection, _OTHER_BATCHES,
                          (self._stage, *claim.place[:3]), True)
         for header, record in ((row[0], each) for row in rows for each in decode(row[1])[0]):
-            with contextlib.suppress(Exception):
-                if (name := self._read_key(header, record)) in own:
-                    _log.warning("the argument key of stage %s is not the key of its sources, "
-                                 "because two workers have received the key %s in epoch %d; the "
-                                 "records of such a key can be processed out of order, so give the "
-                                 "sources the same key", self._stage, show_key(name)[:60],
-                                 claim.place.epoch)
-                    self._compare_at = began + WARN_AGAIN_S
-                    return
+            name = _try_reading(self._read_key, self._rules, header, record)
+            if isinstance(name, bytes) and name in own:
+                raise Misuse(
+                    f"the argument key of stage {self._stage} is not the key of its sources, so "
+                    f"two workers have received the key {show_key(name)[:60]} in epoch "
+                    f"{claim.place.epoch}, and the order of its records is unknown; give the "
+                    "sources the same key, and process the waiting batches with a worker that has "
+                    "no key")
             if time.monotonic() >= began + READING_S:
                 break
-        self._compare_at = began + (time.monotonic() - began) / COMPARING_SHARE
+        self._compare_at = (max(self._compare_at, began - COMPARING_CREDIT_S)
+                            + (time.monotonic() - began) / COMPARING_SHARE)

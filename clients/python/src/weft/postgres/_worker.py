@@ -271,11 +271,14 @@ class Worker:
             elif inbox.latest[1] > inbox.reached:
                 self._changed.wait(poll_pause(time.monotonic() - progress_at))
 
+    def _last_known_epoch(self) -> int:
+        return max(self._inbox.survey.epoch or 0, self._inbox.latest[1])
+
     def _finish_backlog(self) -> None:
         """Processes the batches that were known to be committed when the sink failed, and then
         raises the sink's error. Later batches are the business of other workers."""
         error = self._shared.result.error if self._shared.result is not None else None
-        last = max(self._inbox.survey.epoch or 0, self._inbox.latest[1])
+        last = self._last_known_epoch()
         while last and not self._is_stopping and self._try_next(last) in _BUSY:
             pass
         if last and self._picker is not None:
@@ -298,6 +301,8 @@ class Worker:
                 raise self._database.failure(error) from error
             failure = Temporary(error)
         if not isinstance(failure, Temporary) and not self._is_retrying:
+            if self._picker is not None:  # Queued records would hold up a worker without `key`.
+                self._finish_calls(self._picker, self._last_known_epoch())
             raise failure.error  # Outside the handler, the exception keeps its own context.
         return self._pause(failure)
 
