@@ -42,6 +42,7 @@ def save(line):
     session.flush()
 
 nested = lambda: session.begin_nested()
+on_commit = lambda hook: sa.event.listen(session, "after_commit", lambda _: hook())
 raw = lambda: session.connection().connection.driver_connection
 """
 DJANGO = """
@@ -71,8 +72,14 @@ def function(batch):
 
 sql = lambda statement: connection.cursor().execute(statement)
 save = lambda line: Line.objects.create(line=line)
-nested = transaction.atomic
+nested, on_commit = transaction.atomic, transaction.on_commit
 raw = lambda: connection.connection
+"""
+SLOW_HOOK = """
+def hook(line):
+    time.sleep({seconds} if line == "a" else 0)
+    with psycopg.connect(database) as db:
+        db.execute("INSERT INTO lines (line) VALUES (%s)", (line.upper(),))
 """
 MISTAKES = {
     "sql('COMMIT')": ENDED,
@@ -169,6 +176,24 @@ class EitherOrm:
                 worker = self.start(first=f"{code}\norm.wait(stage, **target); print('waited')")
                 self.expect_exit(worker, "WeftError: .* isolation level SERIALIZABLE, but")
                 self.assertIn("waited\n", worker.log())
+
+    def test_key_waits_for_its_hooks_in_all_workers(self):
+        self.key = KEY
+        for _ in range(2):
+            self.start("on_commit(lambda: hook(*lines))", first=SLOW_HOOK.format(seconds=2))
+        self.expect_sinks(2)
+        for line in "abc":
+            self.send(line)
+        self.wait_until("the hooks have run", lambda: self.count("lines") == 6, timeout=20)
+        self.assertEqual(self.lines(), list("aAbBcC"))
+        self.wait_until("the key is deleted", lambda: self.count("weft_keys") == 0, timeout=20)
+
+    def test_hook_that_hangs_holds_its_key_until_the_deadline(self):
+        self.key = KEY
+        self.start("on_commit(lambda: hook(*lines))", first=SLOW_HOOK.format(seconds=600)
+                   + "weft.postgres._key_calls.HOOKS_S = 1")
+        self.send("ab")
+        self.expect_lines("abB")
 
     def test_wrong_password_and_other_database_are_explained(self):
         self.expect_exit(self.start(database=self.postgres.url(password="wrong")),
@@ -316,8 +341,6 @@ def on_begin(connection):
 
     def test_listeners_of_a_sessionmaker_surround_the_real_commit(self):
         self.postgres.query("ALTER TABLE lines ADD UNIQUE (line) INITIALLY DEFERRED")
-        # With a second thread, the next call could change `added` while a listener still runs.
-        self.key = self.key.replace("threads=2", "threads=1")
         worker = self.start(options="max_records=1, max_failed=1", first="""
 maker = target["engine"] = sa.orm.sessionmaker(engine, info={"suffix": "!"})
 added = []

@@ -32,8 +32,8 @@ def process(stage: str, function: Callable[[Batch], object], using: str = "defau
     """Like [`weft.postgres.process`](#weftpostgresprocess), but calls `function(batch)` inside
     `transaction.atomic(using)`.
 
-    `on_commit` hooks run after the commit, on Django's usual connection. The hooks of two calls can
-    run out of order even for one key. They have no timeout, and their exceptions are only logged.
+    `on_commit` hooks run after the commit, on Django's usual connection. With `key`, the key's next
+    call waits up to 30 seconds for them. They have no timeout, and their errors are only logged.
     """
     adaptor = _adaptor_of(using)
     postgres.process(stage, adaptor.connect, adaptor.adapt(function, _call), **options)
@@ -104,7 +104,7 @@ def _call(function: Callable[[Batch], object], batch: Batch, db: Connection,
     if hooks:
         hooks.insert(0, _close_old_connections)
     return AfterCommit(result, [*hooks, _close_old_connections],
-                       search_path=wrapper.weft_search_path)
+                       search_path=wrapper.weft_search_path, has_user_hooks=bool(hooks))
 
 
 def _close_old_connections() -> None:

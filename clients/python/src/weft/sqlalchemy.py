@@ -52,8 +52,8 @@ def process(stage: str, engine: Union[Engine, sessionmaker[Any]],
 
     Each call gets a new session, which Weft commits when the function returns. `session.commit()`
     only releases a savepoint inside Weft's transaction, and a rollback is an error. `after_commit`
-    listeners run after Weft's commit, and may overlap the next call for the same key. They have no
-    timeout, and their exceptions are only logged.
+    listeners run after Weft's commit. With `key`, the key's next call waits up to 30 seconds for
+    them. They have no timeout, and their exceptions are only logged.
     """
     postgres.process(stage, *_adapt(engine, function), **options)
 
@@ -340,4 +340,4 @@ def _call(maker: sessionmaker[_Session], function: Callable[[Batch, Session], ob
         pooled.run_muted(wrapper.rollback)
         session.release_connections(wrapper)
     return AfterCommit(result, [lambda: session.run_second_phase(transaction)], [session.discard],
-                       wrapper.search_path)
+                       wrapper.search_path, has_user_hooks=bool(session.dispatch.after_commit))

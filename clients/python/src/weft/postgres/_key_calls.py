@@ -2,7 +2,10 @@
 
 Each call has a transaction that holds the lock on its key (schema/keys.sql). The function runs in a
 savepoint, so the lock outlasts an SQL error, and the failure is recorded before the key is
-released. If that is impossible, the picker records it on its own connection."""
+released. If that is impossible, the picker records it on its own connection.
+
+An ORM's hooks run after the commit, when the lock is gone. Such a call leaves its key in the state
+`picked` until they have returned. After HOOKS_S, any worker recovers the key as a lost one."""
 
 from __future__ import annotations
 
@@ -24,9 +27,18 @@ from ._inbox import Part
 from ._lock_waits import LockWaits
 from ._pool import Pool
 from ._record_key import KeyReader
-from ._transaction import BadBatch, Failure, Misuse, Rules, TimeLimit, Transaction
+from ._transaction import BEGIN, BadBatch, Failure, Misuse, Rules, TimeLimit, Transaction
 
+HOOKS_S = 30  # weft_recover_keys takes more than 35 seconds for a clock that was set back.
 _UNDO = "ROLLBACK TO weft_call"
+_HOLD = """UPDATE weft_keys SET state = 'picked', due = clock_timestamp() + interval '{seconds}s'
+    WHERE key = '{key}'"""
+_RELEASE = """
+    SELECT weft_begin_write(false);
+    UPDATE weft_keys k SET due = clock_timestamp(), state = CASE
+        WHEN EXISTS (SELECT FROM weft_queue WHERE key = k.key AND id > k.done)
+        THEN 'ready' ELSE 'empty' END
+    WHERE key = '{key}' AND done = {done} AND state = 'picked' AND pick IS NULL"""
 # Each running call holds the advisory lock of its key (weft_claim_key).
 _IS_ONLY_CALL = """
     SELECT NOT EXISTS (SELECT FROM pg_locks, weft_keys other JOIN weft_keys own USING (stage)
@@ -69,6 +81,7 @@ class Attempt:
     # A `Failure` of the call, a temporary error of the database, or an error that ends the worker.
     error: Optional[BaseException] = None
     verdict: Verdict = Verdict.LOCKED
+    has_hooks: bool = False  # The function has returned, and its hooks will hold the key.
 
     def record_setback(self, session: Session, rules: Rules, beginning: str,
                        reason: str = "") -> None:
@@ -161,9 +174,12 @@ class Caller:
         with self._lock_waits.watching(pid, at_once=not is_first) as watch:
             try:
                 transaction.call(Part(header, _encode(rows)))
-                call_in_parent(  # The commit runs an ORM's hooks, which may fork too.
-                    transaction.commit, "SET CONSTRAINTS ALL IMMEDIATE", "RELEASE weft_call",
-                    f"SELECT weft_consume_key('{attempt.key}', {done}, {rows[-1][4]})")
+                statements = ["SET CONSTRAINTS ALL IMMEDIATE", "RELEASE weft_call",
+                              f"SELECT weft_consume_key('{attempt.key}', {done}, {rows[-1][4]})"]
+                attempt.has_hooks = transaction.has_user_hooks
+                if attempt.has_hooks:
+                    statements.append(_HOLD.format(key=attempt.key, seconds=HOOKS_S))
+                call_in_parent(transaction.commit, *statements)  # The hooks may fork too.
             except (BadBatch, TimeLimit) as failure:
                 if len(rows) == 1 and isinstance(failure, BadBatch):
                     attempt.setback = Setback.EXCEPTION
@@ -171,6 +187,16 @@ class Caller:
                     attempt.setback = Setback.SLOW
                 raise
         attempt.setback = None
+        if attempt.has_hooks:
+            self._release(attempt.key, rows[-1][4])
+
+    def _release(self, key: str, done: int) -> None:
+        """The call has succeeded even if this fails. The key then waits for its deadline."""
+        statements = f"{BEGIN}; {_RELEASE.format(key=key, done=done)}; COMMIT"
+        try:
+            self.session.start(lambda: _transaction.execute(self.session.connection, statements))
+        except psycopg.Error:
+            self.session.close()
 
     def _explain_unreadable(self, header: bytes, record: bytes) -> WeftError:
         try:

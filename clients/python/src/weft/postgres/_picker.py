@@ -207,7 +207,8 @@ class Picker:
         if pick is None:
             return
         if pick.is_thorough:
-            own = ",".join(each.key for each in (*self._running.values(), *self._unrecorded))
+            calling = [each for each in self._running.values() if not each.has_hooks]
+            own = ",".join(each.key for each in (*calling, *self._unrecorded))
             self._fetch("weft_recover_keys", f"{{{own}}}", self._rules.max_failed)
         rows = [Picked(*row) for row in self._fetch(
             "weft_pick", pick.keys, pick.retries, pick.lost, pick.hint, pick.is_probe)]

@@ -44,6 +44,7 @@ class AfterCommit(NamedTuple):
     hooks: Sequence[Callable[[], object]] = ()
     rollback_hooks: Sequence[Callable[[], object]] = ()  # These run instead if the commit fails.
     search_path: Optional[str] = None  # The path to Weft's tables, if the call may have changed it.
+    has_user_hooks: bool = False  # The hooks include some of the application's own.
 
 
 class Rules(NamedTuple):
@@ -172,6 +173,10 @@ class Transaction:
             raise self._classify(psycopg.OperationalError("the connection was lost"))
         if status != pq.TransactionStatus.INTRANS:
             raise Misuse(_SWALLOWED if status == pq.TransactionStatus.INERROR else ENDED)
+
+    @property
+    def has_user_hooks(self) -> bool:
+        return self._after.has_user_hooks
 
     def check_and_roll_back(self) -> None:
         """Raises what `commit` would raise, but changes nothing."""
