@@ -53,6 +53,7 @@
 #define NODE_NEEDS_PREFIX "weft:needs:"
 #define NODE_LOCATION_PREFIX "weft:location:"
 #define NODE_CONTESTED_PREFIX "weft:contested:"
+#define NODE_LAST_COMMIT_PREFIX "weft:stored:"
 /* Present if the stage has been released, but its workers will probably return. */
 #define NODE_EXPECTED_PREFIX "weft:expected:"
 /* Present once the node has heard of any destination. */

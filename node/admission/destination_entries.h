@@ -31,6 +31,9 @@ struct node_remote_use node_read_remote_use(const struct node *n, const struct n
  * this generation of the destination is contested. */
 bool node_is_destination_contested(const struct node *n, const struct node_destination *d);
 
+/* Sets one of this node's entries, or deletes it if the value is empty. */
+void node_set_destination_entry(struct node *n, const char *key, const char *value);
+
 /* Notes in a persistent entry whether this generation of the destination is contested. */
 void node_publish_contest(struct node *n, const struct node_destination *d, bool is_contested);
 

@@ -7,6 +7,7 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "agreement/commit/policy/quorum.h"
+#include "node/admission/last_commit.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/programs/sink_reports.h"
@@ -367,6 +368,7 @@ void node_dismiss_program(struct node *n, uint32_t client)
     *program = (struct local_program){.is_source = false};
     if (d != NULL) {
         update(n, d);
+        node_publish_last_commit(n, d);
     }
 }
 
@@ -384,6 +386,20 @@ void node_destinations_read_report(struct node *n, const struct request *r)
     }
 }
 
+struct node_last_commit node_exchange_last_commit(
+        struct node *n, const struct request *r, enum shuffle_outcome_code outcome)
+{
+    bool is_stored = r->value.size > 0 && outcome == SHUFFLE_OUTCOME_COMMITTED;
+    struct node_destination *d = is_stored ? destination_of(n, r->stage) : find(n, r->stage);
+
+    if (d != NULL && is_stored) {
+        node_note_last_commit(n, d, r->epoch, r->checkpoint, r->value);
+    } else if (d != NULL && r->force) {
+        node_forget_last_commit(n, d);
+    }
+    return node_read_last_commit(n, r->stage, d);
+}
+
 static void update_all(struct node *n)
 {
     for (size_t i = 0; i < n->programs.count; i++) {
@@ -398,6 +414,7 @@ static void update_all(struct node *n)
     for (size_t i = 0; i < n->destinations.count; i++) {
         struct node_destination *d = &n->destinations.items[i];
 
+        node_publish_last_commit(n, d);
         if (d->claim.is_held) {
             update(n, d);
         } else if (d->expects_workers && node_stage_has_sink(n, d->stage)) {
@@ -459,7 +476,11 @@ void node_forget_destination(struct node *n, struct bytes stage)
         return;
     }
     update(n, d);
-    if (d->expects_workers && !d->has_workers) {
+    if (d->has_workers) {
+        return;
+    }
+    node_forget_last_commit(n, d);
+    if (d->expects_workers) {
         adopt(n, d, (struct stage_claim){.generation = d->claim.generation + 1});
         update(n, d);
     }

@@ -36,6 +36,11 @@ void node_dismiss_program(struct node *n, uint32_t client);
 /* Handles a report that has just been stored. */
 void node_destinations_read_report(struct node *n, const struct request *r);
 
+/* Applies what a request `outcome` says about its stage, and returns the stage's last commit
+ * (last_commit.h). */
+struct node_last_commit node_exchange_last_commit(
+        struct node *n, const struct request *r, enum shuffle_outcome_code outcome);
+
 /* Call this on every tick, and at `destinations.due_ms` unless that is 0. Returns true if a
  * destination has changed, so that the waiting sinks should try again. */
 bool node_check_destinations(struct node *n);
@@ -44,8 +49,8 @@ bool node_check_destinations(struct node *n);
 void node_destinations_read_entry(struct node *n, const struct kv_entry *entry);
 void node_destinations_read_member(struct node *n, const struct gossip_member *m);
 
-/* Releases the stage's destination, unless one of its workers is running. The caller has made sure
- * that this node is not cut off. */
+/* Releases the stage's destination and forgets its last commit, unless one of its workers is
+ * running. The caller has made sure that this node is not cut off. */
 void node_forget_destination(struct node *n, struct bytes stage);
 
 /* Fills the table from this node's persistent KV entries, after they have been restored. */

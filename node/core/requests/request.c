@@ -202,11 +202,15 @@ static void request_outcome(struct node *n, uint32_t client, uint32_t call, cons
 {
     enum shuffle_outcome_code outcome =
             commit_log_find(&n->commit.decided.log, r->epoch, r->checkpoint);
+    struct node_last_commit last = {.epoch = 0};
 
+    if (shuffle_wire_is_stage(r->stage)) {
+        last = node_exchange_last_commit(n, r, outcome);
+    }
     if (r->epoch > commit_head(&n->commit)) {
         commit_request_outcome(&n->commit, n->now_ms, r->epoch);
     }
-    node_answer_report(n, client, call, 0, report_epoch_outcome(n, outcome));
+    node_answer_report(n, client, call, 0, report_epoch_outcome(n, outcome, &last));
 }
 
 /* Records a program's status, which `weft info` shows until the program disconnects. A status with

@@ -289,6 +289,18 @@ enum node_remains {
     NODE_REMAINS_NONE, /* The latest worker has stopped normally, and reported no records. */
 };
 
+enum {
+    NODE_DATABASE_BYTES = 48,
+};
+
+/* The last commit that a stage's workers have stored (node/admission/last_commit.h). */
+struct node_last_commit {
+    uint64_t history;
+    uint64_t epoch;
+    uint64_t cut; /* 0 if the commits up to this epoch were forgotten. */
+    char database[NODE_DATABASE_BYTES]; /* Only the workers interpret this text. */
+};
+
 struct node_destination {
     char stage[SHUFFLE_STAGE_MAX + 1];
     struct stage_claim claim;
@@ -299,6 +311,8 @@ struct node_destination {
     uint64_t seen_ms; /* When a worker was last seen on any node. */
     enum node_remains remains;
     uint64_t remains_until_ms; /* A worker that runs elsewhere after this time is more recent. */
+    struct node_last_commit last_commit; /* What this node's own clients have stated. */
+    uint64_t publish_commit_ms; /* A commit before this time waits for the next regular check. */
 };
 
 struct node_destinations {

@@ -21,7 +21,8 @@ char *report_state(enum node_state state)
     return json_finish(object);
 }
 
-char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outcome)
+char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outcome,
+        const struct node_last_commit *last)
 {
     struct json_object *object = json_object_new_object();
 
@@ -33,6 +34,11 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
     }
     json_add_digits_or_null(object, "history", n->commit.decided.roster.history);
     json_add_digits(object, "node", n->options.id);
+    if (last->cut != 0) {
+        json_add_digits(object, "stored_epoch", last->epoch);
+        json_add_digits(object, "stored_checkpoint", last->cut);
+        json_add_text(object, "stored_in", last->database);
+    }
     /* This tells the client that the node supports SHUFFLE_ROLE_WORKER. */
     json_add_text(object, "sinks", "shared");
     /* This tells the client that the node supports SHUFFLE_ROLE_PARTITION. */

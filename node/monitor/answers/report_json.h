@@ -59,8 +59,9 @@ char *report_error(const char *sentence);
 /* Returns {"state": NAME}. */
 char *report_state(enum node_state state);
 
-/* Reports the outcome of an epoch of an exactly-once stage. */
-char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outcome);
+/* Reports the outcome of an epoch of an exactly-once stage, and `last` if it names a cut. */
+char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outcome,
+        const struct node_last_commit *last);
 
 /* Reports how many sources have finished sending to this node's sink of the stage. If the sink
  * counts named sources, they are left out, because a sink that replaces it learns of them by

@@ -1,7 +1,9 @@
 """PostgreSQL workers notice a cluster or a database that has gone back, and say how to continue."""
 
+import pathlib
 import re
 import shutil
+import signal
 
 from support.postgres_workers import HOLDING, PostgresTest, SharedPostgresTest
 from support.voters import commits_of, trouble_of, voters_are
@@ -130,6 +132,77 @@ class DatabaseHistory(SharedPostgresTest):
         self.worker()
         self.send(["new"])
         self.expect_lines(["kept", "new"])
+
+
+class RestoreWithoutWorkers(PostgresTest):
+    nodes_count = 2
+    postgres_settings = {"fsync": "off"}
+
+    def store(self, line, **options):
+        worker = self.worker(**options)
+        self.send([line])
+        self.wait_until("the line is stored", lambda: line in self.lines())
+        worker.signal(signal.SIGTERM)
+        self.assertEqual(worker.wait(), 0, worker.log())
+
+    def administer(self, statement):
+        self.postgres.query(statement, database="postgres")
+
+    def wait_for_all_nodes(self):
+        epoch = str(self.postgres.value("SELECT max(epoch) FROM weft_commits"))
+        for node in self.nodes:
+            values = pathlib.Path(node.settings["node.data_dir"], "values")
+            self.wait_until("the node has stored the commit", lambda values=values: re.search(
+                rf'"weft:stored:lines":"\d+ {epoch} ', values.read_text("ascii")))
+
+    def test_older_copy_is_refused_on_any_node_after_all_nodes_have_crashed(self):
+        self.store("kept")
+        self.administer("CREATE DATABASE copy TEMPLATE shop")
+        self.store("lost")
+        self.wait_for_all_nodes()
+        for node in self.nodes:
+            node.kill()
+        for node in self.nodes:
+            node.seeds = self.cluster.seeds()
+            node.start()
+        self.expect_exit(self.worker(node=self.nodes[1], database=self.postgres.url("copy")),
+                         RESTORED)
+        self.administer("DROP DATABASE shop")
+        self.administer("ALTER DATABASE copy RENAME TO shop")
+        self.postgres.query(self.expect_exit(self.worker(), RESTORED)[1])
+        self.store("new")
+        self.expect_lines(["kept", "new"])
+
+    def test_recreated_tables_are_refused_until_they_are_resumed_or_the_stage_is_forgotten(self):
+        drop = "DROP TABLE weft_format, weft_stages, weft_commits CASCADE"
+        self.store("a")
+        self.postgres.query(drop)
+        self.postgres.query(self.expect_exit(self.worker(), RESTORED)[1])
+        self.store("b")
+        self.wait_for_all_nodes()
+        self.postgres.query(drop)
+        self.assertEqual(self.nodes[1].run("forget", "stage", "lines").returncode, 0)
+        self.store("c", node=self.nodes[1])
+
+    def test_complete_copy_and_unrelated_database_are_accepted(self):
+        self.store("a")
+        self.administer("CREATE DATABASE copy TEMPLATE shop")
+        self.administer("DROP DATABASE shop")
+        self.administer("ALTER DATABASE copy RENAME TO shop")
+        self.store("b")
+        self.administer("CREATE DATABASE other")
+        self.worker("function = lambda batch, db: None", database=self.postgres.url("other"))
+        self.send(["c"])
+
+    def test_database_that_has_lost_only_the_record_of_a_commit_is_accepted(self):
+        holder = self.worker(HOLDING)
+        self.send(["a"])
+        self.expect_log(holder, "holding")
+        self.wait_for_all_nodes()
+        holder.kill()
+        self.postgres.query("DELETE FROM weft_commits")
+        self.store("b")
+        self.expect_lines("ab")
 
 
 class ForcedRecovery(PostgresTest):

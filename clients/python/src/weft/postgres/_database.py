@@ -51,7 +51,8 @@ _WRONG_PASSWORD = ("authentication failed", "no password supplied")
 _IDENTIFY = """
     SELECT hashtextextended(min(id::text) || min(tableoid) || ' ' ||
         (SELECT oid FROM pg_database WHERE datname = current_database()), 0),
-        (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = 'weft_format'::regclass)
+        (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = 'weft_format'::regclass),
+        left(min(id::text), 18)
     FROM weft_format"""
 _REVISION = """
     SELECT coalesce(max(coalesce((to_jsonb(u) ->> 'revision')::integer, 1)), 0)
@@ -150,6 +151,7 @@ class Database:
         self._may_alter = may_alter
         self.tables_id = 0  # This is 0 until the worker has connected to the tables.
         self.location = 0  # A hash of the tables' host, port, database and schema.
+        self._lineage = ""  # All copies of the tables share this text.
         self._has_tried_upgrade = False
         self._password_deadline = math.inf
         self._has_connected = False
@@ -159,6 +161,15 @@ class Database:
     def _set_name(self, host: str, port: object, name: str) -> None:
         self._host = host
         self.name = f"postgresql://{host}{f':{port}' if port else ''}/{name}"
+
+    @property
+    def identity(self) -> str:
+        return f"{self.location}/{self._lineage}"
+
+    def succeeds(self, identity: str) -> bool:
+        """Returns True if these tables are in the place of the identified ones, or are a copy."""
+        location, _, lineage = identity.partition("/")
+        return location == str(self.location) or lineage == self._lineage
 
     def describe(self, error: BaseException) -> str:
         """Returns the text of an error on one line, without the password."""
@@ -184,8 +195,8 @@ class Database:
         try:
             connection = self._connect() if self._has_connected else self._connect_first()
         except psycopg.OperationalError as error:
-            # A restart may bring a new password. A worker must outlast any other refusal, because
-            # only a running worker can notice a restore.
+            # A restart may bring a new password. A worker outlasts any other refusal, such as
+            # that of a database that is being restored.
             is_wrong = any(text in str(error) for text in _WRONG_PASSWORD)
             deadline = min(self._password_deadline, time.monotonic() + PASSWORD_S)
             self._password_deadline = deadline if is_wrong else math.inf
@@ -250,7 +261,7 @@ class Database:
                 or not fetch(connection, "SELECT 1 FROM weft_format")):
             self._create_tables(connection)
         self._upgrade_tables(connection)
-        tables_id, schema = fetch(connection, _IDENTIFY)
+        tables_id, schema, self._lineage = fetch(connection, _IDENTIFY)
         self.location = _location_of(connection.info, schema)
         self.tables_id = tables_id % (1 << 52) or 1
 
