@@ -6,7 +6,8 @@
  * but it never names a commit that a database has not held, so a correct database is never refused.
  * Values of another commit history are ignored, unless the current history contains their commit.
  *
- * The register outlasts a release of the destination, because workers usually stop for a restore. */
+ * The register outlasts a release of the destination, because workers usually stop for a
+ * restore. */
 #pragma once
 
 #include "node/core/state/state.h"
