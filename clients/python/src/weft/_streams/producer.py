@@ -241,7 +241,14 @@ class Sender:
             self._confirm()
             if stream.output or not self._queued:
                 yield link
-        yield from source.finish()
+        if self._is_closed:
+            yield from source.finish()
+        # Only the program ends its input, so a job must not take a stopping node for that end.
+        while self._written and not stream.is_over:
+            source.flush_now()
+            yield link
+            source.receive_now()
+            self._confirm()
 
     def _write(self, call: Call) -> None:
         self._key = call.key
@@ -306,8 +313,8 @@ class Producer:
     `send()`. If the node stops, new calls wait until it is back. Calls in progress can fail if the
     node crashes, or if the cluster's only node shuts down.
 
-    Whenever the producer reconnects, the sinks see a new source. Run the sinks as a
-    [service](delivery.md#when-a-sink-exits), which keeps running when sources finish.
+    Whenever the producer reconnects, the sinks see a new source, and a job fails. Run the sinks as
+    a [service](delivery.md#when-a-sink-exits), which keeps running when sources stop.
     """
 
     def __init__(self, stage: str, *, path: Union[str, os.PathLike[str], None] = None,
