@@ -50,6 +50,7 @@ const struct row_field request_report_fields[] = {
                         NULL},
                 .database_metric = {"database_failed_records",
                         "Records of the stage in the table weft_failed.", NULL}},
+        {PROGRESS(passed_epoch, ROW_NUMBER), .uses = OPTIONAL | ROW_PIPELINE},
         {PROGRESS(waiting_records, ROW_NUMBER), .uses = OPTIONAL | ROW_TOTAL,
                 .database_metric = {"database_backlog_records",
                         "Unprocessed records in the database. The records of whole batches are "

@@ -19,6 +19,7 @@ struct request_progress {
     uint64_t error_ms; /* The time since the first failure of the current series. */
     uint64_t failures; /* Failures since the process started. */
     uint64_t failed_records; /* Records that were set aside, and have not been dealt with. */
+    uint64_t passed_epoch; /* A pipe has passed on all its input up to this epoch. */
     /* Only PostgreSQL workers report the remaining numbers. The first four describe the stage. */
     uint64_t waiting_records;
     uint64_t estimated_records; /* How many of `waiting_records` are estimated from their size. */

@@ -15,6 +15,7 @@
 #include "cli/common/settings_posix.h"
 #include "cli/pipe/outdated_posix.h"
 #include "cli/pipe/dead_letters_posix.h"
+#include "cli/pipe/handover_posix.h"
 #include "cli/pipe/pipe_directory_posix.h"
 #include "cli/pipe/runner_posix.h"
 #include "cli/recv/standby_posix.h"
@@ -27,6 +28,8 @@ enum {
     FENCE_MS = 1000, /* How often an idle pipe checks that the directory is still its own. */
     ANSWER_MS = 1000, /* How long a standby waits for its node before it reports that. */
     DRAIN_MS = 20, /* The pause between two checks for output that is not committed yet. */
+    HANDOVER_MS = 250, /* The pause between two checks of the other pipes. */
+    NOTICE_MS = 3000, /* A wait for the other pipes is reported once it has taken this long. */
     /* The default commit interval. Each batch starts the program, so a pipe needs a longer pause
      * than a batch reader. With shorter pauses, batches only wait for the processor. */
     INTERVAL_MS = 16,
@@ -39,6 +42,7 @@ struct pipe {
     struct pipe_directory dir;
     struct outdated outdated; /* used only with a partition */
     struct dead_letters dead_letters; /* Only the thread of a reporter uses this. */
+    struct handover handover; /* used only without a partition */
     char socket[CONF_SOCKET_BYTES];
     uint64_t deadline_ms; /* the end of the waits that follow the lock */
     bool has_seen_node;
@@ -53,7 +57,22 @@ struct pipe {
     int exit; /* the exit code that the runner's thread reports */
 };
 
+static bool has_partition(const struct pipe *p)
+{
+    return p->cli->flag[CLI_PARTITION].given;
+}
+
 /* --- reports to the node --- */
+
+static uint64_t count_failed(void *context)
+{
+    return dead_letters_count(&((struct pipe *)context)->dead_letters);
+}
+
+static uint64_t find_passed(void *context, uint64_t settled_epoch)
+{
+    return handover_find_passed(&((struct pipe *)context)->handover, settled_epoch);
+}
 
 static struct status_subject subject_of(struct pipe *p)
 {
@@ -64,8 +83,9 @@ static struct status_subject subject_of(struct pipe *p)
             .batches = p->dir.in,
             .to = p->cli->arguments[1],
             .partition = standby_partition(p->cli),
-            .count_failed = dead_letters_count,
-            .context = &p->dead_letters};
+            .count_failed = count_failed,
+            .find_passed = has_partition(p) ? NULL : find_passed,
+            .context = p};
 }
 
 /* Sends the last report, with a `refusal` unless that is NULL. The reporter belongs to the batches,
@@ -139,6 +159,28 @@ static int next_batches(const struct pipe *p, uint64_t *epoch)
     return rc;
 }
 
+/* Waits until the first run cannot overtake another pipe. Returns false if the thread must exit. */
+static bool await_handover(const struct pipe *p)
+{
+    struct status_reporter *reporter = batches_reporter(p->dir.batches);
+    struct pollfd stop = {p->stop_fd, POLLIN, 0};
+    uint64_t notice_ms = client_now_ms() + NOTICE_MS;
+    struct error why;
+
+    while (!has_partition(p) && !handover_is_complete(&p->handover, &why)) {
+        status_set_text(reporter, why.text);
+        if (client_now_ms() >= notice_ms && !p->cli->flag[CLI_QUIET].given) {
+            cmd_notice("%s", why.text);
+            notice_ms = UINT64_MAX;
+        }
+        if (poll(&stop, 1, HANDOVER_MS) > 0 || !is_still_owner(p)) {
+            return false;
+        }
+    }
+    status_set_text(reporter, "");
+    return true;
+}
+
 /* --- the thread --- */
 
 /* Waits until the output of the completed runs is committed. Returns false if the thread must exit
@@ -185,10 +227,13 @@ static void *run_batches(void *context)
     uint64_t epoch;
     bool must_drain;
     bool may_end;
-    int rc = WEFT_OK;
+    int rc = next_batches(p, &epoch);
 
-    while (rc == WEFT_OK && (rc = next_batches(p, &epoch)) == WEFT_OK) {
-        rc = process_batches(p, epoch) ? WEFT_OK : WEFT_AGAIN;
+    if (rc == WEFT_OK && !await_handover(p)) {
+        rc = WEFT_AGAIN;
+    }
+    while (rc == WEFT_OK) {
+        rc = process_batches(p, epoch) ? next_batches(p, &epoch) : WEFT_AGAIN;
     }
     if (rc == WEFT_ERROR) {
         p->exit = cmd_fail(CLI_EXIT_FAILURE, "%s", weft_batches_error(p->dir.batches));
@@ -218,12 +263,6 @@ static struct runner runner_of(struct pipe *p)
             .signal_fd = p->signal_fd};
 }
 
-static void warn(void *context, const char *message)
-{
-    (void)context;
-    cmd_notice("%s", message);
-}
-
 static void open_batches(struct pipe *p)
 {
     uint32_t interval_ms = (uint32_t)p->cli->flag[CLI_COMMIT_INTERVAL].number;
@@ -231,15 +270,10 @@ static void open_batches(struct pipe *p)
 
     subject.separators = p->cli->flag[CLI_NULL].given ? SHUFFLE_GRANT_NULS : SHUFFLE_GRANT_LINES;
     p->dir.batches = batches_open_for_pipe(&subject, cli_sources(p->cli),
-            (struct job_list){.names = cli_source_names(p->cli), .warn = warn},
+            (struct job_list){.names = cli_source_names(p->cli)},
             interval_ms != 0 ? interval_ms : INTERVAL_MS);
     weft_batches_set_timeout(p->dir.batches, 0);
     weft_batches_set_max_bytes(p->dir.batches, p->part_bytes);
-}
-
-static bool has_partition(const struct pipe *p)
-{
-    return p->cli->flag[CLI_PARTITION].given;
 }
 
 /* The pipe of a partition must not wait for its node while it holds the lock, because a standby on
@@ -459,6 +493,7 @@ static int open_directory(struct pipe *p)
     struct status_reporter standby;
     int code;
 
+    p->handover = (struct handover){.dir = &p->dir, .stage = subject.stage, .socket = p->socket};
     status_reporter_init(&standby, &subject);
     code = pipe_directory_open(&p->dir, p->cli, &standby);
     status_reporter_stop(&standby, false);

@@ -36,7 +36,6 @@ struct recv_options {
     uint32_t workers; /* The number of sinks that must attach to this node first, or 0. */
     enum output_mode mode;
     struct committer *committer; /* NULL if the records go to standard output */
-    uint32_t number; /* The sink's number before it was left out, or 0. */
     uint32_t interval_ms; /* The commit interval, or 0 for the default. */
     uint64_t deadline_ms; /* The end of the wait for the first source. */
     bool shows_progress;

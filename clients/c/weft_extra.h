@@ -48,8 +48,7 @@ struct weft_job_options {
     weft_after_function *read_after; /* Used only with partitions. */
     void *context;
     uint32_t interval_ms;
-    /* Receives `context` and a sentence that names the sources which had finished before this
-     * reader started, if there are any. It is called at most once, on the library's thread. */
+    /* The library never calls this function. */
     void (*warn)(void *context, const char *message);
 };
 

@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
+#include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/route.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
@@ -164,13 +165,27 @@ static bool has_unplaced_sink(const struct shuffle_streams *st,
     return is_missing;
 }
 
+static bool is_exactly_once(const struct shuffle_streams *st, struct bytes stage,
+        const struct shuffle_wire_sinks *sinks)
+{
+    for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
+
+        if (shuffle_placements_has_sink(st, stage, &id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Lists the stage as stale if the placement differs from its present sinks. */
 static void check_placement(
         struct search *s, struct bytes stage, const struct shuffle_wire_sinks *sinks)
 {
     struct shuffle_wire_sinks present;
 
-    if (s->count == s->max || is_checked(s, stage, sinks)) {
+    /* The sinks of an exactly-once job also publish their placement. */
+    if (s->count == s->max || is_checked(s, stage, sinks) || is_exactly_once(s->st, stage, sinks)) {
         return;
     }
     present = shuffle_open_send_list_sinks(s->st, stage, s->excluded);
@@ -196,6 +211,13 @@ size_t shuffle_rotate_find_stale_stages(const struct shuffle_streams *st,
             struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
 
             check_placement(&s, bytes_text(source->stage->name), &sinks);
+        }
+    }
+    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        if (shuffle_sink_uses_keys(sink)) {
+            struct shuffle_wire_sinks sinks = shuffle_sink_placement(sink);
+
+            check_placement(&s, bytes_text(sink->stage->name), &sinks);
         }
     }
     for (size_t i = 0; i < st->members.count; i++) {

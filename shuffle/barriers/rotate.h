@@ -1,5 +1,8 @@
 /* Rebalancing of at-most-once stages: a checkpoint moves a stage to another placement.
  *
+ * The sink of a job joins without keys (shuffle/sources_sinks/spare.h), so only services share the
+ * keys out again when a sink is added.
+ *
  * A placement stays in force while sources run under it, even if sinks are added or leave. The
  * leader asks which placements are stale, and the next checkpoint replaces them. Records before
  * the cut follow the old placement, and records after it follow the new one. Sources therefore

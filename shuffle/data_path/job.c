@@ -116,17 +116,43 @@ static void parse_listed(struct shuffle_job_names *names, const struct shuffle_w
     assert(rc == 0);
 }
 
-static void send_listed(struct shuffle_streams *st, const struct shuffle_job *job, uint32_t client)
+static void send_names(
+        struct shuffle_streams *st, const struct shuffle_job_names *names, uint32_t client)
 {
     uint8_t text[SHUFFLE_JOB_NAMES_BYTES];
     struct writer w = writer_of(text, sizeof(text));
 
-    shuffle_job_names_format(job->listed, &w);
+    shuffle_job_names_format(names, &w);
     shuffle_notify(
             st, client, SHUFFLE_TAG_SOURCES, &(struct shuffle_wire_sources){writer_bytes(&w)});
 }
 
+/* A client rejects an end that its directory was not waiting for. One that joins a running job is
+ * therefore first told to wait for all names, as the job's other sinks did. */
+static void send_listed(
+        struct shuffle_streams *st, const struct shuffle_job *job, uint32_t client, bool is_joining)
+{
+    if (is_joining && job->missing_count < job->listed->count) {
+        struct shuffle_job_names all = *job->listed;
+
+        shuffle_job_names_clear_states(&all);
+        send_names(st, &all, client);
+    }
+    send_names(st, job->listed, client);
+}
+
 /* ---- jobs that compete for a stage ---- */
+
+bool shuffle_job_runs_elsewhere(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    for (size_t i = 0; i < st->members.count; i++) {
+        if (shuffle_members_find_placement(&st->members.items[i], bytes_text(stage->name)) !=
+                NULL) {
+            return true;
+        }
+    }
+    return false;
+}
 
 uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names)
 {
@@ -214,9 +240,7 @@ static void identify_listed(const struct shuffle_streams *st, struct shuffle_sta
     struct shuffle_job *job = &stage->job;
     struct shuffle_job_names all = *job->listed;
 
-    for (size_t i = 0; i < all.count; i++) {
-        all.items[i].state = SHUFFLE_NAME_MISSING;
-    }
+    shuffle_job_names_clear_states(&all);
     (void)shuffle_job_names_describe(&all, SHUFFLE_NAME_MISSING, job->title, sizeof(job->title));
     job->list_hash = shuffle_job_list_hash(job->listed);
     job->seemed_finished = shuffle_job_seems_finished(st, bytes_text(stage->name), job->listed);
@@ -316,6 +340,27 @@ void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffl
             room--;
         }
     }
+}
+
+bool shuffle_job_has_unrecorded_name(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        char text[SHUFFLE_NOTE_NAME_BYTES];
+        const struct shuffle_name *entry;
+        struct shuffle_name note;
+
+        if (!tracks_sources(sink) || !shuffle_source_has_name(&in->source) ||
+                in->state != SHUFFLE_IN_OPEN || in->commits_count > 0) {
+            continue;
+        }
+        note = shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
+        entry = shuffle_unfinished_find(st->options.unfinished, st->options.names, &note);
+        if (entry == NULL || !is_in_job(sink, entry->stage, entry->began)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void shuffle_job_on_source_finished(const struct shuffle_instream *in)
@@ -469,6 +514,8 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
     *job = (struct shuffle_job){.want = attach->want,
             .may_lack_sources = sink->mode->is_exactly_once,
             .had_running_source = before.had_running_source,
+            .had_records = before.had_records && shuffle_job_is_resumed_by(attach),
+            .was_spare = before.was_spare && shuffle_job_is_resumed_by(attach),
             .lost_sources = before.lost_sources,
             .watch = before.watch,
             .suspended_runs = before.suspended_runs};
@@ -481,6 +528,7 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
         parse_listed(job->listed, attach);
         job->want = (uint32_t)job->listed->count;
         identify_listed(st, sink->stage, &before);
+        job->is_joining = !job->seemed_finished && shuffle_job_runs_elsewhere(st, sink->stage);
         read_listed(st, sink->stage);
         return;
     }
@@ -579,6 +627,8 @@ void shuffle_job_on_sink_left(const struct shuffle_streams *st, struct shuffle_s
     struct shuffle_job *job = &sink->stage->job;
 
     job->had_running_source = job->may_lack_sources || shuffle_sink_has_open_stream(sink);
+    job->had_records = shuffle_sink_uses_keys(sink);
+    job->was_spare = (sink->number & SHUFFLE_SINK_SPARE) != 0 && !job->had_records;
     if (tracks_sources(sink)) {
         suspend_watch(st, sink);
     }
@@ -683,10 +733,14 @@ void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
     const struct shuffle_job_survey survey = shuffle_job_survey(st, sink);
     struct shuffle_job *job = &sink->stage->job;
 
+    if (job->listed != NULL && job->may_lack_sources && !job->seemed_finished) {
+        job->is_joining |= (sink->number & SHUFFLE_SINK_SPARE) != 0;
+    }
     if (job->listed != NULL && !job->is_list_reported && !job->may_lack_sources) {
         read_listed(st, sink->stage);
         job->is_list_reported = true;
-        send_listed(st, job, sink->program.client);
+        send_listed(st, job, sink->program.client, job->is_joining);
+        job->is_joining = false;
     }
     if (job->awaits_name != (survey.awaited != NULL) ||
             job->has_forgotten_name != (survey.forgotten != NULL)) {
@@ -846,7 +900,9 @@ void shuffle_job_repeat_status(
     if (job->listed == NULL || job->may_lack_sources) {
         return;
     }
-    send_listed(st, job, client);
+    send_listed(st, job, client,
+            job->missing_count > 0 &&
+                    (shuffle_sink_uses_keys(sink) || shuffle_job_runs_elsewhere(st, sink->stage)));
     if (sink->state == SHUFFLE_SINK_END_SENT) {
         send_failure(st, sink, client);
     }

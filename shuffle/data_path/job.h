@@ -12,9 +12,10 @@
  *
  * In a *counted* job, the sink states only how many sources must end. The job succeeds only if
  * every source that began during the job has finished. A source has begun once it has a stream to
- * one of the job's sinks. The next cut adds the source to the cluster's table of unfinished sources
- * (shuffle/tables/unfinished.h). A source may be lost before that cut, so each node also keeps its
- * own table of lost sources. Once the sink has no open stream, it checks both tables:
+ * one of the job's sinks, or is granted its name during the job. The grant, or else the next cut,
+ * adds the source to the cluster's table of unfinished sources (shuffle/tables/unfinished.h). A
+ * source may be lost before that cut, so each node also keeps its own table of lost sources. Once
+ * the sink has no open stream, it checks both tables:
  *
  *  - If a named source is unfinished, the job waits for it.
  *  - If an unfinished source's name was forgotten and has not been used again, the job fails.
@@ -65,6 +66,10 @@ static inline bool shuffle_job_is_over(const struct shuffle_sink *sink)
 /* True if the sink has uncommitted records, or cannot end its job without another commit. */
 bool shuffle_job_awaits_commit(const struct shuffle_sink *sink);
 
+/* True if a named source is sending to the job, and only a cut can record that it has begun. */
+bool shuffle_job_has_unrecorded_name(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink);
+
 /* Updates the job from the tables of unfinished and lost sources. Call this before
  * shuffle_job_find_obstacle(). */
 void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink);
@@ -110,7 +115,17 @@ bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuff
  * the sink's programs can reattach before another job takes the stage. */
 void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
+/* True if another node publishes a placement of the stage, as it does while its sink uses keys. */
+bool shuffle_job_runs_elsewhere(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage);
+
 /* --- events of the sink --- */
+
+/* A worker asks for a number if it attaches again, or resumes the run of its directory. */
+static inline bool shuffle_job_is_resumed_by(const struct shuffle_wire_attach *attach)
+{
+    return attach->options.number != 0;
+}
 
 /* Starts the job of a new sink, whose list of sources must be valid. If the sink is reattaching
  * after an eviction, the sources that ended earlier still count as ended. */

@@ -66,6 +66,12 @@ struct shuffle_job {
     /* All programs of the sink have been told of a lost source. */
     bool has_reported_loss;
 
+    /* These describe the previous sink, if the present one resumes its part in the job. */
+    bool had_records;
+    bool was_spare;
+    /* Other sinks were running the listed job before this sink knew the states of its sources. */
+    bool is_joining;
+
     /* The sink's node is shutting down, and other sinks continue the unfinished job. */
     bool is_left_unfinished;
 

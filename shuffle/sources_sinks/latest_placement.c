@@ -2,18 +2,7 @@
 
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
-
-/* Returns the member's published placement of that stage, or NULL. */
-static const struct shuffle_member_placement *placement_of(
-        const struct shuffle_member_entry *entry, struct bytes stage)
-{
-    for (size_t i = 0; i < entry->facts.placements_count; i++) {
-        if (bytes_equal(entry->facts.placements[i].stage, stage)) {
-            return &entry->facts.placements[i];
-        }
-    }
-    return NULL;
-}
+#include "shuffle/sources_sinks/sink.h"
 
 void shuffle_latest_placement_update(const struct shuffle_wire_sinks *present,
         const struct shuffle_wire_sinks *found, struct shuffle_wire_sinks *sinks)
@@ -37,6 +26,11 @@ void shuffle_latest_placement_find_local(const struct shuffle_stage *stage,
             shuffle_latest_placement_update(present, &own, sinks);
         }
     }
+    if (stage->sink != NULL && shuffle_sink_uses_keys(stage->sink)) {
+        struct shuffle_wire_sinks own = shuffle_sink_placement(stage->sink);
+
+        shuffle_latest_placement_update(present, &own, sinks);
+    }
 }
 
 void shuffle_latest_placement_find(const struct shuffle_streams *st,
@@ -47,11 +41,11 @@ void shuffle_latest_placement_find(const struct shuffle_streams *st,
 
     shuffle_latest_placement_find_local(stage, present, sinks);
     for (size_t i = 0; i < st->members.count; i++) {
-        const struct shuffle_member_entry *entry = &st->members.items[i];
-        const struct shuffle_member_placement *place = placement_of(entry, name);
+        const struct shuffle_wire_sinks *found =
+                shuffle_members_find_placement(&st->members.items[i], name);
 
-        if (place != NULL && shuffle_members_is_usable(entry)) {
-            shuffle_latest_placement_update(present, &place->sinks, sinks);
+        if (found != NULL) {
+            shuffle_latest_placement_update(present, found, sinks);
         }
     }
 }

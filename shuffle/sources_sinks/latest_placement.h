@@ -1,4 +1,5 @@
-/* Finds the newest placement that the sources of an at-most-once stage use. */
+/* Finds the newest placement that the sources of an at-most-once stage, or the sinks of a job,
+ * use. */
 #pragma once
 
 #include "shuffle/data_path/context.h"
@@ -7,8 +8,8 @@
 void shuffle_latest_placement_update(const struct shuffle_wire_sinks *present,
         const struct shuffle_wire_sinks *found, struct shuffle_wire_sinks *sinks);
 
-/* Replaces `sinks` with the newest placement of the stage's local at-most-once sources, if that is
- * newer. */
+/* Replaces `sinks` with the newest placement of the stage's local at-most-once sources and of its
+ * local sink that uses keys, if that is newer. */
 void shuffle_latest_placement_find_local(const struct shuffle_stage *stage,
         const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks);
 

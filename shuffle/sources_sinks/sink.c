@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/hash.h"
 #include "base/list.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
@@ -24,7 +25,9 @@
 #include "shuffle/peers/progress.h"
 #include "shuffle/sources_sinks/ack_page.h"
 #include "shuffle/sources_sinks/claims.h"
+#include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/shares.h"
+#include "shuffle/sources_sinks/spare.h"
 #include "shuffle/sources_sinks/workers.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/wire/record.h"
@@ -139,6 +142,7 @@ void shuffle_sink_attach(
     sink->mode = commits ? st->exactly_once : st->at_most_once;
     sink->attached_ms = st->now_ms;
     shuffle_job_begin(st, sink, attach);
+    sink->number |= shuffle_spare_begin(st, sink, attach);
     note_job_changed(st, sink);
     shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
     sink->next = st->sinks;
@@ -190,11 +194,17 @@ static bool why_committing_sink_waits(
 static bool why_sink_waits(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
 {
-    if (sink->mode->is_placed_by_epochs) {
-        return why_committing_sink_waits(st, sink, why);
+    if (sink->mode->is_placed_by_epochs && why_committing_sink_waits(st, sink, why)) {
+        return true;
     }
     if (shuffle_workers_why_waiting(st, sink, why)) {
         return true;
+    }
+    if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_spare_lacks_keys(st, sink)) {
+        return shuffle_spare_explain(sink, why);
+    }
+    if (sink->mode->is_placed_by_epochs) {
+        return false;
     }
     if (sink->state != SHUFFLE_SINK_RUNNING || !shuffle_sink_is_late(st, sink)) {
         sink->status.late_ms = 0;
@@ -209,16 +219,31 @@ static bool why_sink_waits(
             sink->stage->name);
 }
 
+static void review_spare(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (shuffle_spare_is_due(st, sink) != ((sink->number & SHUFFLE_SINK_SPARE) != 0)) {
+        sink->number ^= SHUFFLE_SINK_SPARE;
+        publish_sinks(st, sink);
+    }
+}
+
 void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct shuffle_reason why;
-    bool is_waiting = why_sink_waits(st, sink, &why);
+    bool is_waiting;
 
+    review_spare(st, sink);
+    is_waiting = why_sink_waits(st, sink, &why);
     if (shuffle_sink_is_handle(sink)) {
         shuffle_handle_update_peers(st, sink);
     }
     if (!is_waiting && sink->status.is_waiting) {
         shuffle_notify_ready(st, sink->program.client, "");
+    }
+    if (is_waiting && (sink->number & SHUFFLE_SINK_SPARE) != 0 &&
+            hash_xxh3(bytes_text(why.text)) != sink->status.spare_reason) {
+        sink->status.spare_reason = hash_xxh3(bytes_text(why.text));
+        sink->status.next_ms = 0;
     }
     if (is_waiting && (!sink->status.is_waiting || st->now_ms >= sink->status.next_ms)) {
         shuffle_notify_waiting(st, sink->program.client, &why);
@@ -241,6 +266,9 @@ void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instre
     struct shuffle_sink *sink = in->sink;
 
     shuffle_credit_on_stream_added(in);
+    if (sink->keys.are_kept && !sink->mode->is_exactly_once) {
+        publish_sinks(st, sink); /* Checkpoints may now keep the sink in the placement. */
+    }
     if (sink->workers != NULL && sink->workers->needs_keys) {
         shuffle_window_keep_keys(in);
     }
@@ -249,6 +277,7 @@ void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instre
                 sink->status.had_source ? "" : "the first source has come");
         sink->status.had_source = true;
         sink->status.is_waiting = false;
+        st->must_recheck |= shuffle_spare_lacks_keys(st, sink);
     }
 }
 
@@ -256,6 +285,9 @@ void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instre
 
 static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
+    const struct shuffle_stage *stage = sink->stage;
+    bool has_published = sink->keys.published_id != 0;
+
     assert(sink->streams == NULL);
     if (sink->state == SHUFFLE_SINK_RUNNING || shuffle_claims_of(sink) != NULL) {
         publish_sinks(st, sink);
@@ -263,6 +295,9 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
     st->must_recheck = true;
     note_job_changed(st, sink);
     shuffle_sink_close(st, sink);
+    if (has_published) {
+        shuffle_open_send_publish(st, stage);
+    }
 }
 
 /* Ends all streams, and sends the result to the sources that are not lost. */
@@ -477,10 +512,13 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
                 format_count(in->received_records, count),
                 shuffle_records_word(in->received_records), why);
     }
+    if (in->exactly_once.has_stopped_with_node && shuffle_sink_is_service(sink) &&
+            in->received_records == in->committed_records) {
+        return; /* Nothing is missing, and a service does not wait for the end of a source. */
+    }
     /* A named source can be resumed, and a listed job has no unnamed source. */
     if (!shuffle_source_has_name(&in->source) && sink->stage->job.listed == NULL) {
-        shuffle_job_on_loss_reported(
-                sink, sink->workers == NULL || sink->workers->active_count == sink->workers->count);
+        shuffle_job_on_loss_reported(sink, shuffle_workers_all_hear_of_losses(sink));
         shuffle_sink_notify_gap(st, sink, in, text);
     }
 }
@@ -629,6 +667,7 @@ void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
     if (sink->stage->job.may_lack_sources && needs_no_commit(st, sink)) {
         shuffle_job_confirm(sink);
     }
+    review_spare(st, sink);
     shuffle_job_review(st, sink);
     if (shuffle_job_find_obstacle(sink) == SHUFFLE_JOB_OTHER_SOURCES &&
             !leave_other_sources(st, sink)) {
@@ -642,6 +681,7 @@ void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
         shuffle_sink_deliver(st, sink);
     } while (settle_streams(st, sink));
     end_run(st, sink);
+    shuffle_spare_publish(st, sink);
     if (st->drain_at_ms != 0) {
         shuffle_sink_drain(st, sink, false);
     }

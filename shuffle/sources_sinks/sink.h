@@ -100,7 +100,8 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink 
 bool shuffle_sink_has_placed_stream(const struct shuffle_sink *sink);
 
 /* Returns the placement that new streams must name. It is empty if they may name any. */
-struct shuffle_wire_sinks shuffle_sink_in_force(const struct shuffle_sink *sink);
+struct shuffle_wire_sinks shuffle_sink_in_force(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* Returns the sink's latest placement, whether or not it is still in force. */
 struct shuffle_wire_sinks shuffle_sink_placement(const struct shuffle_sink *sink);

@@ -70,11 +70,35 @@ static bool is_without_dead_sinks(const struct shuffle_streams *st, const struct
     return kept == shuffle_wire_sinks_count(other) && other->epoch == sink->placement.epoch;
 }
 
-struct shuffle_wire_sinks shuffle_sink_in_force(const struct shuffle_sink *sink)
+/* True if the sink's job keeps its placement between sources, which ends if a sink is lost. */
+static bool keeps_placement(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    return find_live_stream(sink) != NULL || sink->placement.adopted_epoch != 0
-                   ? shuffle_sink_placement(sink)
-                   : (struct shuffle_wire_sinks){0};
+    const struct shuffle_wire_sinks all = shuffle_sink_placement(sink);
+
+    for (size_t i = 0; shuffle_sink_uses_keys(sink) && i < shuffle_wire_sinks_count(&all); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(&all, i);
+        const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id.node);
+
+        if (id.node != st->options.id &&
+                (entry == NULL || entry->facts.generation != id.generation ||
+                        shuffle_members_find_sink(entry, bytes_text(sink->stage->name)) !=
+                                id.number)) {
+            return false;
+        }
+    }
+    return shuffle_sink_uses_keys(sink);
+}
+
+struct shuffle_wire_sinks shuffle_sink_in_force(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (find_live_stream(sink) != NULL || keeps_placement(st, sink)) {
+        return shuffle_sink_placement(sink);
+    }
+    if (sink->placement.adopted_epoch != 0 && !shuffle_sink_uses_keys(sink)) {
+        return shuffle_sink_placement(sink);
+    }
+    return (struct shuffle_wire_sinks){0};
 }
 
 bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -84,7 +108,7 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink 
     if (shuffle_placement_is_direct(open->placement_id)) {
         return true;
     }
-    if (find_live_stream(sink) != NULL) {
+    if (find_live_stream(sink) != NULL || keeps_placement(st, sink)) {
         if (sink->placement.id == open->placement_id) {
             return true;
         }
@@ -92,7 +116,7 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink 
             return false;
         }
     }
-    if (open->sinks.epoch < sink->placement.adopted_epoch) {
+    if (open->sinks.epoch < sink->placement.adopted_epoch && !shuffle_sink_uses_keys(sink)) {
         return false; /* OPENs with the adopted placement will follow */
     }
     shuffle_sink_set_placement(sink, &open->sinks, open->placement_id);
@@ -108,7 +132,8 @@ static bool contains_former_sink(const struct shuffle_streams *st, const struct 
         struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
 
         if (id.node == st->options.id) {
-            return id.generation < st->options.generation || id.number < sink->number;
+            return id.generation < st->options.generation ||
+                   shuffle_sink_serial(id.number) < shuffle_sink_serial(sink->number);
         }
     }
     return false;

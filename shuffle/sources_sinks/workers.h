@@ -88,6 +88,7 @@ struct shuffle_workers {
      * in the list. */
     struct shuffle_worker *active[SHUFFLE_WORKERS_MAX];
     size_t active_count;
+    size_t places; /* How many workers may have keys while a job is using them (shares.h). */
     struct shuffle_worker *slots[SHUFFLE_WORKER_SLOTS];
     size_t done_count; /* workers that have finished at the end of the input */
     bool needs_keys; /* the sink has had more than one worker, or partition, at some time */
@@ -132,6 +133,9 @@ void shuffle_workers_end_sink(struct shuffle_streams *st, struct shuffle_sink *s
 
 /* Returns how many more workers must attach before the sink accepts records. */
 size_t shuffle_workers_missing(const struct shuffle_sink *sink);
+
+/* True if the report of a lost source reaches the workers without keys too, or there are none. */
+bool shuffle_workers_all_hear_of_losses(const struct shuffle_sink *sink);
 
 /* If some workers of an at-most-once sink receive no records, fills in `why` and returns true. */
 bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,

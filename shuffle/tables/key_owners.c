@@ -2,10 +2,12 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
+#include "shuffle/tables/member_table.h"
 
 static_assert(SHUFFLE_SINKS_MAX <= UINT16_MAX,
         "an owner is an index of 16 bits, and so is the count on the wire");
@@ -21,7 +23,7 @@ struct shuffle_owner_table {
     size_t placements_count; /* the open placements that use this table */
     uint16_t *owners;
     size_t nodes_count;
-    uint64_t nodes[];
+    uint64_t nodes[]; /* For each sink, its node, or 0 if the sink gets no keys. */
 };
 
 /* Each fixed partition is one vnode, whatever the configured number is. */
@@ -72,7 +74,7 @@ static uint16_t owner_of(const struct shuffle_owner_table *table, uint32_t vnode
     for (size_t i = 0; i < table->nodes_count; i++) {
         uint64_t s = score(vnode, table->nodes[i]);
 
-        if (s >= best) {
+        if (s >= best && table->nodes[i] != 0) {
             best = s;
             owner = i;
         }
@@ -80,18 +82,26 @@ static uint16_t owner_of(const struct shuffle_owner_table *table, uint32_t vnode
     return (uint16_t)owner;
 }
 
-static bool has_same_nodes(
-        const struct shuffle_owner_table *table, const struct shuffle_wire_sinks *sinks)
+bool shuffle_placement_has_only_spares(const struct shuffle_wire_sinks *sinks)
 {
-    if (table->nodes_count != shuffle_wire_sinks_count(sinks)) {
-        return false;
-    }
-    for (size_t i = 0; i < table->nodes_count; i++) {
-        if (table->nodes[i] != shuffle_wire_sink_at(sinks, i).node) {
+    for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
+        if ((shuffle_wire_sink_at(sinks, i).number & SHUFFLE_SINK_SPARE) == 0) {
             return false;
         }
     }
     return true;
+}
+
+/* Stores the `nodes` of the table for these sinks. */
+static void list_nodes(const struct shuffle_wire_sinks *sinks, uint64_t *nodes)
+{
+    uint64_t keyless = shuffle_placement_has_only_spares(sinks) ? 0 : SHUFFLE_SINK_SPARE;
+
+    for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
+
+        nodes[i] = (id.number & keyless) == 0 ? id.node : 0;
+    }
 }
 
 static void free_unused_tables(struct shuffle_owner_tables *tables, size_t kept_count)
@@ -123,19 +133,20 @@ static struct shuffle_owner_table *table_of(
         struct shuffle_owner_tables *tables, const struct shuffle_wire_sinks *sinks)
 {
     size_t count = shuffle_wire_sinks_count(sinks);
+    uint64_t nodes[SHUFFLE_SINKS_MAX];
+    size_t nodes_bytes = count * sizeof(nodes[0]);
     struct shuffle_owner_table *table;
 
+    list_nodes(sinks, nodes);
     for (table = tables->newest; table != NULL; table = table->older) {
-        if (has_same_nodes(table, sinks)) {
+        if (table->nodes_count == count && memcmp(table->nodes, nodes, nodes_bytes) == 0) {
             return table;
         }
     }
     free_unused_tables(tables, SHUFFLE_UNUSED_TABLES_MAX);
-    table = xcalloc(1, sizeof(*table) + count * sizeof(table->nodes[0]));
+    table = xcalloc(1, sizeof(*table) + nodes_bytes);
     table->nodes_count = count;
-    for (size_t i = 0; i < count; i++) {
-        table->nodes[i] = shuffle_wire_sink_at(sinks, i).node;
-    }
+    memcpy(table->nodes, nodes, nodes_bytes);
     table->owners = xmalloc(tables->vnodes * sizeof(*table->owners));
     for (uint32_t v = 0; v < tables->vnodes; v++) {
         table->owners[v] = owner_of(table, v);

@@ -84,3 +84,6 @@ static inline size_t shuffle_placement_owner(const struct shuffle_placement *p, 
 {
     return p->owners[shuffle_placement_vnode(p, hash)];
 }
+
+/* Spare sinks (shuffle/sources_sinks/spare.h) own vnodes only if this is true. */
+bool shuffle_placement_has_only_spares(const struct shuffle_wire_sinks *sinks);

@@ -16,7 +16,8 @@
  * traces, the oldest is dropped in the same way, into a trace that stands for every stage.
  *
  * The decided state has such a table, which changes through *notes*: the nodes of sinks add them to
- * the names of a cut. A note has the form of the removal of a name that does not exist. */
+ * the names of a cut, and the leader adds them to the grants of names. A note has the form of the
+ * removal of a name that does not exist. */
 #pragma once
 
 #include "shuffle/tables/name_list.h"

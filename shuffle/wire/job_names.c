@@ -131,6 +131,13 @@ bool shuffle_job_names_match(const struct shuffle_job_names *a, const struct shu
     return true;
 }
 
+void shuffle_job_names_clear_states(struct shuffle_job_names *names)
+{
+    for (size_t i = 0; i < names->count; i++) {
+        names->items[i].state = SHUFFLE_NAME_MISSING;
+    }
+}
+
 void shuffle_job_names_merge(struct shuffle_job_names *names, const struct shuffle_job_names *known)
 {
     for (size_t i = 0; i < names->count; i++) {

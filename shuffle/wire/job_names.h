@@ -47,6 +47,9 @@ size_t shuffle_job_names_count(
 /* True if both lists have the same names, whatever their states. */
 bool shuffle_job_names_match(const struct shuffle_job_names *a, const struct shuffle_job_names *b);
 
+/* Makes every name missing. */
+void shuffle_job_names_clear_states(struct shuffle_job_names *names);
+
 /* Gives each missing name the state that it has in `known`, which may list other names. */
 void shuffle_job_names_merge(
         struct shuffle_job_names *names, const struct shuffle_job_names *known);

@@ -11,6 +11,7 @@
 #include "agreement/commit/policy/schedule.h"
 #include "agreement/commit/policy/voters.h"
 #include "agreement/commit/state/state.h"
+#include "shuffle/tables/unfinished.h"
 
 /* --- reasons for an epoch --- */
 
@@ -92,11 +93,57 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct e
     return commit_value_set(c, &c->lead.value, &value);
 }
 
+/* True if the stage's latest sinks belong to a counted job, even if they have crashed since. */
+static bool has_counted_job(const struct commit *c, struct bytes stage)
+{
+    const struct commit_placement *placement = commit_find_placement(c, stage);
+
+    for (size_t i = 0; placement != NULL && i < shuffle_wire_sinks_count(&placement->sinks); i++) {
+        if ((shuffle_wire_sink_at(&placement->sinks, i).number & SHUFFLE_SINK_COUNTS_SOURCES) !=
+                0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Adds a note for each source that begins in a job with the grant of its name, so that the job
+ * waits for that source even if it is lost before its first cut. */
+static void note_grants(const struct commit *c, struct shuffle_names *changes)
+{
+    size_t count = changes->count;
+
+    for (size_t i = 0; i < count && changes->count < CONTROL_NAMES_MAX; i++) {
+        const struct shuffle_name *name = &changes->items[i];
+
+        if (!name->is_removed && name->node != 0 && name->ended == 0 &&
+                has_counted_job(c, name->stage)) {
+            const struct shuffle_source_id source = {.node = name->node,
+                    .generation = name->generation,
+                    .number = (uint32_t)name->number};
+            char text[SHUFFLE_NOTE_NAME_BYTES];
+            const struct shuffle_name note = shuffle_unfinished_note(name->stage, &source, text);
+
+            shuffle_names_set(changes, &note);
+        }
+    }
+}
+
+static struct shuffle_names plan_names(struct commit *c)
+{
+    struct shuffle_names changes = commit_name_plan_make(c);
+
+    if (changes.count > 0 && shuffle_members_have_level(c->members, SHUFFLE_LEVEL_JOBS)) {
+        note_grants(c, &changes);
+    }
+    return changes;
+}
+
 /* Prepares the next epoch. An epoch that grants or removes names or partitions has no cut. */
 static enum commit_proposal propose(
         struct commit *c, uint64_t now_ms, const struct commit_plan *plan)
 {
-    struct shuffle_names names = commit_name_plan_make(c);
+    struct shuffle_names names = plan_names(c);
     bool changes_tables = names.count > 0 || plan->partitions.count > 0;
     bool has_cut = !changes_tables && must_cut(c, plan);
     bool is_useful = has_cut || commit_agenda_has(c, COMMIT_DUE_PLAN) || commit_term_is_new(c) ||

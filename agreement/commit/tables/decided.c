@@ -221,17 +221,25 @@ static void apply_removal(struct commit_decided *d, struct commit_changes *chang
     }
 }
 
-static void apply_names(
-        struct commit_decided *d, struct commit_changes *changes, const struct epoch_value *value)
+static void apply_notes(struct commit_decided *d, const struct epoch_value *value)
 {
-    bool had_unfinished = d->unfinished.count > 0;
-
-    /* Notes come first, because they refer to the holders of names before this epoch. */
     for (size_t i = 0; i < value->names_count; i++) {
         if (shuffle_unfinished_is_note(&value->names[i])) {
             shuffle_unfinished_apply(
                     &d->unfinished, &d->named_sources, &value->names[i], value->epoch);
         }
+    }
+}
+
+/* The notes of a cut refer to the holders of names before its epoch, and those of an epoch without
+ * a cut refer to the holders that it grants. */
+static void apply_names(
+        struct commit_decided *d, struct commit_changes *changes, const struct epoch_value *value)
+{
+    bool had_unfinished = d->unfinished.count > 0;
+
+    if (value->has_cut) {
+        apply_notes(d, value);
     }
     for (size_t i = 0; i < value->names_count; i++) {
         const struct shuffle_name *name = &value->names[i];
@@ -248,6 +256,9 @@ static void apply_names(
         } else {
             set_name(d, changes, name);
         }
+    }
+    if (!value->has_cut) {
+        apply_notes(d, value);
     }
     if (had_unfinished && d->unfinished.count == 0) {
         d->all_finished_epoch = value->epoch;

@@ -43,6 +43,16 @@ void batch_sink_add_loss(struct batch_sink *s, const char *text)
     (void)pthread_mutex_unlock(&s->mutex);
 }
 
+static uint64_t find_settled_epoch(const struct commit_files *f)
+{
+    uint64_t unsettled = f->earliest;
+
+    if (f->is_marked && f->has_marked) {
+        unsettled = MIN(unsettled, f->marked.epoch);
+    }
+    return unsettled == 0 ? 0 : unsettled - 1;
+}
+
 void batch_sink_update_ready(struct batch_sink *s)
 {
     uint64_t published = MAX(s->files.files.published, s->committer.earlier_files.files.published);
@@ -50,7 +60,7 @@ void batch_sink_update_ready(struct batch_sink *s)
     uint64_t ready;
 
     s->highest_epoch = MAX(s->highest_epoch, published);
-    status_add_batches(&s->reporter, s->highest_epoch);
+    status_add_batches(&s->reporter, s->highest_epoch, find_settled_epoch(&s->files.files));
     ready = MIN(s->highest_epoch, before);
     if (ready > s->committer.lifecycle.settle.readable) {
         s->previous_ready = s->committer.lifecycle.settle.readable;

@@ -125,8 +125,7 @@ struct weft_batches *weft_batches_open_job(const char *path, const char *stage, 
         const char *directory, const struct weft_job_options *options)
 {
     const struct weft_job_options o = options != NULL ? *options : (struct weft_job_options){0};
-    const struct job_list list = {
-            .names = sources != NULL ? sources : "", .warn = o.warn, .context = o.context};
+    const struct job_list list = {.names = sources != NULL ? sources : ""};
     bool has_partition = o.partition != 0 || o.partitions != 0;
     struct status_subject subject = {.socket = path,
             .stage = stage,

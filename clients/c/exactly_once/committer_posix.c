@@ -36,6 +36,14 @@ struct job_list *committer_list(struct committer *c)
     return c->list.names != NULL ? &c->list : NULL;
 }
 
+uint32_t committer_number(const struct committer *c)
+{
+    if (c->number == 0 && c->run.is_resumed && c->lifecycle.options.partition.count == 0) {
+        return 1;
+    }
+    return c->number;
+}
+
 /* Requests the outcome of the file's checkpoint on a new connection. The result is OUTCOME_PENDING
  * if the node does not answer in time. */
 static enum outcome ask_outcome(

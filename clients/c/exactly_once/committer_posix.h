@@ -19,6 +19,7 @@ struct committer {
     struct commit_directory earlier_files; /* Settles the files of earlier runs, one at a time. */
     struct run_file run;
     struct job_list list;
+    uint32_t number; /* The driver stores the number of a worker without a partition here. */
     struct status_reporter *reporter; /* borrowed */
     uint64_t committed_records; /* The records of the current attachment that were committed. */
     /* The latest mark, and the records that its commit adds. A sink that detaches before the
@@ -70,6 +71,9 @@ int committer_begin_run(struct committer *c, struct client *client, struct error
 
 /* Returns the value for `list` in struct sink_options. */
 struct job_list *committer_list(struct committer *c);
+
+/* Returns the worker number to ask for. Any but 0 tells the node that the sink resumes its job. */
+uint32_t committer_number(const struct committer *c);
 
 /* Performs a pass over the files of earlier runs, if one is due. */
 int committer_settle(struct committer *c, struct error *err);

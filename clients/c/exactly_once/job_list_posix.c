@@ -3,57 +3,72 @@
 #include <assert.h>
 
 enum {
-    NAMES_TEXT_BYTES = 300,
+    NAMES_TEXT_BYTES = 200,
 };
+
+/* Returns the names that the directory has been waiting for, which may be none. */
+static void read_remembered(const struct sink_dir *dir, struct shuffle_job_names *names)
+{
+    char text[SHUFFLE_JOB_NAMES_BYTES];
+
+    if (shuffle_job_names_parse(
+                names, sink_dir_read_sources(dir, text, sizeof(text)), true, NULL) != 0) {
+        names->count = 0;
+    }
+}
 
 void job_list_recall(const struct job_list *list, struct shuffle_job_names *names)
 {
-    char text[SHUFFLE_JOB_NAMES_BYTES];
-    struct bytes stored = sink_dir_read_sources(list->dir, text, sizeof(text));
     struct shuffle_job_names remembered;
     int rc = shuffle_job_names_parse(names, bytes_text(list->names), false, NULL);
 
     assert(rc == 0);
-    if (shuffle_job_names_parse(&remembered, stored, true, NULL) == 0) {
-        shuffle_job_names_merge(names, &remembered);
-    }
+    read_remembered(list->dir, &remembered);
+    shuffle_job_names_merge(names, &remembered);
 }
 
-/* A name that has finished without the directory's knowledge may belong to an earlier job. */
-static void warn_of_finished_names(const struct job_list *list, struct bytes text)
+static bool has_commit(struct sink_dir *dir)
+{
+    struct commit_file marker;
+
+    return dir->highest_epoch > 0 || dir->latest.epoch > 0 ||
+           (sink_dir_read_latest(dir, &marker, NULL) == 0 && marker.epoch > 0);
+}
+
+static int reject_earlier_ends(const struct job_list *list, struct bytes text, struct error *err)
 {
     char described[NAMES_TEXT_BYTES];
     struct shuffle_job_names reported;
     struct shuffle_job_names known;
-    struct error warning;
 
-    job_list_recall(list, &known);
-    if (shuffle_job_names_parse(&reported, text, true, NULL) != 0 ||
-            !shuffle_job_names_match(&reported, &known)) {
-        return;
+    if (shuffle_job_names_parse(&reported, text, true, NULL) != 0 || has_commit(list->dir)) {
+        return 0;
     }
+    read_remembered(list->dir, &known);
     for (size_t i = 0; i < reported.count; i++) {
-        if (known.items[i].state == SHUFFLE_NAME_FINISHED) {
+        if (shuffle_job_names_find(&known, bytes_text(reported.items[i].text)) < known.count) {
             reported.items[i].state = SHUFFLE_NAME_MISSING;
         }
     }
-    if (shuffle_job_names_count(&reported, SHUFFLE_NAME_FINISHED) > 0) {
-        (void)error_set(&warning, 0,
-                "these sources had already finished before this sink started: %s; if they belong "
-                "to an earlier job, note that every job needs new names",
-                shuffle_job_names_describe(
-                        &reported, SHUFFLE_NAME_FINISHED, described, sizeof(described)));
-        list->warn(list->context, warning.text);
+    if (shuffle_job_names_count(&reported, SHUFFLE_NAME_FINISHED) == 0) {
+        return 0;
     }
+    return error_set(err, ERR_DENIED,
+            "these sources had already finished before this sink started: %s; its new directory "
+            "cannot get their records, so give every job new names, and make the sources wait for "
+            "all sinks with weft send --sinks N",
+            shuffle_job_names_describe(
+                    &reported, SHUFFLE_NAME_FINISHED, described, sizeof(described)));
 }
 
-void job_list_update(struct job_list *list, struct bytes text)
+int job_list_update(struct job_list *list, struct bytes text, struct error *err)
 {
-    if (!list->is_reported && list->warn != NULL) {
-        warn_of_finished_names(list, text);
+    if (!list->is_reported && reject_earlier_ends(list, text, err) != 0) {
+        return ERR_DENIED;
     }
     list->is_reported = true;
     sink_dir_store_sources(list->dir, text);
+    return 0;
 }
 
 static int is_run_marker(void *stage, const char *name)
@@ -63,11 +78,22 @@ static int is_run_marker(void *stage, const char *name)
     return commit_files_parse_marker(&marker, *(struct bytes *)stage, name);
 }
 
-void job_list_forget(const struct sink_dir *dir)
+void job_list_forget(struct sink_dir *dir)
 {
+    char text[SHUFFLE_JOB_NAMES_BYTES];
+    struct writer w = writer_of(text, sizeof(text));
     struct bytes stage = dir->stage;
+    struct shuffle_job_names names;
 
-    if (sink_dir_list(dir, is_run_marker, &stage, NULL) == 0) {
-        sink_dir_remove_sources(dir);
+    if (sink_dir_list(dir, is_run_marker, &stage, NULL) != 0) {
+        return;
     }
+    read_remembered(dir, &names);
+    if (names.count == 0 || has_commit(dir)) {
+        sink_dir_remove_sources(dir);
+        return;
+    }
+    shuffle_job_names_clear_states(&names);
+    shuffle_job_names_format(&names, &w);
+    sink_dir_store_sources(dir, writer_bytes(&w));
 }

@@ -30,6 +30,7 @@ struct weft_sink {
     struct job_list *list; /* NULL unless the sink's job lists its sources. */
     bool is_committing;
     bool is_left_out;
+    bool has_rejected_job; /* The listed sources have ended in an earlier job. */
     uint32_t interval_ms; /* The commit interval that each GRANT states. */
     uint32_t separators; /* The flags that each GRANT states. */
     bool holds_records; /* The program is reading records in the receive buffer. */
@@ -315,6 +316,11 @@ void weft_sink_close(struct weft_sink *s)
     }
 }
 
+bool sink_is_late(const struct weft_sink *s)
+{
+    return s->stream.reason_code == SHUFFLE_WAIT_EARLIER_SOURCES;
+}
+
 bool sink_is_standby(const struct weft_sink *s)
 {
     return s->stream.has_reported_wait && s->stream.reason_code == SHUFFLE_WAIT_PARTITION_HELD;
@@ -330,6 +336,9 @@ bool sink_needs_operator(const struct weft_sink *s)
 
 enum lifecycle_loss sink_loss(const struct weft_sink *s)
 {
+    if (s->has_rejected_job) {
+        return LIFECYCLE_REJECTED;
+    }
     return lifecycle_loss_of(s->is_left_out, s->stream.reason_code);
 }
 
@@ -449,9 +458,12 @@ static void on_number(struct weft_sink *s, struct bytes payload)
 static void on_sources(struct weft_sink *s, struct bytes payload)
 {
     struct shuffle_wire_sources sources;
+    struct error err;
 
-    if (s->list != NULL && shuffle_wire_decode(SHUFFLE_TAG_SOURCES, payload, &sources)) {
-        job_list_update(s->list, sources.text);
+    if (s->list != NULL && shuffle_wire_decode(SHUFFLE_TAG_SOURCES, payload, &sources) &&
+            job_list_update(s->list, sources.text, &err) != 0) {
+        s->has_rejected_job = true;
+        (void)stream_fail(&s->stream, "%s", err.text);
     }
 }
 

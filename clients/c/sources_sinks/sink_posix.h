@@ -53,6 +53,9 @@ void sink_set_interval(struct weft_sink *s, uint32_t interval_ms);
 /* True if the latest event WEFT_WAITING means that another worker holds the sink's partition. */
 bool sink_is_standby(const struct weft_sink *s);
 
+/* True if the latest reason for waiting is that the sources have begun without this sink. */
+bool sink_is_late(const struct weft_sink *s);
+
 /* True if that event reports a wait that does not end by itself: the stage belongs to PostgreSQL
  * workers, or the job lacks a source. */
 bool sink_needs_operator(const struct weft_sink *s);

@@ -6,6 +6,7 @@
 #include "base/sort.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
+#include "shuffle/sources_sinks/spare.h"
 
 static const char *const KEYS[NODE_SINK_LISTS] = {
         NODE_SINKS_KEY, (NODE_SINKS_KEY ":2"), (NODE_SINKS_KEY ":3"), (NODE_SINKS_KEY ":4")};
@@ -42,7 +43,7 @@ static void publish_range(struct node *n, const char *key, const struct shuffle_
     publish_list(n, key, list, listed);
 }
 
-/* A checkpoint may move a stage to any sink that does not belong to a handle. */
+/* A checkpoint must not move keys to a handle, or to a sink that is late for its job. */
 static void offer_to_checkpoints(
         struct node *n, const struct shuffle_member_sink *sinks, size_t count)
 {
@@ -50,7 +51,9 @@ static void offer_to_checkpoints(
     size_t offered_count = 0;
 
     for (size_t i = 0; i < count; i++) {
-        if (!shuffle_is_handle_number(sinks[i].number)) {
+        const struct shuffle_sink *sink = shuffle_stage_find(&n->streams, sinks[i].stage)->sink;
+
+        if (!shuffle_sink_is_handle(sink) && shuffle_spare_may_offer(&n->streams, sink)) {
             offered[offered_count++] = sinks[i];
         }
     }

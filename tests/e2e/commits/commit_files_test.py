@@ -167,20 +167,18 @@ class CsvFiles(Files):
             self.assertEqual(sorted(flow.numbers(rows)), list(range(flow.written)))
 
     def test_sinks_that_come_later_know_the_header(self):
-        sinks = [self.sink(n) for n in (1, 2)]
+        sinks = [self.sink(n, None, "--follow") for n in (1, 2)]
         self.placed(1, 2)
         flows = [self.table(3), self.table(1)]
         self.commits(self.dirs[1])
         sinks[1].kill()
-        sinks[1] = self.sink(2)
-        sinks.append(self.sink(3))
+        sinks[1] = self.sink(2, None, "--follow")
+        sinks.append(self.sink(3, None, "--follow"))
         for directory in self.dirs[1:]:
             self.commits_more(directory, 2)
-        for sink in sinks:  # each ends with its first source, and the last one with the stage
-            self.assertIsNone(sink.process.poll(), sink.said())
         for flow in flows:
             flow.enough.set()
-        self.end_well(*flows, *sinks)
+        self.end_well(*flows)
         self.check_tables(flows, self.dirs)
 
     def test_a_sink_goes_on_with_other_sources(self):

@@ -223,11 +223,11 @@ class Cuts(Shared):
         return json.loads(self.nodes[0].get(f"weft:place:{self.stage()}", 3))
 
     def test_a_late_sink_joins_at_a_checkpoint_of_its_own(self):
-        early = [self.recv(n, "--marks") for n in self.nodes[:2]]
+        early = [self.recv(n, "--marks", "--follow") for n in self.nodes[:2]]
         self.sinks_on(self.nodes[2], self.nodes[:2])
         flow = self.flow(self.nodes[2], "--sinks", "2")
         self.flowing([flow], early)
-        late = self.recv(self.nodes[2], "--marks")
+        late = self.recv(self.nodes[2], "--marks", "--follow")
         wait_until("lines come to it", late.out)
         wait_until("its placement is told", lambda: len(self.place()["sinks"]) == 3)
         epoch = self.place()["epoch"]
@@ -236,7 +236,6 @@ class Cuts(Shared):
         time.sleep(0.2)
         self.assertEqual(flow.finish(), 0, flow.said())
         sinks = [*early, late]
-        self.end_well(*sinks)
         self.assertEqual([m.records for m in committed(late.said()) if m.epoch == int(epoch)], [0])
         check_whole(self, [flow], sinks)
         check_owners(self, sinks)

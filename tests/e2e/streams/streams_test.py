@@ -319,13 +319,13 @@ class Waiting(Shared):
         self.end_input(source, sink)
         self.assertEqual(sink.lines(), [b"a", b"b"])
 
-    def test_a_sink_that_comes_late_gets_its_share(self):
-        early = self.recv(self.nodes[1])
+    def test_a_sink_that_joins_a_service_gets_its_share(self):
+        early = self.recv(self.nodes[1], "--follow")
         self.sinks_on(self.nodes[0], self.nodes[1:2])
         source = self.source(self.nodes[0])
         source.write(words(100))
         wait_until("records are there", lambda: len(early.lines()) == 100)
-        late = self.recv(self.nodes[2])
+        late = self.recv(self.nodes[2], "--follow")
         place = f"weft:place:{self.stage()}"
         wait_until("both have keys",
                    lambda: '["3",' in (self.nodes[2].get(place, 1) or ""))
@@ -333,7 +333,6 @@ class Waiting(Shared):
         source.stdin.close()
         self.assertEqual(source.wait(), DONE)
         for sink in (early, late):
-            self.assertEqual(sink.wait(), DONE)
             self.assertEqual(sink.said(), "")
         self.assertGreater(len(late.lines()), 0)
         self.assertEqual(sorted(early.lines()[100:] + late.lines()), sorted(words(100)))

@@ -135,14 +135,14 @@ TEST(only_the_keys_of_a_sink_that_joins_or_leaves_move)
 TEST(joining_sink_waits_until_earlier_records_are_written)
 {
     struct world *w = open_cluster(1);
-    size_t first = start_sink(w, 1, 1);
+    size_t first = start_sink(w, 1, 0);
     size_t source = start_source(w, NODES, 0);
     size_t second;
 
     world_run(w, 2000);
     world_hang_program(w, first, true);
     world_run(w, 100);
-    second = start_sink(w, 1, 1);
+    second = start_sink(w, 1, 0);
     world_run(w, 1000);
     assert_int_equal(world_program(w, second)->taken, 0);
     world_hang_program(w, first, false);

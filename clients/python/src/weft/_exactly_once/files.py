@@ -30,6 +30,7 @@ from typing import BinaryIO, Iterator, NamedTuple, Optional
 from .._protocol import WeftError
 from .._protocol.wire import LENGTH, RECORD_BYTES
 from .encoded import decode
+from .source_list import names_in
 from .storage import Run
 
 MAGIC = b"\x89WB\x01"
@@ -242,11 +243,18 @@ class Directory:
         directory is unlocked, because the marker may then belong to another program."""
         if self.fd < 0:
             return
-        self._forget_sources()
+        names = names_in(self.read_sources())
+        if names and not self.has_commit():
+            self.remember_sources(",".join(names))  # Nothing else shows that the job ran here.
+        else:
+            self._forget_sources()
         for _, path in self._markers(SINCE):
             self.sync()  # The next run must not find batches of this one.
             os.unlink(path)
             self.sync()
+
+    def has_commit(self) -> bool:
+        return self.marker(LATEST).epoch > 0 or bool(self.batches())
 
     def read_sources(self) -> str:
         try:

@@ -119,8 +119,12 @@ class Runs(Protocol):
     def complete_run(self, has_lost_source: bool) -> None:
         """Durably records that the sources have ended."""
 
+    def has_commit(self) -> bool:
+        """Returns True if records have ever been committed here."""
+
     def read_sources(self) -> str:
-        """Returns the text that was last passed to `remember_sources` in this run, or ""."""
+        """Returns the text that was last passed to `remember_sources` in this run. If there is no
+        commit, the names of an earlier run remain. Otherwise the result is ""."""
 
     def remember_sources(self, text: str) -> None:
         """Stores the node's latest text of the listed sources, if that is possible."""
