@@ -28,7 +28,7 @@ class Unclosed:
 
     def __init__(self, steps: SourceSteps, lock: Optional[Lock] = None) -> None:
         self._steps = steps
-        self._lock = lock or Lock()
+        self._lock = lock
         self._awaited = 0  # The number of records that have been awaited.
         _sources.add(self)
         _watch_child_process()
@@ -56,12 +56,12 @@ class Unclosed:
     def _wait(self, count: int, deadline: float) -> str:
         """Returns why the records are not committed, or "" if they are. It polls, because another
         thread or an event loop may be reading the connection."""
-        steps, stream = self._steps, self._steps.stream
+        steps, stream, lock = self._steps, self._steps.stream, self._lock or Lock()
         while True:
             # The error means that Python has stopped a thread, or that an event loop is closed.
             with contextlib.suppress(Locked, RuntimeError):
-                self._lock.call(SourceSteps.flush_now, steps, deadline=0)
-                self._lock.call(SourceSteps.receive_now, steps, deadline=0)
+                lock.call(SourceSteps.flush_now, steps, deadline=0)
+                lock.call(SourceSteps.receive_now, steps, deadline=0)
             if stream.acknowledged() >= count:
                 return ""
             if not stream.is_exactly_once:
