@@ -428,6 +428,7 @@ static void commit_results(struct results *r, uint64_t number)
     assert(fflush(last) == 0 && fsync(fileno(last)) == 0);
     (void)fclose(last);
     assert(rename(path, r->path) == 0);
+    r->number = number;
 }
 
 static int read_last_batch(void *context, uint64_t *after)

@@ -397,7 +397,7 @@ static int confirm_previous(struct weft_batches *b)
 {
     uint64_t after;
 
-    if (b->read_after == NULL || b->kept_number == 0) {
+    if (!b->has_partition || b->read_after == NULL || b->kept_number == 0) {
         return WEFT_OK;
     }
     if (ask_program(b, &after) != WEFT_OK) {

@@ -19,13 +19,16 @@ class Batches(StoredTest):
 
     @recorded("batches/*")
     def check_python_reads_the_rest(self, facts):
-        node = self.start_node(1)
+        node, stored, found = self.start_node(1), [facts["after"]], []
         with weft.connect(node.socket).batches(
-                STAGE, self.directory, lambda: facts["after"], timeout=LIMIT_S,
+                STAGE, self.directory, lambda: stored[-1], timeout=LIMIT_S,
                 partition=tuple(facts["partition"]) or None) as batches:
             source = self.source(node, self.path("input", joined(records(0, 40))),
                                  "--name", "import")
-            self.assertEqual([record for batch in batches for record in batch], records(1, 40))
+            for batch in batches:
+                found += batch
+                stored.append(batch.number)
+        self.assertEqual(found, records(1, 40))
         self.end_well(source)
         self.assertEqual(final_names(self.directory), [])
 
