@@ -131,6 +131,14 @@ static int start_gossip(struct node *n, uint64_t now_ms, struct error *err)
     return gossip_init(&n->gossip, &options, now_ms, err);
 }
 
+static bool find_archived_name(
+        const void *node, const struct shuffle_name *name, struct shuffle_name *entry)
+{
+    const struct node *n = node;
+
+    return commit_archive_find(&n->commit.decided.archive, name, entry);
+}
+
 static bool has_backlog(const void *node, uint32_t program)
 {
     const struct node *n = node;
@@ -211,6 +219,7 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     streams.names = &n->commit.decided.named_sources;
     streams.unfinished = &n->commit.decided.unfinished;
     streams.find_job_title = node_find_job_title;
+    streams.find_archived_name = find_archived_name;
     streams.has_backlog = has_backlog;
     streams.map_ack_page = map_ack_page;
     streams.unmap_ack_page = unmap_ack_page;

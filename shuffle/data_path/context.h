@@ -46,6 +46,9 @@ struct shuffle_streams_options {
     /* Returns the title of the job that runs at a stage, or an empty string if there is none. This
      * callback may be NULL. */
     struct bytes (*find_job_title)(const void *owner, const char *stage);
+    /* Sets `entry` and returns true if the cluster has archived that name. May be NULL. */
+    bool (*find_archived_name)(
+            const void *owner, const struct shuffle_name *name, struct shuffle_name *entry);
     /* Returns true if the client has not read all frames that were sent to it. May be NULL. */
     bool (*has_backlog)(const void *owner, uint32_t client);
     /* Creates shared memory, which the next write passes to the client, or returns NULL. Both

@@ -51,6 +51,13 @@ static const struct shuffle_name *find(
     return shuffle_names_find(table, name->stage, name->name);
 }
 
+static bool find_archived(const struct shuffle_streams *st, const struct shuffle_name *name,
+        struct shuffle_name *entry)
+{
+    return st->options.find_archived_name != NULL &&
+           st->options.find_archived_name(st->options.owner, name, entry);
+}
+
 static bool is_incomplete(const struct shuffle_name *name)
 {
     return name->position_at == name->records &&
@@ -91,8 +98,8 @@ static void update_listed(struct shuffle_stage *stage, const struct shuffle_name
     }
 }
 
-/* Refreshes the states of the listed sources from the table of names. While `may_lack_sources` is
- * set, this node's copy of the table may be stale, so it is ignored. */
+/* Refreshes the states of the listed sources from the table of names and the archive. While
+ * `may_lack_sources` is set, this node's copies may be stale, so they are ignored. */
 static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *stage)
 {
     for (size_t i = 0; !stage->job.may_lack_sources && i < st->options.names->count; i++) {
@@ -101,9 +108,13 @@ static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *
     for (size_t i = 0; !stage->job.may_lack_sources && i < stage->job.listed->count; i++) {
         const struct shuffle_name missing = {.stage = bytes_text(stage->name),
                 .name = bytes_text(stage->job.listed->items[i].text)};
+        struct shuffle_name archived;
 
         if (shuffle_unfinished_has_tombstone(st->options.unfinished, &missing)) {
             update_listed(stage, &missing);
+        } else if (stage->job.listed->items[i].state == SHUFFLE_NAME_MISSING &&
+                   find_archived(st, &missing, &archived)) {
+            update_listed(stage, &archived);
         }
     }
     stage->job.missing_count = shuffle_job_names_count(stage->job.listed, SHUFFLE_NAME_MISSING);
@@ -198,7 +209,11 @@ bool shuffle_job_seems_finished(
     for (size_t i = 0; i < names->count; i++) {
         const struct shuffle_name name = {.stage = stage, .name = bytes_text(names->items[i].text)};
         const struct shuffle_name *entry = find(st->options.names, &name);
+        struct shuffle_name archived;
 
+        if (find_archived(st, &name, &archived)) {
+            continue;
+        }
         if (shuffle_unfinished_has_tombstone(st->options.unfinished, &name)) {
             return false;
         }

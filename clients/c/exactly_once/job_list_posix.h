@@ -1,8 +1,8 @@
 /* The client's side of a job that lists its sources (shuffle/wire/job_names.h).
  *
- * The cluster evicts its oldest finished names, so the sink's directory remembers the latest frame
- * SOURCES, and each ATTACH brings those states along. If the file is lost, the job may wait for a
- * name that has been evicted. The cluster's entry for a name always takes precedence.
+ * A cluster with a node of release 0.15 drops its oldest finished names, so the sink's directory
+ * remembers the latest frame SOURCES, and each ATTACH brings those states along. If the file is
+ * lost, the job may wait for a dropped name. The cluster's entry for a name takes precedence.
  *
  * Rule: a directory without any commit accepts the end of a source only if that file lists the
  * name. Any other end belongs to a job whose records went elsewhere. */

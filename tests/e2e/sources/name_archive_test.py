@@ -74,6 +74,16 @@ class Reruns(Archive):
         self.assertEqual(self.archived(node), 0)
         self.assertEqual(node.run("forget", "source", "filler", "--all").returncode, NO)
 
+    def test_a_listed_job_sees_the_end_of_an_archived_name(self):
+        node = self.nodes[0]
+        first = self.sink(1, None, "--sources", "a,")
+        self.send_well(node, b"once\n", "--name", "a")
+        self.end_well(first)
+        self.fill_table(node)
+        self.assertEqual(self.archived(node), 1)
+        self.end_well(self.sink(1, None, "--sources", "a,"))
+        self.fails_with(self.sink(2, None, "--sources", "a,"), "had already finished")
+
 
 @needs(V0_15)
 class EarlierRelease(Archive):
