@@ -138,16 +138,39 @@ static void send_names(
             st, client, SHUFFLE_TAG_SOURCES, &(struct shuffle_wire_sources){writer_bytes(&w)});
 }
 
-/* A client rejects an end that its directory was not waiting for. One that joins a running job is
- * therefore first told to wait for all names, as the job's other sinks did. */
-static void send_listed(
-        struct shuffle_streams *st, const struct shuffle_job *job, uint32_t client, bool is_joining)
+/* Marks the names as finished that are missing only because a rerun has reopened them. Returns
+ * whether there are any. */
+static bool restore_earlier_ends(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, struct shuffle_job_names *names)
 {
-    if (is_joining && job->missing_count < job->listed->count) {
-        struct shuffle_job_names all = *job->listed;
+    bool has_any = false;
 
-        shuffle_job_names_clear_states(&all);
-        send_names(st, &all, client);
+    for (size_t i = 0; i < names->count; i++) {
+        const struct shuffle_name *entry = shuffle_names_find(
+                st->options.names, bytes_text(stage->name), bytes_text(names->items[i].text));
+
+        if (entry != NULL && entry->is_reopened && entry->records > 0) {
+            names->items[i].state = SHUFFLE_NAME_FINISHED;
+            has_any = true;
+        }
+    }
+    return has_any;
+}
+
+/* A client rejects an end that its directory was not waiting for. One that joins a running job is
+ * therefore first told to wait for all names, as the job's other sinks did. Any other client first
+ * hears of the ends that reruns hide. */
+static void send_listed(struct shuffle_streams *st, const struct shuffle_stage *stage,
+        uint32_t client, bool is_joining)
+{
+    const struct shuffle_job *job = &stage->job;
+    struct shuffle_job_names first = *job->listed;
+
+    if (is_joining && job->missing_count < job->listed->count) {
+        shuffle_job_names_clear_states(&first);
+        send_names(st, &first, client);
+    } else if (!is_joining && restore_earlier_ends(st, stage, &first)) {
+        send_names(st, &first, client);
     }
     send_names(st, job->listed, client);
 }
@@ -754,7 +777,7 @@ void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
     if (job->listed != NULL && !job->is_list_reported && !job->may_lack_sources) {
         read_listed(st, sink->stage);
         job->is_list_reported = true;
-        send_listed(st, job, sink->program.client, job->is_joining);
+        send_listed(st, sink->stage, sink->program.client, job->is_joining);
         job->is_joining = false;
     }
     if (job->awaits_name != (survey.awaited != NULL) ||
@@ -915,7 +938,7 @@ void shuffle_job_repeat_status(
     if (job->listed == NULL || job->may_lack_sources) {
         return;
     }
-    send_listed(st, job, client,
+    send_listed(st, sink->stage, client,
             job->missing_count > 0 &&
                     (shuffle_sink_uses_keys(sink) || shuffle_job_runs_elsewhere(st, sink->stage)));
     if (sink->state == SHUFFLE_SINK_END_SENT) {
