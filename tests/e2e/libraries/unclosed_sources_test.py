@@ -105,8 +105,8 @@ class UnclosedSources(ClusterTest):
         return self.spawn(self.node, "recv", "notes", "--follow", *options,
                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
-    def start_committing_sink(self):
-        return self.start_sink("--commit-to", self.path("output"), "--commit-interval", "20ms")
+    def start_committing_sink(self, interval="20ms"):
+        return self.start_sink("--commit-to", self.path("output"), "--commit-interval", interval)
 
     def start(self, command):
         """Returns the program once it has only its last record left to send."""
@@ -126,8 +126,8 @@ class UnclosedSources(ClusterTest):
     def count_committed(self):
         return sum(len(path.read_bytes().splitlines()) for path in self.folder.glob("output/[!.]*"))
 
-    def test_records_are_committed(self):
-        self.start_committing_sink()
+    def test_records_are_committed_without_awaiting_the_interval(self):
+        self.start_committing_sink("60s")
         for number, command in enumerate(self.commands, 1):
             with self.subTest(command[-1][-80:]):
                 self.assertNotIn("Traceback", self.assert_exit(self.start(command), 0))

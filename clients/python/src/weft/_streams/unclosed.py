@@ -17,6 +17,7 @@ from typing import Optional
 
 from .._base import exit_code
 from .._base.threads import Lock, Locked
+from .._protocol.streams import SourceStream
 from .link import left_to_parent
 from .steps import LINGER_S, SourceSteps
 
@@ -60,6 +61,7 @@ class Unclosed:
         while True:
             # The error means that Python has stopped a thread, or that an event loop is closed.
             with contextlib.suppress(Locked, RuntimeError):
+                lock.call(SourceStream.hurry_commit, stream, deadline=0)
                 lock.call(SourceSteps.flush_now, steps, deadline=0)
                 lock.call(SourceSteps.receive_now, steps, deadline=0)
             if stream.acknowledged() >= count:
