@@ -109,10 +109,20 @@ static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
     }
 }
 
+static uint32_t separators_of_sinks(const struct shuffle_source *source)
+{
+    uint32_t separators = 0;
+
+    for (size_t i = 0; i < source->placement.sinks_count; i++) {
+        separators |= source->streams[i]->separators;
+    }
+    return separators;
+}
+
 /* Sends a GRANT that tells the client the size limit for records, the stage's delivery mode, and
  * how many records are already committed under the source's name. The frame also signals that this
  * node accepts HEADER. */
-static void notify_record_max(struct shuffle_streams *st, const struct shuffle_source *source)
+static void notify_record_max(struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct shuffle_wire_grant grant = {
             .taken = source->name.base_records,
@@ -122,17 +132,27 @@ static void notify_record_max(struct shuffle_streams *st, const struct shuffle_s
             .flags = source->mode->is_exactly_once ? SHUFFLE_GRANT_OWN_MARKS | SHUFFLE_GRANT_HURRY
                                                    : 0,
     };
+    uint32_t earlier_separators = source->separators;
 
     for (size_t i = 0; i < source->placement.sinks_count; i++) {
         grant.record_max = MIN(grant.record_max, source->streams[i]->record_max);
-        grant.flags |= source->streams[i]->separators;
     }
-    if (grant.record_max > 0 || grant.flags != 0) {
+    source->separators = separators_of_sinks(source);
+    grant.flags |= source->separators;
+    if (grant.record_max > 0 || grant.flags != 0 || earlier_separators != 0) {
         shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT, &grant);
     }
 }
 
-void shuffle_notify_attached(struct shuffle_streams *st, const struct shuffle_source *source)
+void shuffle_notify_separators(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    if (source->state == SHUFFLE_SOURCE_RUNNING && source->opening.unanswered == 0 &&
+            separators_of_sinks(source) != source->separators) {
+        notify_record_max(st, source);
+    }
+}
+
+void shuffle_notify_attached(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_FRAME,
             .client = source->program.client,

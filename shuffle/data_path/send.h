@@ -31,7 +31,10 @@ void shuffle_notify_waiting(
 
 /* Tells a client that all sinks have accepted its source. If the client hashes its own keys, the
  * frame lists one vnode of each sink. The client can use these to address a record to any sink. */
-void shuffle_notify_attached(struct shuffle_streams *st, const struct shuffle_source *source);
+void shuffle_notify_attached(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Sends the client of a running source another GRANT if its sinks' separators have changed. */
+void shuffle_notify_separators(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* Sends the MARK of a cut, and records in `pending` that the client expects the outcome. */
 void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client, struct shuffle_wire_mark mark,

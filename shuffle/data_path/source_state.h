@@ -189,6 +189,9 @@ struct shuffle_source {
     /* Written by programs.c. */
     struct shuffle_program program; /* its `client` is 0 once the program has exited */
 
+    /* Written by send.c. */
+    uint32_t separators; /* The flags of SHUFFLE_GRANT_SEPARATORS that the program was told. */
+
     /* Written by open_send.c. */
     const struct shuffle_mode *mode;
     struct shuffle_placement placement; /* empty while the source is WAITING */

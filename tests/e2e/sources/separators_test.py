@@ -33,6 +33,17 @@ class Separators(ClusterTest, Stories):
         self.end_well(sink)
         self.assertEqual(self.stored(), b"\n".join(WHOLE) + b"\n")
 
+    def test_running_source_follows_the_separator_of_new_sinks(self):
+        sink = self.recv(self.nodes[1], "--commit-to", self.path("first"), "--follow", "--null")
+        producer = weft.Producer(self.stage(), path=self.socket, timeout=60)
+        producer.send(b"a\nb")
+        sink.stop()
+        self.recv(self.nodes[1], "--commit-to", self.out, "--follow")
+        producer.send(b"first")
+        self.assertRaisesRegex(ValueError, "line feed", producer.send, b"c\nd")
+        producer.send(b"e\0f")
+        producer.close()
+
     def test_c_source_has_the_same_rule(self):
         self.recv(self.nodes[1], "--commit-to", self.out, "--follow")
         for record in SPLIT:
