@@ -10,7 +10,8 @@ from support.released import V0_15, released_libweft, released_python, released_
 
 # Each member prints the sum of all members' $VALUE.
 IN_PYTHON = """
-import os, weft
+import os, sys, weft
+del sys.argv[1:]  # A program may consume its arguments.
 with weft.connect().group("sum") as group:
     print("sum", group.allreduce(int(os.environ["VALUE"])))
     group.finish()

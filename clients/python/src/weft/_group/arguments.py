@@ -12,6 +12,7 @@ from typing import SupportsIndex
 from .._base.xxh3 import fastest_xxh3
 
 SIZE_MAX = 64
+_ARGUMENTS = sys.argv[1:]  # The program may remove its arguments before it opens a group.
 
 
 def check_range(name: str, value: SupportsIndex, least: int, most: int) -> int:
@@ -37,7 +38,7 @@ def size_from_environment() -> int:
 def identify_launch() -> str:
     """Returns the same hash as the C library (docs/internals/local.md, "Groups")."""
     job, launch = os.environ.get("WEFT_JOB"), 1
-    for word in [job] if job else sys.argv[1:]:
+    for word in [job] if job else _ARGUMENTS or sys.argv[1:]:
         launch = (launch * 31 + fastest_xxh3()(os.fsencode(word))) % 2**64
     return str(launch)
 
