@@ -136,6 +136,8 @@ class Asking(Shared):
             wait_until("each knows why", lambda n=node: self.latest(n)["outcome"] == "aborted")
             self.assertEqual(self.latest(node)["reason"], answer["reason"])
         slow.process.send_signal(signal.SIGCONT)
+        # Lines that the node has not read from the source yet would come after the next cut.
+        wait_until("all lines arrive", lambda: len(slow.lines()) == len(lines))
         after = self.barrier(self.nodes[0])
         self.assertEqual(int(after["epoch"]), int(answer["epoch"]) + 1)
         self.end_input(source, slow)
