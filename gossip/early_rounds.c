@@ -278,6 +278,16 @@ void gossip_early_tick(struct gossip *g)
 
 /* --- answers ------------------------------------------------------------- */
 
+/* An answered Syn has overloaded nobody, and has ended somebody's wait. In a larger cluster, the
+ * digests are long and a series misses most members, so every Syn keeps its cost. */
+static void return_token(struct gossip *g)
+{
+    if (g->early.tokens < GOSSIP_EARLY_BURST_SYNS &&
+            gossip_live_count(g) <= GOSSIP_EARLY_PEERS_MAX) {
+        g->early.tokens++;
+    }
+}
+
 void gossip_early_reply_received(
         struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
@@ -292,8 +302,11 @@ void gossip_early_reply_received(
     peer = &e->peers[i];
     e->has_answer = true;
     peer->has_answered = true;
-    peer->answers += peer->is_awaited ? 1 : 0;
-    peer->is_awaited = false;
+    if (peer->is_awaited) {
+        peer->is_awaited = false;
+        peer->answers++;
+        return_token(g);
+    }
     own = gossip_digest_find(m, &g->self->id);
     peer->is_behind |= own != NULL && own->max_version < e->urgent_version;
     if (m->has_trailer && m->trailer.is_in_sync) {

@@ -33,7 +33,7 @@
  * call of gossip_early_start begins a *series* of at most GOSSIP_EARLY_ROUNDS rounds, which
  * contacts at most GOSSIP_EARLY_PEERS_MAX peers. A joining node would have to contact every member,
  * so in a larger cluster it runs no early rounds. A token bucket limits the Syns of all series
- * together. */
+ * together. Unless the cluster is that large, an answer returns the token of its Syn. */
 #pragma once
 
 #include "gossip/members/members.h"
