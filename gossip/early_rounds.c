@@ -8,7 +8,9 @@
 
 void gossip_early_init(struct gossip_early *e)
 {
-    *e = (struct gossip_early){.next_round_ms = DEADLINE_NEVER, .tokens = GOSSIP_EARLY_BURST_SYNS};
+    *e = (struct gossip_early){.next_round_ms = DEADLINE_NEVER,
+            .tokens = GOSSIP_EARLY_BURST_SYNS,
+            .offer_due_ms = DEADLINE_NEVER};
 }
 
 void gossip_early_refill(struct gossip_early *e)
@@ -136,6 +138,22 @@ static uint64_t step_ms(const struct gossip *g, unsigned round)
     return MIN(first_ms << round, last_ms);
 }
 
+static void begin_series(struct gossip *g, uint64_t now_ms, enum gossip_audience audience)
+{
+    struct gossip_early *e = &g->early;
+
+    e->audience = audience;
+    e->urgent_version = g->self->state.max_version;
+    e->round = 0;
+    e->next_round_ms = MAX(now_ms, e->last_round_ms + step_ms(g, 0));
+    for (size_t i = 0; i < e->count; i++) {
+        e->peers[i].answers = 0;
+    }
+    if (audience != GOSSIP_AUDIENCE_FEW) {
+        e->offer_due_ms = DEADLINE_NEVER; /* This series carries the offered entries too. */
+    }
+}
+
 void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience,
         const struct gossip_member *leader)
 {
@@ -150,14 +168,53 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
             e->next_round_ms != DEADLINE_NEVER) {
         audience = GOSSIP_AUDIENCE_LIVE;
     }
-    e->audience = audience;
     e->leader = leader != NULL ? leader->id.addr : (struct addr){.family = ADDR_NONE};
-    e->urgent_version = g->self->state.max_version;
-    e->round = 0;
-    e->next_round_ms = MAX(now_ms, e->last_round_ms + step_ms(g, 0));
-    for (size_t i = 0; i < e->count; i++) {
-        e->peers[i].answers = 0;
+    begin_series(g, now_ms, audience);
+}
+
+/* Adds to the debt of offers. The debt is capped at one interval above the permitted burst, because
+ * a regular round delivers the entries within that time anyway. */
+static void charge_offers(struct gossip *g, uint64_t now_ms, uint64_t bytes)
+{
+    struct gossip_early *e = &g->early;
+    uint64_t interval_us = g->options.interval_ms * 1000;
+    uint64_t paid_us = MAX(e->offers_paid_us, now_ms * 1000);
+
+    paid_us += bytes * interval_us / GOSSIP_OFFER_INTERVAL_BYTES;
+    e->offers_paid_us =
+            MIN(paid_us, now_ms * 1000 + (GOSSIP_OFFER_BURST_INTERVALS + 1) * interval_us);
+}
+
+void gossip_early_offer(struct gossip *g, uint64_t now_ms, size_t entry_bytes)
+{
+    struct gossip_early *e = &g->early;
+    uint64_t burst_ms = GOSSIP_OFFER_BURST_INTERVALS * g->options.interval_ms;
+
+    if (g->options.is_plain) {
+        return;
     }
+    charge_offers(g, now_ms, entry_bytes);
+    if (e->offer_due_ms == DEADLINE_NEVER) {
+        e->offer_due_ms = MAX(e->offers_paid_us / 1000, now_ms + burst_ms) - burst_ms;
+    }
+}
+
+/* A series that is about to begin carries the offered entries for free. Half of the tokens are
+ * reserved for urgent changes. */
+static void serve_offer(struct gossip *g)
+{
+    struct gossip_early *e = &g->early;
+    uint64_t now_ms = g->members.now_ms;
+    bool is_about_to_begin = e->round == 0 && e->next_round_ms != DEADLINE_NEVER;
+
+    e->offer_due_ms = DEADLINE_NEVER;
+    if (e->tokens <= GOSSIP_EARLY_BURST_SYNS / 2) {
+        return;
+    }
+    if (!is_about_to_begin) {
+        charge_offers(g, now_ms, (gossip_live_count(g) + 1) * GOSSIP_OFFER_MEMBER_BYTES);
+    }
+    begin_series(g, now_ms, GOSSIP_AUDIENCE_LIVE);
 }
 
 /* Returns true if the peer needs another early Syn. While this node is in passive mode
@@ -250,6 +307,9 @@ void gossip_early_tick(struct gossip *g)
     struct gossip_early *e = &g->early;
     uint64_t now_ms = g->members.now_ms;
 
+    if (now_ms >= e->offer_due_ms) {
+        serve_offer(g);
+    }
     if (now_ms < e->next_round_ms) {
         return;
     }

@@ -33,7 +33,12 @@
  * call of gossip_early_start begins a *series* of at most GOSSIP_EARLY_ROUNDS rounds, which
  * contacts at most GOSSIP_EARLY_PEERS_MAX peers. A joining node would have to contact every member,
  * so in a larger cluster it runs no early rounds. A token bucket limits the Syns of all series
- * together. Unless the cluster is that large, an answer returns the token of its Syn. */
+ * together. Unless the cluster is that large, an answer returns the token of its Syn.
+ *
+ * Offers. A program may write constantly, so its entries are only *offered*, and a leaky bucket
+ * paces their series. The bucket counts the bytes of the entries, and a fixed amount for each
+ * member and series. An occasional write thus leaves at once, and a constant writer gets evenly
+ * spaced series, which are rarer in a larger cluster. */
 #pragma once
 
 #include "gossip/members/members.h"
@@ -51,6 +56,11 @@ enum {
     /* The size of the token bucket for early Syns, and the tokens added in each regular round. */
     GOSSIP_EARLY_BURST_SYNS = 1024,
     GOSSIP_EARLY_REFILL_SYNS = 16,
+    /* The leaky bucket for offers: what drains in one interval, how many intervals it holds, and
+     * what a series adds for each live member. */
+    GOSSIP_OFFER_INTERVAL_BYTES = 512 * 1024,
+    GOSSIP_OFFER_BURST_INTERVALS = 16,
+    GOSSIP_OFFER_MEMBER_BYTES = 16 * 1024,
 };
 
 /* The peers to which early rounds send their Syns. */
@@ -92,6 +102,8 @@ struct gossip_early {
     uint64_t next_round_ms; /* DEADLINE_NEVER if no early round is scheduled. */
     bool has_answer; /* Some peer has answered since the latest early round. */
     size_t tokens;
+    uint64_t offers_paid_us; /* The time at which the leaky bucket for offers will be empty. */
+    uint64_t offer_due_ms; /* When offered entries get their series, or DEADLINE_NEVER. */
 };
 
 struct gossip;
@@ -103,6 +115,10 @@ void gossip_early_init(struct gossip_early *e);
  * NULL. Does nothing if the option `is_plain` is set. */
 void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience,
         const struct gossip_member *leader);
+
+/* Schedules a series to the live members for an entry of this size that a program has changed. The
+ * series may be delayed or omitted, to bound the traffic. The node must have joined. */
+void gossip_early_offer(struct gossip *g, uint64_t now_ms, size_t entry_bytes);
 
 /* Runs the next early round if it is due. */
 void gossip_early_tick(struct gossip *g);

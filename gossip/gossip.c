@@ -120,6 +120,7 @@ uint64_t gossip_deadline_ms(const struct gossip *g)
 
     due_ms = deadline_earlier(due_ms, g->next_round_ms);
     due_ms = deadline_earlier(due_ms, g->early.next_round_ms);
+    due_ms = deadline_earlier(due_ms, g->early.offer_due_ms);
     return deadline_earlier(due_ms, g->suspects.next_step_ms);
 }
 

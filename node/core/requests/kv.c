@@ -317,6 +317,14 @@ static bool wait_for_disk(struct node *n, uint32_t client, uint32_t call, const 
     return true;
 }
 
+/* The other states end with early rounds of their own. */
+static void spread_change(struct node *n, const struct request *r)
+{
+    if (n->state == NODE_ACTIVE) {
+        gossip_early_offer(&n->gossip, n->now_ms, r->key.size + r->value.size);
+    }
+}
+
 void node_kv_set(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct error err;
@@ -334,6 +342,7 @@ void node_kv_set(struct node *n, uint32_t client, uint32_t call, const struct re
         node_answer_error(n, client, call, 1, &err);
         return;
     }
+    spread_change(n, r);
     if (!wait_for_disk(n, client, call, r)) {
         answer_entry(n, client, call, n->options.id, value_of(n, r->key));
     }
@@ -352,6 +361,7 @@ void node_kv_del(struct node *n, uint32_t client, uint32_t call, const struct re
         node_answer_error(n, client, call, 1, &err);
         return;
     }
+    spread_change(n, r);
     if (!wait_for_disk(n, client, call, r)) {
         node_answer_report(n, client, call, 0, report_kv_entry(&key));
     }
