@@ -95,6 +95,7 @@ static bool is_sampled(const struct gossip *g)
     case GOSSIP_AUDIENCE_FEW:
         return gossip_live_count(g) > GOSSIP_EARLY_FEW;
     case GOSSIP_AUDIENCE_LIVE:
+    case GOSSIP_AUDIENCE_WITNESSES:
         return gossip_live_count(g) > GOSSIP_EARLY_PEERS_MAX;
     case GOSSIP_AUDIENCE_ALL:
         break;
@@ -226,6 +227,9 @@ static bool is_pending(const struct gossip *g, const struct gossip_early_peer *p
     bool is_done = m != NULL && m->is_live && peer->confirmed_version >= g->early.urgent_version &&
                    peer->confirmed_version > 0;
 
+    if (g->early.audience == GOSSIP_AUDIENCE_WITNESSES) {
+        return peer->held_version < g->early.urgent_version;
+    }
     if (!is_joining(&g->early)) {
         return peer->asked_version < g->early.urgent_version || peer->is_awaited || peer->is_behind;
     }
@@ -258,7 +262,15 @@ static void measure_silence(const struct gossip *g, struct gossip_early_peer *pe
 
 static void ask(struct gossip *g, struct gossip_early_peer *peer)
 {
-    if (gossip_send_syn(g, &(struct gossip_pending_syn){.to = peer->addr, .is_early = true}) == 0) {
+    struct gossip_pending_syn syn = {.to = peer->addr, .is_early = true};
+
+    /* A reply normally omits the members on which both nodes agree. Such a reply proves nothing,
+     * because it may answer an earlier Syn. Asking by name makes the peer list this node. */
+    if (g->early.audience == GOSSIP_AUDIENCE_WITNESSES &&
+            g->self->id.node_id.size <= GOSSIP_WANTED_MAX_BYTES) {
+        syn.wanted = g->self->id.node_id;
+    }
+    if (gossip_send_syn(g, &syn) == 0) {
         g->early.tokens--;
         peer->is_awaited = true;
         peer->is_behind = false;
@@ -368,7 +380,10 @@ void gossip_early_reply_received(
         return_token(g);
     }
     own = gossip_digest_find(m, &g->self->id);
-    peer->is_behind |= own != NULL && own->max_version < e->urgent_version;
+    if (own != NULL) {
+        peer->is_behind |= own->max_version < e->urgent_version;
+        peer->held_version = MAX(peer->held_version, own->max_version);
+    }
     if (m->has_trailer && m->trailer.is_in_sync) {
         peer->confirmed_version = peer->asked_version;
     }
@@ -421,6 +436,14 @@ bool gossip_early_has_answered(const struct gossip *g, const struct addr *addr)
 bool gossip_early_has_confirmed(const struct gossip *g, const struct addr *addr)
 {
     return peer_at(&g->early, addr).confirmed_version > 0;
+}
+
+bool gossip_early_has_witnessed(const struct gossip *g, const struct addr *addr)
+{
+    const struct gossip_early *e = &g->early;
+
+    return e->audience == GOSSIP_AUDIENCE_WITNESSES &&
+           peer_at(e, addr).held_version >= e->urgent_version;
 }
 
 uint64_t gossip_early_silence_ms(const struct gossip *g, const struct addr *addr)

@@ -70,6 +70,9 @@ enum gossip_audience {
     GOSSIP_AUDIENCE_FEW,
     /* All live members. If there are more than GOSSIP_EARLY_PEERS_MAX, this acts like FEW. */
     GOSSIP_AUDIENCE_LIVE,
+    /* Like LIVE, but each peer must report which of this node's entries it has. This is meant for a
+     * node that is leaving, and so cannot rely on regular rounds. */
+    GOSSIP_AUDIENCE_WITNESSES,
     /* The seeds, and every member that has KV entries or whose heartbeat has risen. This is meant
      * for a node that is joining, and so cannot tell yet which members are live. */
     GOSSIP_AUDIENCE_ALL,
@@ -85,6 +88,7 @@ struct gossip_early_peer {
     uint64_t asked_version; /* This node's max_version when it last sent the peer an early Syn. */
     /* The value of `asked_version` at the peer's latest confirmation, or 0 if there was none. */
     uint64_t confirmed_version;
+    uint64_t held_version; /* The peer has reported that it has the entries up to this version. */
     uint64_t heartbeats; /* The sum of the heartbeats of all members at this address. */
     uint64_t silent_ms; /* The time since `heartbeats` changed (see gossip_early_silence_ms). */
 };
@@ -143,6 +147,10 @@ bool gossip_early_has_answered(const struct gossip *g, const struct addr *addr);
 
 /* True if the node at this address has confirmed at least once that it is in sync. */
 bool gossip_early_has_confirmed(const struct gossip *g, const struct addr *addr);
+
+/* True if the latest series has the audience WITNESSES, and the peer at this address has reported
+ * that it has the urgent entries. */
+bool gossip_early_has_witnessed(const struct gossip *g, const struct addr *addr);
 
 /* Returns how long the peer at this address has been silent during early rounds. A peer is silent
  * while no member at its address raises its heartbeat. Rounds without a reply from any peer do not

@@ -16,6 +16,7 @@
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/joining.h"
+#include "node/core/cluster/leaving.h"
 #include "node/core/cluster/old_members.h"
 #include "node/core/cluster/session.h"
 #include "node/core/cluster/unknown_senders.h"
@@ -52,8 +53,6 @@ enum {
     DRAIN_TAIL_MS = 3000,
     LEAVE_MS = 1800, /* The node leaves within this time after the drain's deadline. */
     EXIT_MS = 200, /* The part of the shutdown that is left to the process. */
-    /* The node announces that it has left for this many gossip rounds. */
-    LEFT_ROUNDS = 3,
 };
 
 static void set_state(struct node *n, enum node_state state)
@@ -573,9 +572,12 @@ static void become_active(struct node *n)
     node_attach_waiting(n);
 }
 
-/* Publishes the state `left`, once the streams have finished or run out of time. */
+/* Publishes the state `left`, once the streams have finished or run out of time. The node may exit
+ * before the next periodic update of its other entries, so it updates them first. */
 static void publish_left(struct node *n)
 {
+    node_publish_backlog(n);
+    node_store_sources(n, node_publish_sources(n));
     node_update_runs(n);
     node_publish_incidents(n);
     set_state(n, NODE_LEFT);
@@ -635,9 +637,7 @@ bool node_advance(struct node *n)
         }
         break;
     case NODE_LEFT:
-        if (n->now_ms >= n->life.drain_until_ms + LEAVE_MS ||
-                (n->pool.links_count == 0 &&
-                        n->gossip.counters.rounds >= n->life.left_round + LEFT_ROUNDS)) {
+        if (n->now_ms >= n->life.drain_until_ms + LEAVE_MS || node_may_exit(n)) {
             node_finish(n, 0);
         }
         break;
