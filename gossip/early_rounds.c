@@ -191,7 +191,8 @@ void gossip_early_offer(struct gossip *g, uint64_t now_ms, size_t entry_bytes)
     struct gossip_early *e = &g->early;
     uint64_t burst_ms = GOSSIP_OFFER_BURST_INTERVALS * g->options.interval_ms;
 
-    if (g->options.is_plain) {
+    /* Setting an entry to the value that it has changes nothing. */
+    if (g->options.is_plain || g->self->state.max_version == e->urgent_version) {
         return;
     }
     charge_offers(g, now_ms, entry_bytes);

@@ -94,7 +94,7 @@ set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_te
     commits_job_end_test commits_listed_jobs_test commits_slow_disks_test commits_whole_jobs_test
     commits_archive_test commits_founding_test
     commits_zones_test commits_late_answers_test monitor_pressure_test streams_windows_test
-    peers_headroom_test node_slow_stop_test)
+    peers_headroom_test node_slow_stop_test node_busy_programs_test)
 
 # weft_tests(PROGRAM [SLOW] ...): the program gets either the slow tests among SOURCES or the
 # others, so that each build compiles only the tests that it runs.

@@ -481,6 +481,9 @@ TEST(health_is_a_metric)
 
     assert_true(exports(w, 1, "weft_node_healthy 1\n"));
     assert_true(exports(w, 1, "weft_node_alone 1\n"));
+    (void)attach_sink(w, 1, "s");
+    (void)attach_source(w, 1, "s"); /* A running stream prolongs the stop. */
+    world_run(w, INTERVAL_MS);
     world_apply(w, 1, WORLD_STOP);
     world_run(w, 10);
     assert_true(exports(w, 1, "weft_node_healthy 0\n"));

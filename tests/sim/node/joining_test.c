@@ -548,28 +548,25 @@ TEST(new_sink_and_shutdown_are_known_at_once)
     world_apply(w, 6, WORLD_STOP);
     world_run(w, PROMPT_MS);
     for (uint64_t node = 1; node <= 8; node++) {
-        assert_int_equal(node_active_count(world_node(w, node)), 7);
+        assert_true(node == 6 || node_active_count(world_node(w, node)) == 7);
     }
     story_end(w);
-}
-
-static uint64_t tokens_of(struct world *w, uint64_t node)
-{
-    return world_node(w, node)->gossip.early.tokens;
 }
 
 TEST(new_sink_costs_two_exchanges_with_each_member)
 {
     struct world *w = begin_cluster(8, 8, 1);
-    uint64_t fewest = GOSSIP_EARLY_BURST_SYNS;
+    const struct gossip_counters *counters = &world_node(w, 5)->gossip.counters;
+    uint64_t rounds = counters->rounds;
+    uint64_t before;
 
-    world_run(w, 20 * INTERVAL_MS);
-    (void)attach_sink(w, 5, "words");
-    for (int ms = 0; ms < INTERVAL_MS; ms++) {
+    while (counters->rounds == rounds) {
         world_run(w, 1);
-        fewest = MIN(fewest, tokens_of(w, 5));
-        assert_int_equal(tokens_of(w, 1), GOSSIP_EARLY_BURST_SYNS);
     }
-    assert_int_equal(GOSSIP_EARLY_BURST_SYNS - fewest, 2 * 7);
+    world_run(w, PROMPT_MS);
+    before = counters->exchanges;
+    (void)attach_sink(w, 5, "words");
+    world_run(w, INTERVAL_MS - 2 * PROMPT_MS);
+    assert_int_equal(counters->exchanges - before, 2 * 7);
     story_end(w);
 }

@@ -443,7 +443,7 @@ TEST(stopping_node_publishes_left)
     struct world *w = story_begin(3, NULL);
 
     world_apply(w, 2, WORLD_STOP);
-    world_run(w, 100);
+    world_run(w, 1);
     world_apply(w, 2, WORLD_STOP);
     assert_true(world_within(w, world_is_down, 2, 7900));
     assert_int_equal(logged(2, "has ended with 0"), 1);
@@ -481,7 +481,7 @@ TEST(sink_delays_shutdown_no_longer_than_the_drain)
     world_run(w, 2 * INTERVAL_MS);
     assert_false(world_program(w, sink)->is_cut_off);
     world_apply(w, 2, WORLD_STOP);
-    world_run(w, 10);
+    world_run(w, 1);
     late = attach_sink(w, 2, "lines");
     world_run(w, 10);
     expect_state(w, late, SHUFFLE_STATE_REFUSED, "shutting down");
@@ -498,7 +498,8 @@ TEST(leave_is_answered_when_the_node_has_left)
     size_t program = call(w, 1, "{\"cmd\":\"leave\"}");
     struct shuffle_wire_result result;
 
-    world_run(w, 100);
+    world_run(w, 2);
+    assert_true(world_node(w, 1)->state >= NODE_DRAINING);
     expect_silence(w, program);
     assert_true(world_within(w, world_is_down, 1, 8000));
     assert_string_equal(expect_result(w, program, &result), "{\"state\":\"left\"}");

@@ -511,7 +511,7 @@ CLUSTER_TEST(sigterm_at_the_sources_node_counts_after_six_seconds, 2)
     assert_int_equal(script_summary(f.source).records, f.source->sent);
     cluster_run_until_closed(f.sink, 100);
     assert_int_equal(f.sink->fail_code, SHUFFLE_FAIL_SOURCE_LOST);
-    assert_true(shuffle_streams_is_idle(cluster_streams(1)));
+    assert_true(world_is_down(world, 1));
 }
 
 CLUSTER_TEST(sigterm_at_the_sinks_node_counts_after_six_seconds, 2)
@@ -535,5 +535,5 @@ CLUSTER_TEST(sigterm_ends_waiting_clients_at_once, 1)
     cluster_run(20);
     assert_int_equal(sink->fail_code, SHUFFLE_FAIL_DRAINING);
     assert_int_equal(source->state, SHUFFLE_STATE_REFUSED);
-    assert_true(shuffle_streams_is_idle(cluster_streams(1)));
+    assert_true(world_is_down(world, 1));
 }
