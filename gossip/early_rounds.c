@@ -171,6 +171,9 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
     }
     e->leader = leader != NULL ? leader->id.addr : (struct addr){.family = ADDR_NONE};
     begin_series(g, now_ms, audience);
+    if (!is_joining(e) && !is_sampled(g)) {
+        e->next_round_ms = now_ms; /* Only unanswered Syns delay this round. */
+    }
 }
 
 /* Adds to the debt of offers. The debt is capped at one interval above the permitted burst, because

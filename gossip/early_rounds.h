@@ -115,8 +115,9 @@ struct gossip;
 void gossip_early_init(struct gossip_early *e);
 
 /* Starts a series of early rounds, replacing any series in progress. The first round is due at
- * once, unless an early round has just run. `leader` is the member that needs the change most, or
- * NULL. Does nothing if the option `is_plain` is set. */
+ * once. If an early round has just run, it waits for that round's answers, and in a joining node or
+ * for a sample of peers also for the first delay. `leader` is the member that needs the change
+ * most, or NULL. Does nothing if the option `is_plain` is set. */
 void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience,
         const struct gossip_member *leader);
 

@@ -177,7 +177,7 @@ TEST(news_of_the_five_hundredth_stage_is_as_quick_as_the_first)
     for (int i = 0; i < 500; i++) {
         (void)snprintf(stage, sizeof(stage), "query-%d", i);
         replace_stage(w, 2, &sink, stage);
-        assert_in_range(wait_for_all(w, 2, "weft:sinks", stage), 1, PROMPT_MS);
+        assert_in_range(wait_for_all(w, 2, "weft:sinks", stage), 1, 2);
     }
     world_free(w);
 }
