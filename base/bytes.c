@@ -74,11 +74,13 @@ static size_t skip_ascii(struct bytes b, size_t at)
     return at;
 }
 
-bool bytes_is_utf8(struct bytes b)
+/* Returns the size of the longest prefix that is well-formed UTF-8. */
+static size_t valid_utf8_size(struct bytes b)
 {
     size_t i = 0;
 
     while ((i = skip_ascii(b, i)) < b.size) {
+        size_t start = i;
         uint32_t point;
         uint32_t least;
         int more;
@@ -90,27 +92,29 @@ bool bytes_is_utf8(struct bytes b)
         more = continuation_bytes(b.data[i], &point, &least);
         i++;
         if (more < 0 || (size_t)more > b.size - i) {
-            return false;
+            return start;
         }
         for (; more > 0; more--, i++) {
             if ((b.data[i] & 0xc0) != 0x80) {
-                return false;
+                return start;
             }
             point = point << 6 | (b.data[i] & 0x3f);
         }
         if (point < least || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff)) {
-            return false;
+            return start;
         }
     }
-    return true;
+    return b.size;
+}
+
+bool bytes_is_utf8(struct bytes b)
+{
+    return valid_utf8_size(b) == b.size;
 }
 
 struct bytes bytes_trim_partial_utf8(struct bytes text)
 {
-    while (!bytes_is_utf8(text)) {
-        text.size--;
-    }
-    return text;
+    return bytes_of(text.data, valid_utf8_size(text));
 }
 
 struct bytes bytes_shorten_utf8(struct bytes text, size_t size_max)

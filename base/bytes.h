@@ -69,7 +69,8 @@ static inline struct bytes bytes_line(struct bytes line)
  * above U+10FFFF. NUL is allowed. */
 bool bytes_is_utf8(struct bytes b);
 
-/* Strips an incomplete UTF-8 character from the end of a text that has been truncated. */
+/* Returns the longest prefix that is well-formed UTF-8. This strips an incomplete character from
+ * the end of a text that has been truncated. */
 struct bytes bytes_trim_partial_utf8(struct bytes text);
 
 /* Returns the longest prefix of at most `size_max` bytes that is well-formed UTF-8. */

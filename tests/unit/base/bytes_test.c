@@ -110,6 +110,20 @@ TEST(a_cut_text_ends_with_a_whole_character)
     assert_int_equal(bytes_trim_partial_utf8(bytes_of(NULL, 0)).size, 0);
 }
 
+/* Validating the text again for each dropped byte would take hours. */
+TEST(a_long_text_is_trimmed_at_its_first_invalid_character)
+{
+    static uint8_t text[8 << 20];
+    const char *invalid[] = {"\xFF", "\x80", "\xE2\x82", "\xC0\x80", "\xED\xA0\x80"};
+    const size_t middle = sizeof(text) / 2;
+
+    for (size_t i = 0; i < sizeof(invalid) / sizeof(*invalid); i++) {
+        memset(text, 'a', sizeof(text));
+        memcpy(text + middle, invalid[i], strlen(invalid[i]));
+        assert_int_equal(bytes_trim_partial_utf8(bytes_of(text, sizeof(text))).size, middle);
+    }
+}
+
 TEST(a_shortened_text_is_well_formed_and_within_the_limit)
 {
     struct bytes text = bytes_text("a\xE2\x82\xAC"); /* a, euro sign */
