@@ -155,12 +155,14 @@ class Calls(SharedClusterTest):
         second = opened(self.nodes[1], "slow", 2)
         first.join()
         first.send_to(1, b"once")
-        awaited = "waiting for member 1 (node 2) of group slow to reach barrier 7"
+        awaited = ("waiting for member 1 (node 2) of group slow to reach barrier 7; "
+                   "node 2 is named n2")
         for _ in range(WAIT_S * 10):
             with self.assertRaises(TimeoutError) as timeout:
                 first.barrier(7, timeout=0.1)
-            if awaited in waits:
+            if waits and "barrier 7" in waits[-1]:
                 break
+        self.assertEqual(waits[-1], awaited)
         self.assertIn(awaited, str(timeout.exception))
         for call in (lambda: first.send_to(1, b"x"), lambda: first.barrier(8), first.finish):
             self.assertRaisesRegex(weft.WeftError, r"barrier\(7\) has timed out", call)
