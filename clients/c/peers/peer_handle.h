@@ -6,14 +6,8 @@
 
 #include "clients/c/peers/peer_sink.h"
 
-enum {
-    /* The size of the table of sending threads. When it is full, the oldest entry is reused. */
-    PEER_THREADS_MAX = 1024,
-};
-
-/* What a handle knows about a thread or task. */
+/* A handle's state for one thread or task, which that thread or task stores. */
 struct peer_thread {
-    uintptr_t id;
     /* The thread's next flush fails if `sources.losses` exceeds this. The first send after a flush
      * copies the handle's `reported_losses` here. Until that send, it is UINT64_MAX. */
     uint64_t known_losses;
@@ -54,11 +48,7 @@ struct peer_handle {
     /* A snapshot of the total bytes sent and received, taken when a flush succeeds and no data is
      * unread. UINT64_MAX until that first happens. */
     uint64_t flushed_bytes;
-    /* The thread that sent last. Its next send can skip updating `threads`. */
-    uintptr_t latest_sender;
-    size_t threads_added;
     struct peer_sources sources;
-    struct peer_thread threads[PEER_THREADS_MAX];
 };
 
 /* Initializes a zeroed handle. If an argument is invalid, the handle is marked as failed.
@@ -111,19 +101,17 @@ int64_t peer_handle_surplus_bytes(const struct peer_handle *h);
 
 /* --- sending --- */
 
-/* Records that the thread is sending or flushing, and returns its entry in `threads`. */
-struct peer_thread *peer_handle_note_sender(struct peer_handle *h, uintptr_t thread);
-
-/* The same for a task, which has an entry of its own. */
-static inline void peer_handle_note_sending_task(
-        const struct peer_handle *h, struct peer_thread *task)
+/* Returns the state of a thread or task that has not used the handle yet. */
+static inline struct peer_thread peer_handle_new_caller(void)
 {
-    task->known_losses = MIN(task->known_losses, h->reported_losses);
+    return (struct peer_thread){.known_losses = UINT64_MAX};
 }
 
-/* For a binding that remembers more threads than `threads` can. Makes the thread's next flush
- * ignore the first `known` losses, as far as any flush has reported them. Returns that number. */
-uint64_t peer_handle_recall_losses(struct peer_handle *h, uintptr_t thread, uint64_t known);
+/* Records that the thread or task is sending or flushing. */
+static inline void peer_handle_note_sender(const struct peer_handle *h, struct peer_thread *caller)
+{
+    caller->known_losses = MIN(caller->known_losses, h->reported_losses);
+}
 
 /* True unless the fast path of a send is ruled out for reasons other than the receiver. */
 static inline bool peer_handle_may_append(const struct peer_handle *h, struct bytes record)
@@ -133,7 +121,7 @@ static inline bool peer_handle_may_append(const struct peer_handle *h, struct by
 
 /* The fast path of a send. Returns false if the record must be sent with peer_calls_begin(). */
 bool peer_handle_append(
-        struct peer_handle *h, uintptr_t thread, uint64_t node, struct bytes record);
+        struct peer_handle *h, struct peer_thread *caller, uint64_t node, struct bytes record);
 
 /* Completes a flush after its streams have ended. Returns PEER_LOSS if messages may be lost. */
 int peer_handle_end_flush(struct peer_handle *h, struct peer_thread *caller, struct error *err);

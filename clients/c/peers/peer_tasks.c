@@ -21,13 +21,13 @@ void peer_tasks_close(struct peer_tasks *all)
 
 void peer_task_init(struct peer_task *t, struct peer_tasks *all, uintptr_t id)
 {
-    *t = (struct peer_task){.all = all, .caller = {.id = id, .known_losses = UINT64_MAX}};
+    *t = (struct peer_task){.all = all, .id = id, .caller = peer_handle_new_caller()};
 }
 
 void peer_task_rename(struct peer_task *t, uintptr_t id)
 {
-    if (id != t->caller.id) {
-        t->caller.id = id;
+    if (id != t->id) {
+        t->id = id;
         t->caller.has_receiver = false;
     }
 }
@@ -217,8 +217,9 @@ static bool accept_request(struct peer_task *t, const struct peer_call *request)
         return false;
     }
     t->call = (struct peer_call){.kind = request->kind,
-            .thread = t->caller.id,
-            .task = &t->caller,
+            .thread = t->id,
+            .caller = &t->caller,
+            .is_task = true,
             .timeout_ms = request->timeout_ms,
             .is_hasty = request->is_hasty,
             .awaits_lines = true,

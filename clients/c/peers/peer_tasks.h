@@ -52,6 +52,7 @@ struct peer_tasks {
 
 struct peer_task {
     struct peer_tasks *all;
+    uintptr_t id;
     struct peer_thread caller;
     bool may_overtake; /* Its records are PEER_SEND_OVERTAKING. The owner sets this. */
     enum peer_task_state state;
@@ -107,7 +108,7 @@ static inline bool peer_task_append(struct peer_task *t, uint64_t node, struct b
 {
     struct peer_handle *h = t->all->handle;
 
-    peer_handle_note_sending_task(h, &t->caller);
+    peer_handle_note_sender(h, &t->caller);
     return !peer_task_is_pending(t) && peer_handle_may_append(h, record) &&
            peer_sources_append(&h->sources, node, record, t->may_overtake);
 }

@@ -31,20 +31,18 @@ struct native_handle {
     bool is_inherited;
     bool was_collecting; /* The garbage collector was enabled when the lock was taken. */
     uintptr_t reader; /* The thread that has last called `note_reader`. */
-    uintptr_t sender; /* The thread that has last called `note_sender`, or 0 after a flush. */
     struct native_call *calls; /* The calls in progress. */
     size_t sleepers; /* The number of threads that use `peers` without the GIL. */
     pthread_cond_t sleeper_left;
 
     PyObject *kinds[WEFT_MESSAGE_LEFT + 1]; /* The name of each kind of message. */
 
-    /* The Python objects that the constructor was given. Only threads need the last three. */
+    /* The Python objects that the constructor was given. Only threads need the last two. */
     PyObject *message_type;
     PyObject *barrier_type;
     PyObject *explain;
     PyObject *note_reader;
     PyObject *visit_during;
-    PyObject *note_sender;
 };
 
 /* Identifies the calling thread. Unlike a pthread_t, the number is never reused. */

@@ -1,30 +1,9 @@
 /* Sending records and barriers, and flushing them. */
 #include "clients/python/native/methods_posix.h"
 
+#include "base/macros.h"
 #include "clients/python/native/call_posix.h"
 #include "clients/python/native/values_posix.h"
-
-/* The C library remembers a limited number of threads, so Python keeps the count of losses that
- * each thread's next flush starts from. Returns false if an exception is set. */
-static bool note_sender(struct native_handle *h)
-{
-    uintptr_t thread = native_thread();
-    unsigned long long reported;
-    PyObject *nothing;
-
-    if (thread == h->sender || native_lock(h) != WEFT_OK) {
-        return true;
-    }
-    reported = h->peers->core.reported_losses;
-    native_unlock(h);
-    nothing = PyObject_CallFunction(h->note_sender, "K", reported);
-    if (nothing == NULL) {
-        return false;
-    }
-    Py_DECREF(nothing);
-    h->sender = thread;
-    return true;
-}
 
 static bool append(struct native_handle *h, uint64_t node, struct bytes record)
 {
@@ -33,7 +12,7 @@ static bool append(struct native_handle *h, uint64_t node, struct bytes record)
     if (node == 0 || record.data == NULL || native_lock(h) != WEFT_OK) {
         return false;
     }
-    is_added = peer_handle_append(&h->peers->core, native_thread(), node, record);
+    is_added = peer_handle_append(&h->peers->core, handle_caller(h->peers), node, record);
     native_unlock(h);
     return is_added;
 }
@@ -48,7 +27,7 @@ PyObject *native_try_append(PyObject *self, PyObject *const *arguments, Py_ssize
     if (count != 2) {
         return PyErr_Format(PyExc_TypeError, "append() takes a node and a record");
     }
-    if (!note_sender(h) || !native_plain_record(arguments[1], &record, &holder)) {
+    if (!native_plain_record(arguments[1], &record, &holder)) {
         return NULL;
     }
     is_added = append(h, native_node_id(arguments[0]), record);
@@ -95,8 +74,7 @@ PyObject *native_send(PyObject *self, PyObject *arguments)
     PyObject *seconds;
     PyObject *result;
 
-    if (!note_sender((struct native_handle *)self) ||
-            !PyArg_ParseTuple(arguments, "Ky*O", &node, &view, &seconds)) {
+    if (!PyArg_ParseTuple(arguments, "Ky*O", &node, &view, &seconds)) {
         return NULL;
     }
     result = send_record((struct native_handle *)self, node, native_buffer_bytes(&view), seconds);
@@ -112,8 +90,8 @@ PyObject *native_fan_out(PyObject *self, PyObject *arguments)
     PyObject *seconds;
     struct native_call *c;
 
-    if (!note_sender(h) || !PyArg_ParseTuple(arguments, "O!(KKK)O", &PyTuple_Type, &nodes,
-                                   &numbers[0], &numbers[1], &numbers[2], &seconds)) {
+    if (!PyArg_ParseTuple(arguments, "O!(KKK)O", &PyTuple_Type, &nodes, &numbers[0], &numbers[1],
+                &numbers[2], &seconds)) {
         return NULL;
     }
     c = native_call_lock(h, PEER_CALL_SEND, (size_t)PyTuple_Size(nodes), seconds);
@@ -125,29 +103,35 @@ PyObject *native_fan_out(PyObject *self, PyObject *arguments)
 }
 
 /* Unlike a flush in C, one in Python covers the sends in which other threads are blocked. */
-PyObject *native_flush(PyObject *self, PyObject *arguments)
+PyObject *native_flush(PyObject *self, PyObject *seconds)
 {
     struct native_handle *h = (struct native_handle *)self;
-    PyObject *seconds;
-    unsigned long long known;
-    struct native_call *c;
+    struct native_call *c = native_call_lock(h, PEER_CALL_FLUSH, 0, seconds);
+    uint64_t known;
     int rc;
 
-    if (!PyArg_ParseTuple(arguments, "OK", &seconds, &known)) {
-        return NULL;
-    }
-    c = native_call_lock(h, PEER_CALL_FLUSH, 0, seconds);
     if (c == NULL) {
         return NULL;
     }
     c->core.awaits_lines = true;
-    known = peer_handle_recall_losses(&h->peers->core, c->core.thread, known);
+    known = MIN(handle_caller(h->peers)->known_losses, h->peers->core.reported_losses);
     rc = native_flush_result(native_call_run(h, c));
-    h->sender = 0;
     if (rc == PEER_LOSS) {
         return native_call_finish(h, c, rc, native_losses(&h->peers->core.sources, known));
     }
     return native_call_finish(h, c, rc, Py_NewRef(Py_None));
+}
+
+PyObject *native_forget_sends(PyObject *self, PyObject *nothing)
+{
+    struct native_handle *h = (struct native_handle *)self;
+
+    (void)nothing;
+    if (native_lock(h) == WEFT_OK) {
+        *handle_caller(h->peers) = peer_handle_new_caller();
+        native_unlock(h);
+    }
+    Py_RETURN_NONE;
 }
 
 PyObject *native_unflushed(PyObject *self, PyObject *nothing)

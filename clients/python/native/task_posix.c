@@ -17,7 +17,7 @@ static void take_ready_tasks(const struct native_handle *h, PyObject *woken)
 
     peer_tasks_review(&h->peers->tasks);
     while ((ready = peer_tasks_next_ready(&h->peers->tasks)) != NULL) {
-        PyObject *id = PyLong_FromSize_t(ready->caller.id);
+        PyObject *id = PyLong_FromSize_t(ready->id);
 
         if (id == NULL || PyList_Append(woken, id) != 0) {
             PyErr_Clear();
@@ -286,7 +286,7 @@ PyObject *native_task_receive(PyObject *self, PyObject *seconds)
         if (!native_lock_or_raise(h)) {
             return NULL;
         }
-        peer_handle_begin_receive(&h->peers->core, t->core.caller.id);
+        peer_handle_begin_receive(&h->peers->core, t->core.id);
         if (peer_handle_pop(&h->peers->core, &message)) {
             PyObject *result = native_message(h, &message);
 
@@ -310,6 +310,6 @@ PyObject *native_task_drain(PyObject *self)
     if (!native_lock_or_raise(t->handle)) {
         return NULL;
     }
-    peer_handle_begin_receive(&t->handle->peers->core, t->core.caller.id);
+    peer_handle_begin_receive(&t->handle->peers->core, t->core.id);
     return native_finish_drain(t->handle);
 }

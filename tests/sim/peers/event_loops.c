@@ -114,7 +114,7 @@ static void receive(struct event_loops *all, uint64_t node)
     int rc;
 
     if (!peer_task_is_pending(&loop->receiver.core)) {
-        peer_handle_begin_receive(&loop->library->handle, loop->receiver.core.caller.id);
+        peer_handle_begin_receive(&loop->library->handle, loop->receiver.core.id);
     }
     loop->receiver.request = (struct peer_call){
             .kind = PEER_CALL_RECEIVE, .timeout_ms = -1, .message = &loop->message};

@@ -213,6 +213,7 @@ static struct library *open_stage(
 
     l->w = w;
     l->node = node;
+    l->caller = peer_handle_new_caller();
     if (!world_is_down(w, node)) {
         local_of(l)->areas.provider =
                 (struct area_provider){NULL, create_array, keep_pages, release_array};
@@ -265,6 +266,7 @@ int library_begin(struct library *l, const struct peer_call *call)
 {
     l->call = *call;
     l->call.thread = 1;
+    l->call.caller = &l->caller;
     l->call.outcome.wake = wake_nobody;
     if (call->kind == PEER_CALL_RECEIVE) {
         peer_handle_begin_receive(&l->handle, l->call.thread);

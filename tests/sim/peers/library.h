@@ -17,6 +17,7 @@ struct library {
     /* These are indexed by the key of a connection. */
     struct world_program *connections[LIBRARY_NODES_MAX + 1];
     unsigned events[LIBRARY_NODES_MAX + 1];
+    struct peer_thread caller;
     struct peer_call call;
     bool is_sleeping;
     uint64_t areas; /* Counts the areas that the handle has mapped. */

@@ -33,6 +33,7 @@ struct handle {
     pthread_mutex_t mutex;
     struct sharing sharing;
     struct sibling sibling;
+    struct peer_thread spare_caller; /* Stands in for a thread's entry after memory has run out. */
     uint64_t announced_changes;
     struct peer_epoll sockets;
 
@@ -86,6 +87,9 @@ struct weft_poll handle_serve(struct handle *h, bool may_be_edge_triggered);
 
 /* Clears `retry_ms` if it has passed, because the event loop is now retrying its calls. */
 void handle_acknowledge_timer(struct handle *h);
+
+/* Returns the calling thread's entry (threads_posix.h). Without memory for it, the handle fails. */
+struct peer_thread *handle_caller(struct handle *h);
 
 /* Runs a call with the handle's timeout. The lock is released while the call sleeps. If the result
  * is not WEFT_OK, the reason is stored in `front.error`. */

@@ -15,6 +15,7 @@ enum {
 static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct sibling *list;
 static atomic_size_t list_length;
+static uint64_t last_serial;
 static uint64_t process;
 static atomic_uint_fast64_t wakeups;
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
@@ -68,10 +69,16 @@ uint64_t siblings_wakeups(void)
 
 void siblings_add(struct sibling *s)
 {
+    struct sibling **place = &list;
+
     ensure_registry();
     (void)pthread_mutex_lock(&list_mutex);
-    s->next = list;
-    list = s;
+    s->serial = ++last_serial;
+    for (s->index = 0; *place != NULL && (*place)->index == s->index; s->index++) {
+        place = &(*place)->next;
+    }
+    s->next = *place;
+    *place = s;
     list_length++;
     (void)pthread_mutex_unlock(&list_mutex);
 }
@@ -92,7 +99,7 @@ static bool must_visit(
         const struct sibling *s, const struct sibling *other, const struct peer_call *call)
 {
     if (strcmp(s->stage, other->stage) != 0) {
-        bool may_have_moved = call->task == NULL ? other->owner == s->opener : !call->is_queued;
+        bool may_have_moved = call->is_task ? !call->is_queued : other->owner == s->opener;
 
         return other->owner == call->thread || (!other->is_read && may_have_moved);
     }

@@ -19,6 +19,8 @@ struct handle;
 struct sibling {
     struct sibling *next;
     struct handle *handle;
+    size_t index; /* The lowest number that no other open handle had. It orders the registry. */
+    uint64_t serial; /* Numbers the handles from 1, and is never reused. */
     const char *stage;
     uintptr_t opener;
     atomic_uintptr_t owner;

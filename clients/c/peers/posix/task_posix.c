@@ -16,7 +16,7 @@ struct task *task_open(struct handle *h, weft_wake_function *wake, void *context
     t->context = context;
     t->visit_ms = 0;
     if (!h->is_closed && handle_lock(h)) {
-        peer_handle_note_sending_task(&h->core, &t->core.caller);
+        peer_handle_note_sender(&h->core, &t->core.caller);
         (void)handle_unlock(h, WEFT_OK);
     }
     return t;
@@ -42,13 +42,13 @@ int task_run(struct task *t, struct peer_call *request)
     int rc;
 
     request->timeout_ms = t->front.timeout_ms;
-    siblings_note_call(&h->sibling, t->core.caller.id, false);
+    siblings_note_call(&h->sibling, t->core.id, false);
     rc = handle_run_task(h, &t->core, request, &t->front.error);
     if (rc == WEFT_PENDING) {
         peer_task_wake_by(&t->core, handle_visit_siblings(h, &t->core.call, &t->visit_ms));
     }
     /* A task always counts as sending, because it may flush for tasks that have ended. */
-    peer_handle_note_sending_task(&h->core, &t->core.caller);
+    peer_handle_note_sender(&h->core, &t->core.caller);
     return rc;
 }
 

@@ -11,6 +11,7 @@
 
 enum {
     THREADS = 4,
+    CROWD = 1100,
     RECORDS = 3000,
     MIB = 1 << 20,
 };
@@ -134,6 +135,90 @@ PEERS_TEST(program_that_never_receives_is_told_to_and_loses_nothing)
         assert_int_equal(expect(1, WEFT_MESSAGE_RECORD, 1).record.size, MIB);
     }
     assert_ok(1, weft_peers_flush(peer[1]));
+}
+
+static pthread_barrier_t crowd;
+
+static void *send_and_flush_after_the_loss(void *results)
+{
+    int *rc = results;
+
+    rc[0] = weft_peers_send_to(peer[1], 2, "unread", 6);
+    (void)pthread_barrier_wait(&crowd);
+    (void)pthread_barrier_wait(&crowd);
+    rc[1] = weft_peers_flush(peer[1]);
+    rc[2] = weft_peers_flush(peer[1]);
+    return NULL;
+}
+
+PEERS_TEST(each_of_very_many_threads_is_told_of_a_loss_once)
+{
+    static pthread_t threads[CROWD];
+    static int results[CROWD][3];
+    pthread_attr_t small;
+
+    assert_int_equal(pthread_attr_init(&small), 0);
+    assert_int_equal(pthread_attr_setstacksize(&small, MIB / 4), 0);
+    assert_int_equal(pthread_barrier_init(&crowd, NULL, CROWD + 1), 0);
+    for (size_t i = 0; i < CROWD; i++) {
+        assert_int_equal(
+                pthread_create(&threads[i], &small, send_and_flush_after_the_loss, results[i]), 0);
+    }
+    (void)pthread_barrier_wait(&crowd);
+    weft_peers_close(peer[2]);
+    peer[2] = NULL;
+    assert_int_equal(weft_peers_flush(peer[1]), WEFT_ERROR);
+    (void)pthread_barrier_wait(&crowd);
+    for (size_t i = 0; i < CROWD; i++) {
+        assert_int_equal(pthread_join(threads[i], NULL), 0);
+    }
+    for (size_t i = 0; i < CROWD; i++) {
+        assert_int_equal(results[i][0], WEFT_OK);
+        assert_int_equal(results[i][1], WEFT_ERROR);
+        assert_int_equal(results[i][2], WEFT_OK);
+    }
+}
+
+static void *send_only(void *result)
+{
+    *(int *)result = weft_peers_send_to(peer[1], 2, "unread", 6);
+    return NULL;
+}
+
+static void *flush_only(void *result)
+{
+    *(int *)result = weft_peers_flush(peer[1]);
+    return NULL;
+}
+
+static int run_in_new_thread(void *(*function)(void *))
+{
+    pthread_t thread;
+    int rc = WEFT_PENDING;
+
+    assert_int_equal(pthread_create(&thread, NULL, function, &rc), 0);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    return rc;
+}
+
+/* A new thread usually gets the pthread_t of the thread that has just ended. */
+PEERS_TEST(later_thread_is_not_told_of_a_loss_that_has_been_reported)
+{
+    assert_int_equal(run_in_new_thread(send_only), WEFT_OK);
+    weft_peers_close(peer[2]);
+    peer[2] = NULL;
+    assert_int_equal(weft_peers_flush(peer[1]), WEFT_ERROR);
+    assert_int_equal(run_in_new_thread(flush_only), WEFT_OK);
+}
+
+PEERS_TEST(thread_is_told_of_a_loss_although_it_has_flushed_another_handle)
+{
+    say(1, 2, "unread");
+    weft_peers_close(peer[2]);
+    peer[2] = NULL;
+    assert_int_equal(run_in_new_thread(flush_only), WEFT_ERROR);
+    assert_ok(3, weft_peers_flush(peer[3]));
+    assert_int_equal(weft_peers_flush(peer[1]), WEFT_ERROR);
 }
 
 PEERS_TEST(forked_child_cannot_use_the_handle_and_does_not_disturb_it)

@@ -8,6 +8,7 @@
 
 enum {
     FAKE_KEYS = 8, /* The sink has the key 0, and the other keys are the ids of peers. */
+    FAKE_THREADS = 8,
 };
 
 struct fake_pipe {
@@ -29,6 +30,7 @@ struct fake_node {
     uint64_t now_ms;
     int connect_result;
     struct fake_connection connections[FAKE_KEYS];
+    struct peer_thread threads[FAKE_THREADS]; /* The program's threads, by their ids. */
 };
 
 static inline void fake_pipe_put(struct fake_pipe *pipe, struct bytes bytes)
@@ -147,6 +149,9 @@ static inline void fake_node_open(struct fake_node *node, struct peer_handle *h,
 
     memset(h, 0, sizeof(*h));
     *node = (struct fake_node){.now_ms = 1000};
+    for (size_t i = 0; i < FAKE_THREADS; i++) {
+        node->threads[i] = peer_handle_new_caller();
+    }
     peer_handle_init(h, &io, "mesh", options);
     peer_sink_open(&h->sink);
 }
@@ -168,7 +173,10 @@ static inline void fake_wake(void *sleeper)
 /* Makes a call with a timeout of 0. */
 static inline int fake_call(struct peer_handle *h, struct peer_call *call)
 {
+    struct fake_node *node = h->sockets.io.owner;
+
     call->thread = MAX(call->thread, 1);
+    call->caller = &node->threads[call->thread];
     call->outcome.wake = fake_wake;
     if (call->kind == PEER_CALL_RECEIVE) {
         peer_handle_begin_receive(h, call->thread);

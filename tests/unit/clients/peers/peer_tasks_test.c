@@ -62,7 +62,7 @@ static int receive_in(size_t task)
     static struct weft_message message;
 
     if (!peer_task_is_pending(&tasks[task])) {
-        peer_handle_begin_receive(&h, tasks[task].caller.id);
+        peer_handle_begin_receive(&h, tasks[task].id);
     }
     return ask(task, (struct peer_call){.kind = PEER_CALL_RECEIVE, .message = &message});
 }
