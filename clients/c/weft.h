@@ -118,8 +118,10 @@ struct weft_poll {
  * handle receives only inside its calls, and a sender can be only a few MiB ahead of the program.
  * So that peers can send to each other before they receive, a call that waits accepts more, into an
  * inbox of 64 MiB. If the inbox is full and nothing moves for ten seconds, the call returns
- * WEFT_AGAIN even without a timeout. A blocked call also fills the inboxes of the thread's other
- * handles, which can then reach 128 MiB.
+ * WEFT_AGAIN even without a timeout. It keeps waiting instead if another thread or task has made
+ * the latest receive call and has not ended, so that receiver must not wait for the blocked caller.
+ * A blocked call also fills the inboxes of the thread's other handles, which can then reach
+ * 128 MiB.
  *
  * An error concerns one call, and leaves the handle usable. A handle fails for good only if its own
  * node refuses it or stops, and weft_peers_recv and weft_peers_drain then return WEFT_ERROR. After

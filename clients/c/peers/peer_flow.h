@@ -10,7 +10,9 @@
  *  - An *overdraft* lets a send exceed its buffer limit. Suppose that the destination has paused
  *    this stream to align barriers. The barrier that it lacks may never be sent unless this program
  *    continues. A loan would not help, because the blocked send itself has to return.
- *  - If none of these is possible and no data moves, the call gives up with WEFT_AGAIN.
+ *  - If none of these is possible and no data moves, the call gives up with WEFT_AGAIN. It keeps
+ *    waiting if the handle has a *separate receiver*: another thread or task has made the latest
+ *    receive, and has not ended. peer_calls.c postpones the plan's time to give up in that case.
  *
  * A blocked call grants loans until the inbox contains 64 MiB, by any of these rules:
  *

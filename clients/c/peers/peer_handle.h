@@ -22,6 +22,8 @@ struct peer_handle {
     uint64_t report_ms; /* When the next progress report is due, or 0 if none is. */
 
     uintptr_t receiver; /* The thread that made the latest receive call. */
+    bool is_receiver_new; /* The receive call before that one came from another thread. */
+    bool has_receiver_ended;
     bool is_working; /* The latest receive call returned a record. */
     /* When the current stretch of work (peer_pace.h) began, or 0 if no work is being timed. */
     uint64_t work_began_ms;
@@ -130,6 +132,9 @@ int peer_handle_end_flush(struct peer_handle *h, struct peer_thread *caller, str
 
 /* Begins a receive call. The messages returned by the previous one become invalid. */
 void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread);
+
+/* Declares that a thread has ended, so that no blocked call waits for it to receive again. */
+void peer_handle_end_receiver(struct peer_handle *h, uintptr_t thread);
 
 /* Starts to time the program's work afresh. A receive that may have waited ends with this. */
 void peer_handle_begin_work(struct peer_handle *h);

@@ -303,6 +303,18 @@ PyObject *native_task_receive(PyObject *self, PyObject *seconds)
     return finish(t, rc, &reason, rc == WEFT_OK ? native_message(h, &message) : NULL);
 }
 
+PyObject *native_task_end_receiving(PyObject *self, PyObject *nothing)
+{
+    struct native_task *t = (struct native_task *)self;
+
+    (void)nothing;
+    if (native_lock(t->handle) == WEFT_OK) {
+        peer_handle_end_receiver(&t->handle->peers->core, t->core.id);
+        native_unlock(t->handle);
+    }
+    Py_RETURN_NONE;
+}
+
 PyObject *native_task_drain(PyObject *self)
 {
     struct native_task *t = (struct native_task *)self;

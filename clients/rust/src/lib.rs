@@ -18,6 +18,11 @@
 //!   each peer sends a barrier to all peers, receives all barriers, and flushes. Only a peer that
 //!   stops while the others continue needs `leave`.
 //!
+//! If another thread or task receives, a send without a timeout waits for as long as that receiver
+//! stalls. The receiver must therefore not wait for the sender, for example through a full channel.
+//! `weft stages` shows such a deadlock as a stall. Futures that are joined in one task count as one
+//! task, whose send fails with `TimedOut` if 64 MiB are unread and nothing moves.
+//!
 //! For requests and replies, put an id into each record, and match the replies in the receiving
 //! task. Let other tasks send the replies, so that a waiting send does not stop you from receiving.
 //!

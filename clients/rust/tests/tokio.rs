@@ -3,7 +3,7 @@
 mod support;
 
 use std::future::{poll_fn, Future};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::mem;
 use std::pin::{pin, Pin};
 use std::process::Command;
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use support::{eventually, options, Cluster};
 use tokio::runtime::{Builder, Runtime};
-use tokio::task::{yield_now, JoinSet};
+use tokio::task::{yield_now, JoinHandle, JoinSet};
 use tokio::time::timeout;
 use weft::tokio::{Node, Receiver, Sender};
 use weft::{Barrier, Message, Options};
@@ -98,6 +98,33 @@ async fn send_to_an_idle_peer_does_not_wait_for_the_own_busy_receiver() {
         open_all(&cluster, "stage", options()).await;
     fill_buffers(&mut flooder, 1).await;
     tokio::join!(send_records(&mut tx, 2, PLENTY), receive_records(&mut idle, PLENTY));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn send_waits_for_a_stalled_receiver_until_that_receiver_is_dropped() {
+    async fn flood(cluster: &Cluster, stage: &str) -> (JoinHandle<io::Result<()>>, Receiver) {
+        let [(mut tx, mut rx)] = open_all(cluster, stage, options()).await;
+        for _ in 0..2 {
+            tx.send_to(1, b"first").await.unwrap();
+            assert_eq!(next(&mut rx).await.1, Message::Record(b"first"));
+        }
+        let sending = tokio::spawn(async move {
+            for _ in 0..5 * PLENTY {
+                tx.send_to(1, &FILLER).await?;
+            }
+            Ok(())
+        });
+        (sending, rx)
+    }
+
+    let cluster = Cluster::start(1);
+    let (mut sending, mut stalled) = flood(&cluster, "stalled").await;
+    assert!(timeout(Duration::from_secs(3), &mut sending).await.is_err());
+    let (failing, dropped) = flood(&cluster, "dropped").await;
+    drop(dropped);
+    assert_eq!(failing.await.unwrap().unwrap_err().kind(), ErrorKind::TimedOut);
+    receive_records(&mut stalled, 5 * PLENTY).await;
+    sending.await.unwrap().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -34,6 +34,9 @@ struct handle {
     struct sharing sharing;
     struct sibling sibling;
     struct peer_thread spare_caller; /* Stands in for a thread's entry after memory has run out. */
+    /* The latest thread to receive, or 0, and its CPU-time clock, which ends with the thread. */
+    uintptr_t receiving_thread;
+    clockid_t receiving_clock;
     uint64_t announced_changes;
     struct peer_epoll sockets;
 
@@ -90,6 +93,15 @@ void handle_acknowledge_timer(struct handle *h);
 
 /* Returns the calling thread's entry (threads_posix.h). Without memory for it, the handle fails. */
 struct peer_thread *handle_caller(struct handle *h);
+
+/* Works like peer_handle_begin_receive for the calling thread, whose id is `thread`. */
+static inline void handle_begin_receive(struct handle *h, uintptr_t thread)
+{
+    bool has_clock = pthread_getcpuclockid(pthread_self(), &h->receiving_clock) == 0;
+
+    h->receiving_thread = has_clock ? thread : 0;
+    peer_handle_begin_receive(&h->core, thread);
+}
 
 /* Runs a call with the handle's timeout. The lock is released while the call sleeps. If the result
  * is not WEFT_OK, the reason is stored in `front.error`. */

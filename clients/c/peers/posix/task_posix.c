@@ -15,6 +15,7 @@ struct task *task_open(struct handle *h, weft_wake_function *wake, void *context
     t->wake = wake;
     t->context = context;
     t->visit_ms = 0;
+    t->has_received = false;
     if (!h->is_closed && handle_lock(h)) {
         peer_handle_note_sender(&h->core, &t->core.caller);
         (void)handle_unlock(h, WEFT_OK);
@@ -28,6 +29,9 @@ void task_close(struct task *t)
 
     if (!h->is_closed && handle_lock(h)) {
         peer_task_cancel(&t->core);
+        if (t->has_received) {
+            peer_handle_end_receiver(&h->core, t->core.id);
+        }
         task_wake_others(h);
         (void)handle_unlock(h, WEFT_OK);
     }

@@ -12,6 +12,7 @@ struct task {
     struct weft_peers front;
     weft_wake_function *wake;
     void *context;
+    bool has_received;
     uint64_t visit_ms; /* When a blocked call may next serve the task's other handles. */
 };
 
