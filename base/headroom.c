@@ -1,10 +1,12 @@
 #include "base/headroom.h"
 
+#include <assert.h>
+
 #include "base/macros.h"
 
-static bool is_claimed(const struct headroom *h)
+size_t headroom_lent_max(const struct headroom *h)
 {
-    return h->state == HEADROOM_RECALLED || h->state == HEADROOM_KEPT;
+    return h->bytes / 4 * 3;
 }
 
 size_t headroom_small_window_loan(const struct headroom *h)
@@ -17,41 +19,35 @@ size_t headroom_large_window_loan(const struct headroom *h)
     return MIN(budget_reserve_bytes(h->budget) + h->area_bytes / 3, h->bytes / 4);
 }
 
-bool headroom_admit(struct headroom *h, size_t bytes, size_t loan_max_bytes)
+bool headroom_admits(const struct headroom *h, size_t bytes, size_t loan_max_bytes)
 {
-    size_t loan_bytes = MIN(loan_max_bytes, h->bytes / 4 * 3);
+    size_t kept_bytes = h->bytes - MIN(loan_max_bytes, headroom_lent_max(h));
 
-    if (budget_can_spare(h->budget, bytes + h->bytes)) {
-        h->state = is_claimed(h) ? HEADROOM_KEPT : HEADROOM_UNUSED;
-        return true;
-    }
-    if (is_claimed(h) || !budget_can_spare(h->budget, bytes + h->bytes - loan_bytes)) {
-        return false;
-    }
-    h->state = HEADROOM_LENT;
-    return true;
+    return budget_can_spare(h->budget, bytes + h->lent_bytes + kept_bytes);
 }
 
-void headroom_claim(struct headroom *h)
+void headroom_lend(struct headroom *h, size_t *loan_bytes, size_t bytes)
 {
-    if (h->state == HEADROOM_UNUSED) {
-        h->state = HEADROOM_KEPT;
-    } else if (h->state == HEADROOM_LENT) {
-        h->state = HEADROOM_RECALLED;
-    }
+    size_t used_bytes = h->bytes - MIN(h->bytes, budget_spare_bytes(h->budget));
+    size_t lent_bytes = MIN(bytes, used_bytes);
+
+    budget_release(h->budget, lent_bytes);
+    *loan_bytes += lent_bytes;
+    h->lent_bytes += lent_bytes;
+    assert(h->lent_bytes <= headroom_lent_max(h));
 }
 
-size_t headroom_review_debt(struct headroom *h)
+size_t headroom_repay(struct headroom *h, size_t *loan_bytes, size_t bytes)
 {
-    size_t spare_bytes;
+    size_t repaid_bytes = MIN(bytes, *loan_bytes);
 
-    if (h->state != HEADROOM_RECALLED) {
-        return 0;
-    }
-    spare_bytes = budget_spare_bytes(h->budget);
-    if (spare_bytes < h->bytes) {
-        return h->bytes - spare_bytes;
-    }
-    h->state = HEADROOM_KEPT;
-    return 0;
+    assert(*loan_bytes <= h->lent_bytes);
+    *loan_bytes -= repaid_bytes;
+    h->lent_bytes -= repaid_bytes;
+    return bytes - repaid_bytes;
+}
+
+size_t headroom_recalled_bytes(const struct headroom *h)
+{
+    return h->lent_bytes - MIN(h->lent_bytes, budget_spare_bytes(h->budget));
 }

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/headroom.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "conf/text.h"
@@ -14,6 +13,7 @@
 
 enum {
     LINE_BYTES = 2048, /* The longest error message. Longer ones are truncated. */
+    FRAME_MARGIN_BYTES = 16 << 20, /* The memory budget must exceed max_frame by this much. */
     OVERHEAD_MIB = 256, /* The manual advises twice the memory budget plus this much memory. */
 };
 
@@ -257,7 +257,7 @@ static void check_order(const struct conf *conf, const struct order *o, struct c
 }
 
 static const struct order orders[] = {
-        {"max_frame", "memory_budget", HEADROOM_MARGIN_BYTES},
+        {"max_frame", "memory_budget", FRAME_MARGIN_BYTES},
         {"window", "memory_budget", 0},
         {"reconnect_min", "reconnect_max", 0},
 };
@@ -372,7 +372,7 @@ static void advise_settings(
         uint64_t max;
     } advice[] = {
             {conf_find("shuffle", "memory_budget"), budget},
-            {conf_find("shuffle", "max_frame"), budget - HEADROOM_MARGIN_BYTES},
+            {conf_find("shuffle", "max_frame"), budget - FRAME_MARGIN_BYTES},
             {conf_find("shuffle", "window"), budget},
             {conf_find("kv", "max_remote"), (limit_mib / 8) << 20},
     };

@@ -529,7 +529,9 @@ void shuffle_streams_check(const struct shuffle_streams *st)
         assert(sink->cut.state != SHUFFLE_SINK_CUT_PENDING || sink->state != SHUFFLE_SINK_END_SENT);
         for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
             streams++;
-            reserved += in->budget == st->options.budget ? in->reserved_bytes : 0;
+            assert(in->loan_bytes == 0 || (in->budget == st->options.budget &&
+                                                  in->window_bytes > SHUFFLE_FIRST_WINDOW_BYTES));
+            reserved += in->budget == st->options.budget ? in->reserved_bytes - in->loan_bytes : 0;
         }
     }
     for (const struct shuffle_instream *in = st->ended; in != NULL; in = in->next) {

@@ -186,6 +186,7 @@ void world_check_node(struct world *w, struct world_node *n)
     check_cores(w, n);
     check_bound(w, n, "bytes in its memory budget", n->core.budget.used_bytes,
             n->core.budget.max_bytes);
+    check_bound(w, n, "bytes of loans", st->headroom.lent_bytes, headroom_lent_max(&st->headroom));
     check_bound(w, n, "bytes of keys of other nodes", g->remote_budget.used_bytes,
             g->options.remote_max_bytes);
     check_bound(w, n, "members", g->members.count, g->options.members_max + 1);

@@ -202,7 +202,6 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     pool.cluster = n->options.cluster;
     pool.blocks = &n->blocks;
     pool.granted = &n->streams.granted;
-    pool.headroom = &n->streams.headroom;
     pool.place_data = place_data;
     pool.owner = n;
     pool.keys = &n->keys;

@@ -8,24 +8,14 @@ static bool has_room_for_annex(const struct areas *all, size_t bytes)
     size_t share_bytes = all->budget->max_bytes / 8;
 
     return all->annex_bytes + bytes <= share_bytes &&
-           budget_can_spare(all->budget, bytes + all->headroom->bytes + share_bytes);
-}
-
-/* A stalled program cannot return its area. Areas therefore borrow only while they alone leave room
- * for the headroom, and for the margin that even the smallest budget has besides. */
-static bool may_borrow(const struct areas *all, size_t bytes)
-{
-    size_t held_bytes = all->mapped_bytes + all->annex_bytes + bytes;
-
-    return held_bytes + all->headroom->bytes + HEADROOM_MARGIN_BYTES <= all->budget->max_bytes;
+           headroom_admits(all->headroom, bytes + share_bytes, 0);
 }
 
 bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t annex_bytes)
 {
     assert(a->state == AREA_WANTED);
     if (all->provider.map == NULL || all->mapped_bytes + bytes > all->budget->max_bytes / 3 ||
-            !headroom_admit(all->headroom, bytes, may_borrow(all, bytes) ? SIZE_MAX : 0) ||
-            !budget_take(all->budget, bytes)) {
+            !headroom_admits(all->headroom, bytes, SIZE_MAX) || !budget_take(all->budget, bytes)) {
         return false;
     }
     if (!has_room_for_annex(all, annex_bytes) || !budget_take(all->budget, annex_bytes)) {
@@ -36,6 +26,7 @@ bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes, 
         budget_release(all->budget, bytes + annex_bytes);
         return false;
     }
+    headroom_lend(all->headroom, &a->loan_bytes, bytes);
     all->mapped_bytes += bytes;
     all->annex_bytes += annex_bytes;
     a->bytes = bytes + annex_bytes;
@@ -55,7 +46,7 @@ void area_unmap(struct areas *all, struct area *a)
         all->mapped_bytes -= a->bytes - a->annex_bytes;
         all->annex_bytes -= a->annex_bytes;
         all->headroom->area_bytes -= a->bytes;
-        budget_release(all->budget, a->bytes);
+        budget_release(all->budget, headroom_repay(all->headroom, &a->loan_bytes, a->bytes));
     }
     *a = (struct area){.state = AREA_WANTED, .held_input = a->held_input};
 }

@@ -5,7 +5,7 @@
  *
  * An area is charged to the node's budget from its offer until the program returns it. All areas
  * together get at most a third of the budget. They may borrow from its headroom (base/headroom.h),
- * and are recalled if that is claimed.
+ * and a borrower is recalled when something else takes that memory.
  *
  * A source's area may get an *annex*, for the frames that stay in it until the receiver has
  * acknowledged them. Annexes are charged too. They get at most another eighth of the budget, and
@@ -53,6 +53,7 @@ struct area {
     uint8_t *memory; /* The program can change this memory at any time. */
     size_t bytes;
     size_t annex_bytes; /* This is a part of `bytes`. */
+    size_t loan_bytes; /* The part of `bytes` that is borrowed from the headroom. */
     bool may_keep; /* The program has sent SHUFFLE_AREA_MAY_KEEP. */
     bool lacks_room; /* The connection is busy, but the latest offer has found no memory. */
     uint64_t used_ms; /* When the connection last carried a large frame. */

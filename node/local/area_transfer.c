@@ -73,16 +73,16 @@ static void note_frame(struct local *l, uint64_t now_ms, uint32_t client, size_t
     }
 }
 
-/* Recalls as many areas as the headroom lacks. Those that are already recalled do not count,
- * because their programs may be stalled. */
+/* Recalls enough borrowers to repay what the headroom recalls. Areas that are already recalled do
+ * not count, because their programs may be stalled. */
 static void repay_headroom(struct local *l)
 {
-    size_t debt = headroom_review_debt(l->areas.headroom);
+    size_t debt = headroom_recalled_bytes(l->areas.headroom);
 
     for (uint32_t i = 0; i < l->clients_count && debt > 0; i++) {
         const struct area *a = l->clients[i].area;
 
-        if (a != NULL && a->state == AREA_ACTIVE && !area_is_waiting(a)) {
+        if (a != NULL && a->state == AREA_ACTIVE && a->loan_bytes > 0) {
             debt -= MIN(debt, a->bytes);
             recall(l, i);
         }

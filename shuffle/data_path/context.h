@@ -153,7 +153,7 @@ struct shuffle_streams {
     /* For windows of SHUFFLE_QUIET_WINDOW_BYTES, and for one additional frame per sink. */
     struct budget minimum_budget;
     uint64_t last_need_ticket;
-    struct headroom headroom; /* The part of the budget that optional memory leaves free. */
+    struct headroom headroom; /* The part of the budget that optional memory only borrows. */
     uint32_t record_max; /* the largest record that local sinks accept, including its header */
     size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
 

@@ -9,7 +9,6 @@
 #include <assert.h>
 #include <stdio.h>
 
-#include "base/headroom.h"
 #include "base/list.h"
 #include "base/macros.h"
 #include "base/reader.h"
@@ -212,13 +211,6 @@ static enum shuffle_drop unexpected(enum phase phase, uint8_t tag)
     return shuffle_wire_payload_max(tag, 1) > 0 ? SHUFFLE_DROP_WRONG_STATE : SHUFFLE_DROP_TAG;
 }
 
-static void claim_headroom(const struct shuffle_pool *pool)
-{
-    if (pool->options.headroom != NULL) {
-        headroom_claim(pool->options.headroom);
-    }
-}
-
 /* Completes the handshake when the frame after Hello is not GREET, which shows that the peer runs
  * LaminarDB. That frame is saved, and is handled after UP has been reported. */
 static void identify_laminar(
@@ -226,7 +218,6 @@ static void identify_laminar(
 {
     pool->deferred = *frame;
     pool->has_deferred = true;
-    claim_headroom(pool);
     shuffle_handshake_up(pool, link);
 }
 
@@ -272,7 +263,6 @@ static bool handle_frame(struct shuffle_pool *pool, struct shuffle_link *link,
     } else if (rule != NULL) {
         if (!link->has_vnode_data && frame->tag == SHUFFLE_TAG_VNODE_DATA) {
             link->has_vnode_data = true;
-            claim_headroom(pool);
             shuffle_link_update_reading(pool, link);
         }
         return pass_on(action, rule->type, link);
@@ -346,7 +336,6 @@ static void handle_long(struct shuffle_pool *pool, struct shuffle_link *link)
         }
         return;
     }
-    claim_headroom(pool); /* This may be the first frame, before the peer is identified. */
     if (pool->waiting == NULL && reserve_for_frame(pool, link)) {
         return;
     }

@@ -51,8 +51,6 @@ enum {
     SHUFFLE_TEXT_BYTES = 192,
 };
 
-struct headroom;
-
 struct shuffle_pool_options {
     uint64_t id; /* this node's id, which is not 0 */
     /* Given the head of a long DATA frame, returns a block with an alias that receives the rest
@@ -80,8 +78,6 @@ struct shuffle_pool_options {
     /* The memory that backs the flow-control credit of senders, or NULL. Partly received frames use
      * this memory when their half of `reserve_bytes` is exhausted. It must outlive the links. */
     struct block_pool *granted;
-    /* The pool claims this when a peer may send frames without credit. It may be NULL. */
-    struct headroom *headroom;
     /* The cluster keys, which must outlive the pool. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
     bool forbids_aegis;

@@ -67,8 +67,6 @@ void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
                         .text = "this node is at its limit of 64 sources for the stage laminar"});
         return;
     }
-    /* This source can send frames of the largest size without credit, as LaminarDB does. */
-    headroom_claim(&st->headroom);
     laminar->sources[laminar->sources_count++] =
             (struct shuffle_laminar_source){.client = client, .is_reading = true};
     shuffle_notify_ready(st, client, "");

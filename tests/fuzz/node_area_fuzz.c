@@ -275,6 +275,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     block_list_free(&f.aliased[1]);
     block_pool_close(&f.blocks);
     assert(f.budget.used_bytes == 0 && f.local.areas.mapped_bytes == 0);
-    assert(f.headroom.area_bytes == 0);
+    assert(f.headroom.area_bytes == 0 && f.headroom.lent_bytes == 0);
     return 0;
 }

@@ -13,7 +13,8 @@ const char *node_state_name(enum node_state state)
 
 size_t node_queued_bytes(const struct node *n)
 {
-    return n->budget.used_bytes - shuffle_pool_idle_bytes(&n->pool) - n->local.reserve.max_bytes +
+    return n->budget.used_bytes + n->streams.headroom.lent_bytes -
+           shuffle_pool_idle_bytes(&n->pool) - n->local.reserve.max_bytes +
            n->local.reserve.used_bytes;
 }
 

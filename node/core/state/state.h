@@ -238,7 +238,7 @@ static inline uint32_t node_client_of(uint32_t program)
 
 const char *node_state_name(enum node_state state);
 
-/* Returns the memory in use for records in transit, not counting unused reserves. */
+/* Returns the memory in use for records in transit, with loans but without unused reserves. */
 size_t node_queued_bytes(const struct node *n);
 
 /* Returns the current time in microseconds, which is the unit of the checkpoint core. */

@@ -9,7 +9,7 @@ struct counter counters_read(const struct node *n, enum counter_id id)
     const struct gossip_counters *g = &n->gossip.counters;
     const struct shuffle_count *s = &n->pool.count;
     size_t queued_bytes = node_queued_bytes(n);
-    size_t unused_reserves = n->budget.used_bytes - queued_bytes;
+    size_t free_bytes = n->budget.max_bytes - n->budget.used_bytes;
     const struct counter table[] = {
             [COUNTER_GOSSIP_ROUNDS] = {"rounds", "gossip_rounds_total", "Rounds of gossip.",
                     g->rounds, 1},
@@ -35,8 +35,9 @@ struct counter counters_read(const struct node *n, enum counter_id id)
             [COUNTER_RECORD_MEMORY] = {"queued_bytes", "record_memory_bytes",
                     "Memory in use for records in transit.", queued_bytes, 1},
             [COUNTER_RECORD_MEMORY_LIMIT] = {NULL, "record_memory_limit_bytes",
-                    "Limit on memory for records in transit: shuffle.memory_budget minus reserves.",
-                    n->budget.max_bytes - unused_reserves, 1},
+                    "Limit on memory for records in transit: shuffle.memory_budget minus reserves, "
+                    "plus the memory that windows and shared memory have borrowed.",
+                    queued_bytes + free_bytes, 1},
             [COUNTER_MEMORY_BUDGET] = {"budget_bytes", NULL, NULL, n->budget.max_bytes, 1},
             [COUNTER_REMOTE_KV_MEMORY] = {"remote_bytes", "remote_keys_bytes",
                     "Memory in use for the KV entries of other nodes.",

@@ -62,7 +62,7 @@ static void send_until_held(struct pair *p)
 }
 
 /* Like send_until_held, but stops at the first record that waits. The sender's node then still has
- * credit, which matters because it never recalls an area in which a frame waits for credit. */
+ * credit, which matters because an area in which a frame waits for credit is not idle. */
 static void send_until_first_is_held(struct pair *p)
 {
     for (int records = 0; !has_waiting_alias(p); records++) {

@@ -1,4 +1,4 @@
-/* Shared memory that borrows from the room for a LaminarDB frame (base/headroom.h). */
+/* Shared memory that borrows from the room for groups, commits and LaminarDB (base/headroom.h). */
 #include "shuffle/sources_sinks/laminar.h"
 #include "tests/sim/peers/pair.h"
 
@@ -70,9 +70,8 @@ static struct pair *open_distant(void)
 
 /* Takes from the budget until only so many bytes are free beyond the headroom. Returns how many it
  * has taken. */
-static size_t leave_spare(struct pair *p, size_t bytes)
+static size_t leave_spare(struct node *n, size_t bytes)
 {
-    struct node *n = receiving_node(p);
     size_t taken_bytes = budget_spare_bytes(&n->budget) - n->streams.headroom.bytes - bytes;
 
     assert_true(budget_take(&n->budget, taken_bytes));
@@ -96,38 +95,136 @@ static void send_laminar_frame(struct pair *p)
     world_settle(p->w, sender);
 }
 
+static bool has_no_area(const struct pair *p)
+{
+    return !has_area(p);
+}
+
+/* Lets the window grow, fills the budget up to the headroom, and waits until the receiver's area
+ * has borrowed. Returns how many bytes it has taken from the budget. */
+static size_t borrow_area(struct pair *p)
+{
+    struct node *n = receiving_node(p);
+    const struct area_provider provider = n->local.areas.provider;
+    size_t taken_bytes;
+
+    n->local.areas.provider.map = NULL;
+    stream_until(p, has_far_window);
+    taken_bytes = leave_spare(n, 0);
+    n->local.areas.provider = provider;
+    stream_until(p, has_area);
+    assert_true(n->streams.headroom.lent_bytes >= n->local.areas.mapped_bytes / 2);
+    return taken_bytes;
+}
+
 TEST(largest_laminar_frame_recalls_the_area_of_a_busy_distant_peer)
 {
     struct pair *p = open_distant();
-    const struct headroom *headroom = &receiving_node(p)->streams.headroom;
-    const struct area_provider provider = receiving_node(p)->local.areas.provider;
-    size_t taken_bytes;
-
-    /* The window grows while the receiving node offers no shared memory. */
-    receiving_node(p)->local.areas.provider.map = NULL;
-    stream_until(p, has_far_window);
-    taken_bytes = leave_spare(p, 0);
-    receiving_node(p)->local.areas.provider = provider;
-    stream_until(p, has_area);
-    assert_int_equal(headroom->state, HEADROOM_LENT);
+    size_t taken_bytes = borrow_area(p);
 
     send_laminar_frame(p);
     stream_until(p, has_laminar_frame);
-    assert_false(has_area(p));
+    stream_until(p, has_no_area);
     stream_until(p, lacks_room);
     pair_catch_up(p);
+    assert_int_equal(headroom_recalled_bytes(&receiving_node(p)->streams.headroom), 0);
     budget_release(&receiving_node(p)->budget, taken_bytes);
+    pair_close(p);
+}
+
+/* Only the lent memory is left for the group, and the borrower is stalled. */
+TEST(group_gets_the_memory_that_an_area_has_borrowed)
+{
+    struct pair *p = open_distant();
+    struct node *n = receiving_node(p);
+    size_t taken_bytes = borrow_area(p);
+    size_t rest_bytes = budget_spare_bytes(&n->budget) - n->streams.headroom.lent_bytes;
+
+    assert_true(budget_take(&n->budget, rest_bytes));
+    world_put(p->w, world_add_program(p->w, WORLD_CALLER, RECEIVER, "ranks"), SHUFFLE_TAG_ATTACH,
+            &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_MEMBER,
+                    .format = SHUFFLE_FORMAT_WHOLE,
+                    .want = 2,
+                    .stage = bytes_text("ranks")});
+    world_run(p->w, 1000);
+    assert_non_null(n->groups.first);
+    assert_true(headroom_recalled_bytes(&n->streams.headroom) > 0);
+
+    stream_until(p, has_no_area);
+    pair_catch_up(p);
+    assert_int_equal(headroom_recalled_bytes(&n->streams.headroom), 0);
+    budget_release(&n->budget, taken_bytes + rest_bytes);
+    pair_close(p);
+}
+
+TEST(loan_takes_no_room_from_the_records_that_await_a_commit)
+{
+    struct pair *p = open_distant();
+    struct node *n = receiving_node(p);
+    size_t taken_bytes = borrow_area(p);
+
+    pair_catch_up(p);
+    assert_true(has_area(p));
+    assert_true(shuffle_outstream_room(&n->streams, pair_sink(p)->stage) >=
+                n->streams.headroom.bytes - (4 << 20));
+    budget_release(&n->budget, taken_bytes);
+    pair_close(p);
+}
+
+static const struct area *find_waiting_area(const struct node *n)
+{
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        if (area_is_waiting(n->local.clients[i].area)) {
+            return n->local.clients[i].area;
+        }
+    }
+    return NULL;
+}
+
+static bool sender_waits_for_credit(const struct pair *p)
+{
+    return find_waiting_area(world_node(p->w, SENDER)) != NULL;
+}
+
+static bool sender_has_repaid(const struct pair *p)
+{
+    return world_node(p->w, SENDER)->streams.headroom.lent_bytes == 0;
+}
+
+/* A sender under back-pressure has a waiting frame nearly all the time. */
+TEST(area_is_recalled_while_its_frame_waits_for_credit)
+{
+    struct pair *p = open_distant();
+    struct node *n = world_node(p->w, SENDER);
+    size_t taken_bytes = leave_spare(n, 0);
+    size_t rest_bytes;
+
+    stream_until(p, sender_waits_for_credit);
+    for (int ms = 0; ms < 5000; ms++) {
+        (void)pair_send(p);
+        world_run(p->w, 1);
+    }
+    assert_false(sender_has_repaid(p));
+    rest_bytes = budget_spare_bytes(&n->budget);
+    assert_true(budget_take(&n->budget, rest_bytes));
+    world_run(p->w, 1000);
+    assert_true(sender_waits_for_credit(p));
+    assert_int_equal(find_waiting_area(n)->state, AREA_RECALLED);
+
+    stream_until(p, sender_has_repaid);
+    pair_catch_up(p);
+    budget_release(&n->budget, taken_bytes + rest_bytes);
     pair_close(p);
 }
 
 TEST(window_reaches_the_default_size_beside_an_area_that_has_taken_its_room)
 {
     struct pair *p = open_distant();
-    size_t taken_bytes = leave_spare(p, 3 * SHUFFLE_DEFAULT_WINDOW_BYTES);
+    size_t taken_bytes = leave_spare(receiving_node(p), 3 * SHUFFLE_DEFAULT_WINDOW_BYTES);
 
     stream_until(p, has_area);
     stream_until(p, has_default_window);
-    assert_int_equal(receiving_node(p)->streams.headroom.state, HEADROOM_LENT);
+    assert_true(receiving_node(p)->streams.headroom.lent_bytes > 0);
     pair_catch_up(p);
     budget_release(&receiving_node(p)->budget, taken_bytes);
     pair_close(p);
@@ -138,28 +235,13 @@ TEST(distant_window_grows_beyond_the_default_size_beside_large_areas)
     struct pair *p = open_distant();
     struct headroom *headroom = &receiving_node(p)->streams.headroom;
     size_t other_areas_bytes = 36 << 20;
-    size_t taken_bytes = leave_spare(p, 0);
+    size_t taken_bytes = leave_spare(receiving_node(p), 0);
 
     headroom->area_bytes += other_areas_bytes;
     stream_until(p, has_far_window);
-    assert_int_equal(headroom->state, HEADROOM_LENT);
+    assert_true(headroom->lent_bytes > 0);
     pair_catch_up(p);
     headroom->area_bytes -= other_areas_bytes;
     budget_release(&receiving_node(p)->budget, taken_bytes);
-    pair_close(p);
-}
-
-TEST(area_borrows_nothing_from_the_smallest_budget)
-{
-    struct pair *p = open_distant();
-    struct node *n = receiving_node(p);
-    size_t taken_bytes;
-
-    n->budget.max_bytes = n->streams.headroom.bytes + (16 << 20);
-    taken_bytes = leave_spare(p, 0);
-    stream_until(p, lacks_room);
-    assert_false(has_area(p));
-    pair_catch_up(p);
-    budget_release(&n->budget, taken_bytes);
     pair_close(p);
 }

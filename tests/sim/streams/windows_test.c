@@ -85,20 +85,25 @@ static struct world *open_crowded(void)
     return w;
 }
 
+static size_t lent_bytes(struct world *w)
+{
+    return world_node(w, SINK_NODE)->streams.headroom.lent_bytes;
+}
+
 static void start_borrower(struct world *w)
 {
     (void)start_stream(w, LATE_NODE, "late");
     assert_true(world_within(w, has_default_window, LATE_NODE, 15000));
-    assert_int_equal(world_node(w, SINK_NODE)->streams.headroom.state, HEADROOM_LENT);
+    assert_true(lent_bytes(w) > 0);
 }
 
-static void hang_sink(struct world *w, const char *stage)
+static void hang_sink(struct world *w, const char *stage, bool is_hung)
 {
     for (size_t i = 0; i < world_programs(w); i++) {
         const struct world_program *p = world_program(w, i);
 
         if (p->role == WORLD_SINK && strcmp(p->stage, stage) == 0) {
-            world_hang_program(w, i, true);
+            world_hang_program(w, i, is_hung);
             world_run(w, 3000);
             return;
         }
@@ -149,35 +154,68 @@ TEST(window_of_a_stalled_sink_does_not_starve_a_later_stream)
 {
     struct world *w = open_crowded();
 
-    hang_sink(w, "early");
+    hang_sink(w, "early", true);
     start_borrower(w);
     world_free(w);
 }
 
-TEST(headroom_is_not_lent_after_a_laminar_frame)
+static bool is_repaid(struct world *w, uint64_t node)
+{
+    return headroom_recalled_bytes(&world_node(w, node)->streams.headroom) == 0;
+}
+
+TEST(largest_laminar_frame_does_not_wait_for_a_stalled_borrower)
 {
     struct world *w = open_crowded();
+    size_t loan_bytes;
 
-    expect_laminar_frame_to_arrive(w, 100);
-    (void)start_stream(w, LATE_NODE, "late");
-    world_run(w, 6000);
-    assert_int_equal(window_from(w, LATE_NODE), SHUFFLE_FIRST_WINDOW_BYTES);
+    start_borrower(w);
+    hang_sink(w, "late", true);
+    loan_bytes = lent_bytes(w);
     expect_laminar_frame_to_arrive(w, max_frame_of(w));
+    world_run(w, 3000);
+    assert_false(is_repaid(w, SINK_NODE));
+    assert_int_equal(lent_bytes(w), loan_bytes);
+    assert_true(has_far_window(w, EARLY_NODE));
+
+    hang_sink(w, "late", false);
+    assert_true(world_within(w, is_repaid, SINK_NODE, 3000));
     assert_true(has_far_window(w, EARLY_NODE));
     world_free(w);
 }
 
-TEST(largest_laminar_frame_recalls_a_loan_from_whichever_stream_runs)
+TEST(window_returns_its_loan_while_the_memory_is_taken)
 {
-    static const char *const stalled_stages[] = {"early", "late"};
+    struct world *w = open_crowded();
+    struct budget *budget = &world_node(w, SINK_NODE)->budget;
 
-    for (size_t i = 0; i < COUNT_OF(stalled_stages); i++) {
-        struct world *w = open_crowded();
+    start_borrower(w);
+    assert_true(budget_take(budget, max_frame_of(w)));
+    assert_false(is_repaid(w, SINK_NODE));
+    assert_true(world_within(w, is_repaid, SINK_NODE, 3000));
+    world_run(w, 3000);
+    assert_true(is_repaid(w, SINK_NODE));
+    assert_in_range(window_from(w, LATE_NODE), SHUFFLE_FIRST_WINDOW_BYTES, 1 << 19);
+    assert_true(has_far_window(w, EARLY_NODE));
 
-        start_borrower(w);
-        hang_sink(w, stalled_stages[i]);
-        assert_false(budget_can_spare(&world_node(w, SINK_NODE)->budget, max_frame_of(w)));
-        expect_laminar_frame_to_arrive(w, max_frame_of(w));
-        world_free(w);
-    }
+    budget_release(budget, max_frame_of(w));
+    assert_true(world_within(w, has_default_window, LATE_NODE, 15000));
+    world_free(w);
+}
+
+TEST(stream_that_ends_returns_its_own_loan_and_no_other)
+{
+    struct world *w = open_crowded();
+    size_t loan_bytes;
+
+    start_borrower(w);
+    loan_bytes = lent_bytes(w);
+    world_apply(w, EARLY_NODE, WORLD_STOP);
+    world_run(w, 15000);
+    assert_int_equal(window_from(w, EARLY_NODE), 0);
+    assert_int_equal(lent_bytes(w), loan_bytes);
+    world_apply(w, LATE_NODE, WORLD_STOP);
+    world_run(w, 15000);
+    assert_int_equal(lent_bytes(w), 0);
+    world_free(w);
 }

@@ -1,7 +1,6 @@
 /* Frames and connections between nodes: docs/internals/transport.md, from "Frames" on. */
 #include "tests/unit/shuffle/link/pool_fixture.h"
 
-#include "base/headroom.h"
 #include "base/macros.h"
 
 /* --- frames --- */
@@ -607,21 +606,6 @@ POOL_TEST(two_first_sends_share_one_connection)
         assert_int_equal(net->wires_count, 1);
         net_expect_log(
                 net, 1, weft ? "up:1<weft 05:1:316 05:1:316" : "up:1<laminar 05:1:316 05:1:316");
-    }
-}
-
-POOL_TEST(only_a_laminar_peer_claims_the_headroom)
-{
-    for (int speaks_weft = 0; speaks_weft <= 1; speaks_weft++) {
-        struct net *net = begin(2, speaks_weft);
-        struct headroom headroom = {.state = HEADROOM_UNUSED};
-
-        pool_of(net, 1)->options.headroom = &headroom;
-        send_barrier(net, 0, 2);
-        net_advance(net, 100);
-        assert_true(pool_of(net, 1)->count.frames_in >= 2);
-        assert_int_equal(headroom.state, speaks_weft ? HEADROOM_UNUSED : HEADROOM_KEPT);
-        pool_of(net, 1)->options.headroom = NULL;
     }
 }
 
