@@ -34,7 +34,7 @@ const struct conf_setting conf_table[] = {
     {"node", "socket_group", CONF_TEXT, AT(node.socket_group), 0, CONF_NAME_BYTES - 1, "", "loom",
      "The name or number of a Unix group that may also use the socket. The node must run as root or belong to this group."},
     {"node", "stop_timeout", CONF_DURATION, AT(node.stop_timeout_ms), 8 * SECOND, 30 * SECOND, "30s", "",
-     "The longest time that the node takes to stop. It needs more than 8 seconds only while records are still crossing a slow link. Whatever stops the node, such as Docker, should wait longer than this before it kills the node."},
+     "The longest time that the node takes to stop. It needs more than 8 seconds only while a slow link delays records that it accepted before the signal, or a stream that is ending. Whatever stops the node, such as Docker, should wait longer than this before it kills the node."},
 
     {"cluster", "name", CONF_TEXT, AT(cluster.name), 1, CONF_NAME_BYTES - 1, "default", "",
      "Only nodes with the same cluster name communicate."},

@@ -14,6 +14,7 @@
 #include "shuffle/barriers/laminar_cut.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/network.h"
 #include "shuffle/data_path/outstream.h"
 #include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/programs.h"
@@ -337,18 +338,18 @@ static void send_postponed_acks(struct shuffle_streams *st)
     shuffle_instream_send_postponed(st);
 }
 
-static void drain_clients(struct shuffle_streams *st, bool is_grace_over)
+static void ask_clients_to_finish(struct shuffle_streams *st)
 {
     struct shuffle_source *next_source;
     struct shuffle_sink *next;
 
     for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
         next_source = s->next;
-        shuffle_source_drain(st, s, is_grace_over);
+        shuffle_source_drain(st, s, false);
     }
     for (struct shuffle_sink *s = st->sinks; s != NULL; s = next) {
         next = s->next;
-        shuffle_sink_drain(st, s, is_grace_over);
+        shuffle_sink_drain(st, s, false);
     }
 }
 
@@ -360,8 +361,12 @@ void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t
     }
     st->drain_at_ms = until_ms;
     shuffle_streams_arm(st, st->drain_at_ms);
+    for (struct shuffle_stage *stage = st->stages; stage != NULL; stage = stage->next) {
+        stage->drain_until_ms = until_ms;
+    }
     send_postponed_acks(st);
-    drain_clients(st, false);
+    ask_clients_to_finish(st);
+    shuffle_network_begin_drain(st);
     shuffle_laminar_end(st, SHUFFLE_FAIL_DRAINING, "the node is shutting down");
 }
 
@@ -430,16 +435,37 @@ void shuffle_streams_set_generation(struct shuffle_streams *st, uint64_t generat
     st->is_fenced = false;
 }
 
+/* True if the clients of the stage are out of time. Otherwise schedules a tick for that time. */
+static bool is_grace_over(struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    uint64_t deadline_ms = MIN(stage->drain_until_ms, st->drain_at_ms);
+
+    if (st->now_ms < deadline_ms) {
+        shuffle_streams_arm(st, deadline_ms);
+    }
+    return st->now_ms >= deadline_ms;
+}
+
 static void tick_drain(struct shuffle_streams *st)
 {
+    struct shuffle_source *next_source;
+    struct shuffle_sink *next;
+
     if (st->drain_at_ms == 0) {
         return;
     }
-    if (st->now_ms >= st->drain_at_ms) {
-        drain_clients(st, true);
-        return;
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
+        next_source = s->next;
+        if (is_grace_over(st, s->stage)) {
+            shuffle_source_drain(st, s, true);
+        }
     }
-    shuffle_streams_arm(st, st->drain_at_ms);
+    for (struct shuffle_sink *s = st->sinks; s != NULL; s = next) {
+        next = s->next;
+        if (is_grace_over(st, s->stage)) {
+            shuffle_sink_drain(st, s, true);
+        }
+    }
 }
 
 /* This needs no timer, because the node ticks at least once in each gossip interval. */

@@ -441,16 +441,6 @@ void node_stop(struct node *n, uint64_t now_ms)
     node_request_stop(n);
 }
 
-/* Returns a node whose slow link is the bottleneck of records that advance, or 0. */
-static uint64_t find_slow_peer(struct node *n)
-{
-    uint64_t stream_peer = shuffle_network_review_drain(&n->streams, n->now_ms);
-    uint64_t group_peer = shuffle_groups_review_drain(&n->groups);
-
-    n->life.drain_review_ms = n->now_ms + DRAIN_REVIEW_MS;
-    return stream_peer != 0 ? stream_peer : group_peer;
-}
-
 void node_begin_draining(struct node *n)
 {
     if (n->state >= NODE_DRAINING) {
@@ -463,23 +453,25 @@ void node_begin_draining(struct node *n)
     n->life.drain_until_ms = n->stop_ms + SHUFFLE_DRAIN_MS;
     shuffle_streams_drain(&n->streams, n->now_ms, n->life.drain_until_ms);
     shuffle_groups_drain(&n->groups, n->now_ms, n->life.drain_until_ms);
-    (void)find_slow_peer(n); /* This takes the first samples. */
+    n->life.drain_review_ms = n->now_ms + DRAIN_REVIEW_MS;
 }
 
-/* Extends the drain while records keep crossing a slow link, and that link is their bottleneck. The
- * whole shutdown must still fit into `stop_timeout_ms`. */
+/* Extends the drain while the last records of a stage or a group keep crossing a slow link
+ * (shuffle/data_path/network.h). The whole shutdown must still fit into `stop_timeout_ms`. */
 static void extend_drain(struct node *n)
 {
     uint64_t drain_max_ms =
             n->options.stop_timeout_ms - MIN(n->options.stop_timeout_ms, LEAVE_MS + EXIT_MS);
     uint64_t until_ms = MIN(n->now_ms + DRAIN_TAIL_MS, n->stop_ms + drain_max_ms);
-    uint64_t peer = find_slow_peer(n);
+    uint64_t stream_peer = shuffle_network_review_drain(&n->streams, n->now_ms, until_ms);
+    uint64_t group_peer = shuffle_groups_review_drain(&n->groups, until_ms);
+    uint64_t peer = stream_peer != 0 ? stream_peer : group_peer;
 
+    n->life.drain_review_ms = n->now_ms + DRAIN_REVIEW_MS;
     if (peer != 0 && until_ms > n->life.drain_until_ms) {
         n->life.drain_until_ms = until_ms;
         n->life.slow_peer = peer;
         shuffle_streams_extend_drain(&n->streams, until_ms);
-        shuffle_groups_extend_drain(&n->groups, until_ms);
     }
 }
 

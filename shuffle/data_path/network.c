@@ -2,7 +2,9 @@
 
 #include <inttypes.h>
 
+#include "base/macros.h"
 #include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/route.h"
 
 enum {
     QUEUED_MS = 500, /* A stream is congested once its blocks have been queued for this long. */
@@ -51,6 +53,36 @@ bool shuffle_network_describe(const struct shuffle_streams *st, enum shuffle_pat
                    st->options.id, node);
 }
 
+void shuffle_network_begin_drain(struct shuffle_streams *st)
+{
+    for (struct shuffle_instream *in = shuffle_instream_next(st, NULL); in != NULL;
+            in = shuffle_instream_next(st, in)) {
+        in->accepted_bytes = MAX(in->credit_limit, in->needed_limit) + in->returned_bytes;
+        in->reviewed_records = in->received_records;
+    }
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        shuffle_route_note_accepted(s);
+    }
+}
+
+/* A stream between peers is ending, because the drain has asked its sender to finish. A source with
+ * little to send returns its credit, but may keep two quiet windows. */
+static bool awaits_last_records(const struct shuffle_instream *in)
+{
+    if (in->has_end || (in->is_from_handle && shuffle_sink_is_handle(in->sink))) {
+        return true;
+    }
+    return in->received_bytes + in->returned_bytes + 2 * SHUFFLE_QUIET_WINDOW_BYTES <
+           in->accepted_bytes;
+}
+
+/* The source of a peer is ending, because the drain has asked it to finish. */
+static bool has_last_records(const struct shuffle_outstream *out)
+{
+    return out->source->is_handle || shuffle_source_has_read_all(out->source) ||
+           out->acked_records < out->accepted_records;
+}
+
 /* True if the sink has acknowledged what had arrived by the previous review, and more is on its way
  * over a slow link. The source of an idle stream has returned its credit. */
 static bool receives_slowly(const struct shuffle_streams *st, const struct shuffle_instream *in)
@@ -94,26 +126,52 @@ static bool sends_slowly(const struct shuffle_streams *st, const struct shuffle_
     return shuffle_streams_condition(st, out->sink.node).is_output_slow;
 }
 
-uint64_t shuffle_network_review_drain(struct shuffle_streams *st, uint64_t now_ms)
+static uint64_t review_input(struct shuffle_streams *st, uint64_t until_ms)
 {
     uint64_t node = 0;
 
-    st->now_ms = now_ms;
     for (struct shuffle_instream *in = shuffle_instream_next(st, NULL); in != NULL;
             in = shuffle_instream_next(st, in)) {
+        if (!awaits_last_records(in)) {
+            continue;
+        }
+        in->sink->stage->drain_until_ms = MAX(in->sink->stage->drain_until_ms, until_ms);
         if (receives_slowly(st, in)) {
             node = in->source.node;
         }
         in->reviewed_records = in->received_records;
     }
+    return node;
+}
+
+static uint64_t review_output(struct shuffle_streams *st, uint64_t until_ms)
+{
+    uint64_t node = 0;
+
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
+            if (!has_last_records(s->streams[i])) {
+                continue;
+            }
+            s->stage->drain_until_ms = MAX(s->stage->drain_until_ms, until_ms);
             if (sends_slowly(st, s->streams[i])) {
                 node = s->streams[i]->sink.node;
             }
         }
     }
     return node;
+}
+
+uint64_t shuffle_network_review_drain(
+        struct shuffle_streams *st, uint64_t now_ms, uint64_t until_ms)
+{
+    uint64_t sender;
+    uint64_t receiver;
+
+    st->now_ms = now_ms;
+    sender = review_input(st, until_ms);
+    receiver = review_output(st, until_ms);
+    return receiver != 0 ? receiver : sender;
 }
 
 bool shuffle_network_why_late(

@@ -49,6 +49,9 @@ size_t shuffle_route_end(const struct shuffle_source *source);
  * the spill up to shuffle_route_end(). */
 uint64_t shuffle_route_cut(struct shuffle_source *source);
 
+/* Sets `accepted_records` in each stream, and includes the stream's records in the spill. */
+void shuffle_route_note_accepted(struct shuffle_source *source);
+
 /* True if a full frame waits for credit, or for memory. */
 bool shuffle_route_is_stuck(const struct shuffle_source *source);
 

@@ -85,6 +85,9 @@ struct shuffle_stage {
     struct shuffle_stage_demand demand;
     /* The latest cut in which one idle source sent marks on behalf of all idle sources. */
     uint64_t shared_cut_id;
+    /* While the node drains, the stage's clients fail at this time or at the node's deadline,
+     * whichever is earlier. Only last records postpone this time (network.h). */
+    uint64_t drain_until_ms;
     uint64_t source_failed_ms; /* when a local source last failed */
     /* How often the stage's local sinks have been slow to sync their records. A quick commit resets
      * the count. Written by pace.c. */

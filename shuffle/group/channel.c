@@ -219,6 +219,7 @@ static void hold(struct shuffle_channel_in *in, struct block *frame)
 {
     block_list_push(&in->held, frame);
     in->held_cost += cost_of(frame);
+    in->total_cost += cost_of(frame);
     in->count++;
 }
 

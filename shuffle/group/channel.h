@@ -39,6 +39,7 @@ struct shuffle_channel_in {
     uint64_t count; /* The number of the next frame. */
     uint64_t taken;
     size_t held_cost;
+    uint64_t total_cost; /* The cost of all frames that have arrived. */
     size_t unreported_cost; /* The cost of the frames that were taken since the latest grant. */
     bool has_final_mark; /* The other member needs nothing more, and sends nothing more. */
 };

@@ -226,7 +226,7 @@ void shuffle_group_fail_own(struct shuffle_groups *all, struct shuffle_group *g,
         announce_failure(all, g, shuffle_group_blame(g, g->rank, what, text));
     }
     shuffle_group_fail_member(
-            all, g, all->drain_at_ms != 0 ? SHUFFLE_FAIL_DRAINING : SHUFFLE_FAIL_NODE_LOST, text);
+            all, g, all->is_draining ? SHUFFLE_FAIL_DRAINING : SHUFFLE_FAIL_NODE_LOST, text);
 }
 
 /* Rule: the loss of a member fails the group unless that member has reached the final barrier. There

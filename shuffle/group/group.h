@@ -45,6 +45,10 @@ struct shuffle_group_peer {
     uint64_t unlinked_ms;
     /* The frames that had been taken in both directions at the latest review of a drain. */
     uint64_t reviewed_frames;
+    /* What was accepted before the drain: the number of outgoing frames, and the total cost of the
+     * incoming frames that the window allowed. */
+    uint64_t accepted_frames;
+    uint64_t accepted_cost;
 };
 
 struct shuffle_group {
@@ -79,6 +83,10 @@ struct shuffle_group {
     size_t output_cost; /* What the member was sent since its queue was last empty. */
     uint32_t turn; /* The rank whose records are delivered first. */
 
+    /* While the node drains, the group fails at this time. Only last records on a slow link
+     * postpone it (shuffle/data_path/network.h). */
+    uint64_t drain_until_ms;
+
     /* Since when the member has been waiting without progress. */
     uint64_t waiting_ms;
     /* The reason that the member was last told. Its text is empty if there is none. */
@@ -101,7 +109,7 @@ struct shuffle_groups {
     uint64_t failures; /* The runs that have failed after the local member had started. */
     uint64_t ticked_ms;
     uint64_t deadline_ms;
-    uint64_t drain_at_ms; /* When the remaining groups fail, or 0 unless the node is leaving. */
+    bool is_draining;
 };
 
 /* Returns the memory that the node reserves for a group: both windows of each channel, the frames that

@@ -127,7 +127,7 @@ void shuffle_groups_attach(struct shuffle_groups *all, uint64_t now_ms, uint32_t
     struct shuffle_reason why;
     struct shuffle_group *g;
 
-    assert(client != 0 && all->drain_at_ms == 0);
+    assert(client != 0 && !all->is_draining);
     all->streams->now_ms = now_ms;
     if (why_refused(all, attach, &why)) {
         shuffle_notify_refused(all->streams, client, &why);
@@ -467,19 +467,23 @@ static void check_group(struct shuffle_groups *all, struct shuffle_group *g, uin
 
 /* Ends the groups that have not got beyond the state `last`. A lingering group is given up silently,
  * because its member has succeeded. */
-static void end_groups(struct shuffle_groups *all, enum shuffle_group_state last, const char *what)
+static void end_group(struct shuffle_groups *all, struct shuffle_group *g, const char *what)
+{
+    if (g->state == SHUFFLE_GROUP_LINGERING) {
+        shuffle_group_free(all, g);
+    } else {
+        shuffle_group_fail_own(all, g, what);
+    }
+}
+
+static void tick_drain(struct shuffle_groups *all, uint64_t now_ms)
 {
     struct shuffle_group *next;
 
     for (struct shuffle_group *g = all->first; g != NULL; g = next) {
         next = g->next;
-        if (g->state > last) {
-            continue;
-        }
-        if (g->state == SHUFFLE_GROUP_LINGERING) {
-            shuffle_group_free(all, g);
-        } else {
-            shuffle_group_fail_own(all, g, what);
+        if (now_ms >= g->drain_until_ms) {
+            end_group(all, g, shutting_down);
         }
     }
 }
@@ -503,45 +507,71 @@ void shuffle_groups_tick(struct shuffle_groups *all, uint64_t now_ms)
         }
     }
     shuffle_groups_flush(all, now_ms);
-    if (all->drain_at_ms != 0 && now_ms >= all->drain_at_ms) {
-        end_groups(all, SHUFFLE_GROUP_LINGERING, shutting_down);
+    if (all->is_draining) {
+        tick_drain(all, now_ms);
     }
     all->deadline_ms = all->ticked_ms + HEARTBEAT_MS;
 }
 
+static uint64_t count_taken_frames(const struct shuffle_channel *ch)
+{
+    return ch->in.taken + ch->out.taken;
+}
+
+static void note_accepted(struct shuffle_group_peer *peer)
+{
+    const struct shuffle_channel *ch = &peer->channel;
+
+    peer->reviewed_frames = count_taken_frames(ch);
+    peer->accepted_frames = ch->out.count + (ch->out.open != NULL);
+    peer->accepted_cost = ch->in.total_cost - ch->in.held_cost + ch->window;
+}
+
 void shuffle_groups_drain(struct shuffle_groups *all, uint64_t now_ms, uint64_t until_ms)
 {
+    struct shuffle_group *next;
+
     all->streams->now_ms = now_ms;
-    all->drain_at_ms = until_ms;
-    end_groups(all, SHUFFLE_GROUP_FORMING, shutting_down);
+    all->is_draining = true;
+    for (struct shuffle_group *g = all->first; g != NULL; g = next) {
+        next = g->next;
+        if (g->state <= SHUFFLE_GROUP_FORMING) {
+            end_group(all, g, shutting_down);
+            continue;
+        }
+        g->drain_until_ms = until_ms;
+        for (uint32_t i = 0; i < g->size; i++) {
+            note_accepted(&g->peers[i]);
+        }
+    }
 }
 
-void shuffle_groups_extend_drain(struct shuffle_groups *all, uint64_t until_ms)
+/* True if the channel has last records that wait for a slow link. Its output is ending once the own
+ * member has begun to finish. Frames that are held for that member show that it is slower than the
+ * link. */
+static bool waits_for_slow_link(const struct shuffle_streams *st, const struct shuffle_group *g,
+        const struct shuffle_group_peer *peer)
 {
-    assert(all->drain_at_ms != 0 && until_ms >= all->drain_at_ms);
-    all->drain_at_ms = until_ms;
-}
-
-/* Frames that are held for the own member show that the member is slower than the link. */
-static bool waits_for_slow_link(const struct shuffle_streams *st, const struct shuffle_channel *ch)
-{
+    const struct shuffle_channel *ch = &peer->channel;
     struct shuffle_condition link = shuffle_streams_condition(st, ch->node);
+    bool sends_last = g->meet.kind != SHUFFLE_MEET_BARRIER || ch->out.taken < peer->accepted_frames;
+    bool awaits_last = ch->in.total_cost < peer->accepted_cost;
 
-    return (link.is_output_slow && ch->out.first != NULL) ||
-           (link.is_input_slow && ch->in.held.head == NULL);
+    return (sends_last && link.is_output_slow && ch->out.first != NULL) ||
+           (awaits_last && link.is_input_slow && ch->in.held.head == NULL);
 }
 
-uint64_t shuffle_groups_review_drain(struct shuffle_groups *all)
+uint64_t shuffle_groups_review_drain(struct shuffle_groups *all, uint64_t until_ms)
 {
     uint64_t node = 0;
 
     for (struct shuffle_group *g = all->first; g != NULL; g = g->next) {
-        for (uint32_t i = 0; g->peers != NULL && i < g->size; i++) {
+        for (uint32_t i = 0; i < g->size; i++) {
             struct shuffle_group_peer *peer = &g->peers[i];
-            uint64_t frames = peer->channel.in.taken + peer->channel.out.taken;
+            uint64_t frames = count_taken_frames(&peer->channel);
 
-            if (frames > peer->reviewed_frames &&
-                    waits_for_slow_link(all->streams, &peer->channel)) {
+            if (frames > peer->reviewed_frames && waits_for_slow_link(all->streams, g, peer)) {
+                g->drain_until_ms = MAX(g->drain_until_ms, until_ms);
                 node = peer->channel.node;
             }
             peer->reviewed_frames = frames;
@@ -553,8 +583,10 @@ uint64_t shuffle_groups_review_drain(struct shuffle_groups *all)
 void shuffle_groups_on_restored(struct shuffle_groups *all, uint64_t now_ms)
 {
     all->streams->now_ms = now_ms;
-    end_groups(all, SHUFFLE_GROUP_LINGERING,
-            "was lost, because its node was restored from a snapshot or cloned");
+    while (all->first != NULL) {
+        end_group(all, all->first,
+                "was lost, because its node was restored from a snapshot or cloned");
+    }
 }
 
 void shuffle_groups_check(const struct shuffle_groups *all)

@@ -77,11 +77,10 @@ void shuffle_groups_tick(struct shuffle_groups *all, uint64_t now_ms);
  * once `first` is NULL. */
 void shuffle_groups_drain(struct shuffle_groups *all, uint64_t now_ms, uint64_t until_ms);
 
-/* Moves the deadline of a shutdown to the later time `until_ms`. */
-void shuffle_groups_extend_drain(struct shuffle_groups *all, uint64_t until_ms);
-
-/* Does for the channels of groups what shuffle_network_review_drain does for streams. */
-uint64_t shuffle_groups_review_drain(struct shuffle_groups *all);
+/* Gives a group until `until_ms` if its last records advance over a slow link
+ * (shuffle/data_path/network.h), and returns the node at the other end. Returns 0 if there is no
+ * such group. A draining node calls this once a second. */
+uint64_t shuffle_groups_review_drain(struct shuffle_groups *all, uint64_t until_ms);
 
 /* Fails all groups, because the node has gone back in time. It would otherwise reuse the numbers of
  * frames for other records. */
