@@ -110,17 +110,15 @@ TEST(stream_that_is_ending_delivers_every_record)
     }
 }
 
-TEST(peer_that_keeps_sending_delivers_every_record)
+/* The window stays small, so most records are still in the sender's library at the signal. */
+TEST(peer_delivers_every_record_that_it_has_sent)
 {
     for (uint64_t node = SENDER; node <= RECEIVER; node++) {
         struct pair *p = pair_open((struct world_options){.seed = 1}, RECORD_BYTES);
         int ms = 0;
 
-        set_rate(p->w, FAST_BYTES_PER_S);
+        set_rate(p->w, SLOW_BYTES_PER_S / 2);
         for (int i = 0; i < 3000; i++) {
-            if (i == 300) {
-                set_rate(p->w, SLOW_BYTES_PER_S);
-            }
             pair_step(p, 16);
         }
         world_apply(p->w, node, WORLD_STOP);
@@ -129,8 +127,7 @@ TEST(peer_that_keeps_sending_delivers_every_record)
             library_tend(p->sender);
             pair_step(p, 0);
         }
-        /* The records in the sender's library have followed those in the window. */
-        assert_true(ms > 14000);
+        assert_true(ms > USUAL_STOP_MS);
         pair_close(p);
     }
 }
