@@ -60,6 +60,7 @@ static void store_tables(struct cluster *c, uint64_t nodes)
     for (uint64_t node = 1; node <= nodes; node++) {
         struct commit_disk *disk = &world_node(c->w, node)->commit.disk;
 
+        node_leave_fast_path(world_node(c->w, node));
         commit_journal_abandon_file(&disk->journal);
         disk->changed_version++;
     }

@@ -107,8 +107,10 @@ FIXTURE_TEST(new_sink_is_sent_to_the_leader_and_few_others_even_if_they_are_sile
     world_run(w, 4 * SETTLE_MS);
     early = &world_node(w, SINK)->gossip.early;
     assert_int_equal(early->tokens, GOSSIP_EARLY_BURST_SYNS);
-    for (uint64_t node = SINK + 1; node <= 16; node++) {
-        world_apply(w, node, WORLD_PAUSE);
+    for (uint64_t node = LEADER + 1; node <= 16; node++) {
+        if (node != SINK) {
+            world_apply(w, node, WORLD_PAUSE);
+        }
     }
     start_sink(w, SINK);
     world_run(w, 20);
