@@ -113,6 +113,42 @@ static void add_flag(struct writer *w, const char *name, bool flag)
     json_write(w, flag ? "true" : "false");
 }
 
+/* Adds the fields that any request may have. A field with its default value is omitted, because
+ * parsing is most of what a simple request costs the node. */
+static void add_common_fields(struct writer *w, const struct request *r)
+{
+    const struct {
+        const char *name;
+        struct bytes text;
+    } texts[] = {{",\"key\":", r->key}, {",\"value\":", r->value}, {",\"prefix\":", r->prefix},
+            {",\"stage\":", r->stage}};
+    const struct {
+        const char *name;
+        uint64_t number;
+    } ids[] = {{",\"node\":", r->node}, {",\"epoch\":", r->epoch},
+            {",\"checkpoint\":", r->checkpoint}};
+
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
+        if (texts[i].text.size > 0) {
+            add_text(w, texts[i].name, texts[i].text);
+        }
+    }
+    for (size_t i = 0; i < COUNT_OF(ids); i++) {
+        if (ids[i].number != 0) {
+            add_digits(w, ids[i].name, ids[i].number);
+        }
+    }
+    if (r->wait != 0) {
+        json_write(w, ",\"wait\":");
+        json_write_number(w, r->wait);
+    }
+    json_write(w, r->ttl ? ",\"ttl\":true" : "");
+    json_write(w, r->keep ? ",\"keep\":true" : "");
+    json_write(w, r->all ? ",\"all\":true" : "");
+    json_write(w, r->dead ? ",\"dead\":true" : "");
+    json_write(w, r->exact ? ",\"exact\":true" : "");
+}
+
 char *request_format(const struct request *r)
 {
     size_t capacity = ESCAPE_MAX * (r->key.size + r->value.size + r->prefix.size + r->stage.size +
@@ -127,12 +163,7 @@ char *request_format(const struct request *r)
         return NULL;
     }
     add_text(&w, "{\"cmd\":", bytes_text(names[r->command]));
-    add_text(&w, ",\"key\":", r->key);
-    add_text(&w, ",\"value\":", r->value);
-    add_text(&w, ",\"prefix\":", r->prefix);
-    if (r->stage.size > 0) {
-        add_text(&w, ",\"stage\":", r->stage);
-    }
+    add_common_fields(&w, r);
     if (r->command == REQUEST_FORGET_SOURCE || r->command == REQUEST_SOURCE_STATUS) {
         add_text(&w, ",\"name\":", r->name);
     }
@@ -173,17 +204,6 @@ char *request_format(const struct request *r)
         }
         add_flag(&w, "],\"force\":", r->force);
     }
-    if (r->node != 0) {
-        add_digits(&w, ",\"node\":", r->node);
-    }
-    add_digits(&w, ",\"epoch\":", r->epoch);
-    add_digits(&w, ",\"checkpoint\":", r->checkpoint);
-    json_write(&w, ",\"wait\":");
-    json_write_number(&w, r->wait);
-    add_flag(&w, ",\"ttl\":", r->ttl);
-    add_flag(&w, ",\"keep\":", r->keep);
-    add_flag(&w, ",\"all\":", r->all);
-    add_flag(&w, ",\"dead\":", r->dead);
     json_write(&w, "}");
     rc = json_write_end(&w);
     assert(rc == 0);

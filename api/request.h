@@ -63,6 +63,7 @@ struct request {
     bool keep;
     bool all;
     bool dead;
+    bool exact; /* For REQUEST_KV_LS: `prefix` is the whole name. */
     bool force;
     /* For REQUEST_STATUS. It is parsed, but request_format does not write it. */
     struct request_report report;

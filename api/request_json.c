@@ -216,6 +216,7 @@ static int read_fields(struct request *r, struct json_object *object, struct err
     r->wait = json_number(object, "wait");
     r->all = json_flag(object, "all");
     r->dead = json_flag(object, "dead");
+    r->exact = json_flag(object, "exact");
     r->force = json_flag(object, "force");
     if (node.size > 0 && request_read_node(node, &r->node, err) != 0) {
         return ERR_INVALID;

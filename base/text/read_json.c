@@ -1,11 +1,11 @@
 #include "base/text/read_json.h"
 
 #include <limits.h>
-#include <stdio.h>
 #include <string.h>
 
 #include <json-c/json.h>
 
+#include "base/macros.h"
 #include "base/text/json_walk.h"
 
 enum {
@@ -41,9 +41,9 @@ struct json_object *json_field(struct json_object *object, const char *name)
 
     while (field != NULL && *name != '\0') {
         size_t size = strcspn(name, ".");
-        char part[NAME_BYTES];
+        char part[NAME_BYTES] = "";
 
-        (void)snprintf(part, sizeof(part), "%.*s", (int)size, name);
+        memcpy(part, name, MIN(size, sizeof(part) - 1));
         object = field;
         field = NULL;
         if (json_object_is_type(object, json_type_object)) {

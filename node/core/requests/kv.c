@@ -290,6 +290,7 @@ void node_kv_ls(struct node *n, uint32_t client, uint32_t call, const struct req
 {
     struct report_kv_filter filter = {
             .prefix = r->prefix,
+            .is_exact = r->exact,
             .owner = r->all ? NULL : node_requested_member(n, client, call, r),
             .dead = r->dead,
     };

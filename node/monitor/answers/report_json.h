@@ -90,6 +90,7 @@ char *report_key_order(const struct node *n, const struct node_key_order *order)
 /* Selects the KV entries that report_kv_entries lists. */
 struct report_kv_filter {
     struct bytes prefix;
+    bool is_exact; /* The prefix must be the whole name. */
     const struct gossip_member *owner; /* NULL selects all members. */
     bool dead; /* Include the entries of members that are not live. */
 };

@@ -217,34 +217,50 @@ char *report_kv_entry(const struct report_kv_entry *key)
     return terminate_text(&w);
 }
 
-static void list_entries(struct writer *w, const struct gossip_member *m, struct bytes prefix)
+/* Entries are sorted by name, so an exact match comes first. */
+static void list_entries(
+        struct writer *w, const struct gossip_member *m, const struct report_kv_filter *filter)
 {
-    for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;
-            e = kv_state_next(&m->state, e, prefix)) {
-        struct report_kv_entry key = {
-                .key = e->node.key, .has_value = true, .value = e->value, .version = e->version};
+    struct report_kv_entry key = {.has_value = true};
 
-        (void)gossip_member_node_id(m, &key.node);
+    (void)gossip_member_node_id(m, &key.node);
+    for (const struct kv_entry *e = kv_state_first(&m->state, filter->prefix); e != NULL;
+            e = kv_state_next(&m->state, e, filter->prefix)) {
+        if (filter->is_exact && e->node.key.size > filter->prefix.size) {
+            break;
+        }
+        key.key = e->node.key;
+        key.value = e->value;
+        key.version = e->version;
         reserve_text(w, 1);
         json_write(w, w->size == 0 ? "[" : ",");
         write_entry(w, &key);
     }
 }
 
-char *report_kv_entries(const struct node *n, const struct report_kv_filter *filter)
+static void list_all_members(
+        struct writer *w, const struct node *n, const struct report_kv_filter *filter)
 {
-    struct writer w = {.data = NULL};
     size_t count;
     const struct gossip_member **members = current_members(n, &count);
 
     for (size_t i = 0; i < count; i++) {
-        const struct gossip_member *m = members[i];
-
-        if (filter->owner == NULL ? filter->dead || gossip_member_is_live(m) : filter->owner == m) {
-            list_entries(&w, m, filter->prefix);
+        if (filter->dead || gossip_member_is_live(members[i])) {
+            list_entries(w, members[i], filter);
         }
     }
     free(members);
+}
+
+char *report_kv_entries(const struct node *n, const struct report_kv_filter *filter)
+{
+    struct writer w = {.data = NULL};
+
+    if (filter->owner == NULL) {
+        list_all_members(&w, n, filter);
+    } else {
+        list_entries(&w, filter->owner, filter);
+    }
     reserve_text(&w, 2);
     json_write(&w, w.size == 0 ? "[]" : "]");
     return terminate_text(&w);

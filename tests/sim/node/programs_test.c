@@ -213,6 +213,8 @@ TEST(calls_are_answered_with_their_exit_code)
             {"{\"cmd\":\"kv_get\",\"key\":\"none\"}", 1, "none"},
             {"{\"cmd\":\"kv_get\",\"key\":\"k\",\"node\":\"9\"}", 1, "9"},
             {"{\"cmd\":\"kv_ls\",\"prefix\":\"k\"}", 0, "\"v\""},
+            {"{\"cmd\":\"kv_ls\",\"prefix\":\"k\",\"exact\":true}", 0, "\"v\""},
+            {"{\"cmd\":\"kv_ls\",\"prefix\":\"node:\",\"exact\":true}", 0, "[]"},
             {"{\"cmd\":\"kv_ls\",\"prefix\":\"\",\"node\":\"9\"}", 1, "9"},
             {"{\"cmd\":\"kv_del\",\"key\":\"k\"}", 0, "null"},
             {"{\"cmd\":\"kv_del\",\"key\":\"k\"}", 1, "k"},
