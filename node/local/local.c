@@ -563,12 +563,15 @@ static bool is_overloaded(const struct local *l)
     return local_is_full(l) || l->answers.used_bytes > LOCAL_ANSWERS_BYTES / 2;
 }
 
-/* Returns the time limit for a client that has yet to send its first frame or to read an answer.
- * Returns UINT64_MAX if no limit applies. */
+/* Returns the time limit for a client that has yet to send its first frame or to read an answer, or
+ * that is idle while no slot is free. Returns UINT64_MAX if no limit applies. */
 static uint64_t timeout_ms(const struct local *l, const struct local_client *c)
 {
     bool is_new = c->role == LOCAL_NEW;
 
+    if (is_idle(c) && local_is_full(l)) {
+        return LOCAL_OVERLOAD_TIMEOUT_MS;
+    }
     if (c->wants_close || (!is_new && (c->role != LOCAL_CALLER || is_long_lived(c) ||
                                               outbox_is_empty(&c->out)))) {
         return UINT64_MAX;

@@ -33,8 +33,9 @@
  * Slots. Long-lived clients (attached programs, watches, waits for members) may use
  * LOCAL_LONG_LIVED_MAX of the LOCAL_CLIENTS_MAX slots, so that a short request can always get a
  * slot. When the last slot is taken, the caller that has been idle longest is disconnected. If no
- * caller is idle, new connections wait in the listen backlog. The table of clients grows with the
- * highest number in use.
+ * caller is idle, new connections wait in the listen backlog, until a client leaves or a caller has
+ * been idle for LOCAL_OVERLOAD_TIMEOUT_MS. The table of clients grows with the highest number in
+ * use.
  *
  * Turns. Only clients whose state has changed are polled for actions, and only clients with a
  * deadline are checked for timeouts, so idle programs cost nothing.

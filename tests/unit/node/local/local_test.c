@@ -454,6 +454,26 @@ FIXTURE_TEST(an_idle_caller_is_closed_for_a_new_client)
     assert_int_equal(connect_at(f, 0), 3);
 }
 
+FIXTURE_TEST(a_caller_that_becomes_idle_while_no_slot_is_free_is_closed)
+{
+    struct fixture *f = *state;
+
+    for (uint32_t i = 0; i < LOCAL_CLIENTS_MAX; i++) {
+        call(f, connect_at(f, 0));
+        f->local.clients[i].wait = LOCAL_WAIT_CHECKPOINT;
+    }
+    expect_nothing(f);
+    assert_int_equal(local_deadline_ms(&f->local), UINT64_MAX);
+
+    f->local.clients[7].wait = LOCAL_WAIT_NONE;
+    call(f, 7);
+    expect_nothing(f);
+    local_tick(&f->local, 5000);
+    local_tick(&f->local, local_deadline_ms(&f->local));
+    expect(f, LOCAL_CLOSE, 7);
+    assert_false(local_is_full(&f->local));
+}
+
 FIXTURE_TEST(idle_programs_are_on_no_list)
 {
     struct fixture *f = *state;
