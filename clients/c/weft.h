@@ -785,8 +785,8 @@ struct weft_poll weft_batches_poll(const struct weft_batches *batches);
 
 struct weft_node;
 
-/* Creates a handle for sending requests to a node, one at a time. Each request uses its own
- * connection, so the node may restart between two requests. Does not connect yet. */
+/* Creates a handle for sending requests to a node, one at a time. It connects when a request
+ * needs that, so the node may restart between two requests. */
 struct weft_node *weft_node_open(const char *path);
 void weft_node_close(struct weft_node *node);
 const char *weft_node_error(const struct weft_node *node);

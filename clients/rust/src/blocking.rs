@@ -21,15 +21,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::peers::{finished, Handle, Inbox};
-use crate::request::Request;
+use crate::request::{Idle, Request};
 use crate::{Barrier, Entry, Message, Options};
 
 /// The node beside which this program runs. It opens peers, and gives access to the KV store.
 ///
-/// Each request uses a connection of its own, and fails after ten seconds without an answer.
+/// A request fails after ten seconds without an answer. The node may restart between two requests.
 #[derive(Clone, Debug, Default)]
 pub struct Node {
     socket: Option<PathBuf>,
+    idle: Arc<Idle>,
 }
 
 impl Node {
@@ -41,7 +42,7 @@ impl Node {
 
     /// Uses the node whose socket has this path. This does not connect yet.
     pub fn at(socket: impl Into<PathBuf>) -> Node {
-        Node { socket: Some(socket.into()) }
+        Node { socket: Some(socket.into()), idle: Arc::default() }
     }
 
     /// Makes this program the node's peer in `stage`, whose name has the characters `A-Za-z0-9._-`.
@@ -58,30 +59,30 @@ impl Node {
     /// Returns the value of a KV entry of the node `owner`, where 0 stands for the local node.
     /// Other nodes' changes take a moment to arrive.
     pub fn get(&self, owner: u64, key: &str) -> io::Result<Option<String>> {
-        self.request()?.get(owner, key)
+        self.request(|request| request.get(owner, key))
     }
 
     /// Returns the KV entries of all live nodes whose keys begin with `prefix`.
     pub fn list(&self, prefix: &str) -> io::Result<Vec<Entry>> {
-        self.request()?.list(prefix)
+        self.request(|request| request.list(prefix))
     }
 
     /// Sets a KV entry of the local node, which that node returns at once, and the others within a
     /// second or two. The key has up to 255 bytes. The entry lasts until you delete it or the node
     /// stops, even if this program exits.
     pub fn set(&self, key: &str, value: &str) -> io::Result<()> {
-        self.request()?.set(key, value)
+        self.request(|request| request.set(key, value))
     }
 
     /// Deletes a KV entry of the local node.
     pub fn delete(&self, key: &str) -> io::Result<()> {
-        self.request()?.delete(key)
+        self.request(|request| request.delete(key))
     }
 
     /// Makes the local node try this address of `node` first, until the local node stops. This is
     /// rarely needed, because nodes find each other in the KV entry `shuffle:addr`.
     pub fn register_peer(&self, node: u64, address: SocketAddr) -> io::Result<()> {
-        self.request()?.register_peer(node, address)
+        self.request(|request| request.register_peer(node, address))
     }
 
     pub(crate) fn path(&self) -> io::Result<Option<CString>> {
@@ -91,8 +92,14 @@ impl Node {
         }
     }
 
-    fn request(&self) -> io::Result<Request> {
-        Ok(Request::new(self.path()?.as_deref()))
+    fn request<T>(&self, call: impl FnOnce(&mut Request) -> io::Result<T>) -> io::Result<T> {
+        let mut request = match self.idle.take() {
+            Some(request) => request,
+            None => Request::new(self.path()?.as_deref()),
+        };
+        let answer = call(&mut request)?;
+        self.idle.keep(request);
+        Ok(answer)
     }
 }
 

@@ -5,15 +5,41 @@ use std::io::{self, ErrorKind};
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::ptr;
+use std::sync::Mutex;
 
 use crate::{sys, Entry};
 
 /// Without a limit, a frozen node would keep a tokio runtime from shutting down.
 const TIMEOUT_MS: c_int = 10_000;
 
-/// A `weft_node`, which only the thread that has opened it uses. The pointer is null if the library
-/// had no memory, which every function accepts and reports.
+/// The most connections that a node and its clones keep between requests.
+const IDLE_MAX: usize = 4;
+
+/// The handles whose connections later requests can reuse. Nobody waits for the lock, because a
+/// forked child may have inherited it from a thread that held it.
+#[derive(Debug, Default)]
+pub(crate) struct Idle(Mutex<Vec<Request>>);
+
+impl Idle {
+    pub(crate) fn take(&self) -> Option<Request> {
+        self.0.try_lock().ok()?.pop()
+    }
+
+    pub(crate) fn keep(&self, request: Request) {
+        match self.0.try_lock() {
+            Ok(mut idle) if idle.len() < IDLE_MAX => idle.push(request),
+            _ => drop(request),
+        }
+    }
+}
+
+/// A `weft_node`. The pointer is null if the library had no memory, which every function accepts
+/// and reports.
+#[derive(Debug)]
 pub(crate) struct Request(*mut sys::weft_node);
+
+// SAFETY: Any thread may use a `weft_node`, as long as no other thread does so at the same time.
+unsafe impl Send for Request {}
 
 impl Request {
     pub(crate) fn new(path: Option<&CStr>) -> Request {
@@ -24,7 +50,7 @@ impl Request {
         Request(node)
     }
 
-    pub(crate) fn get(self, owner: u64, key: &str) -> io::Result<Option<String>> {
+    pub(crate) fn get(&mut self, owner: u64, key: &str) -> io::Result<Option<String>> {
         let key = CString::new(key)?;
         let mut found = MaybeUninit::uninit();
         // SAFETY: The node is open, `key` is a C string, and `found` is writable.
@@ -36,7 +62,7 @@ impl Request {
         Ok(unsafe { copy_entry(found.assume_init()) }.map(|entry| entry.value))
     }
 
-    pub(crate) fn list(self, prefix: &str) -> io::Result<Vec<Entry>> {
+    pub(crate) fn list(&mut self, prefix: &str) -> io::Result<Vec<Entry>> {
         let prefix = CString::new(prefix)?;
         let (mut entries, mut found) = (Vec::new(), MaybeUninit::uninit());
         // SAFETY: The node is open, and `prefix` is a C string.
@@ -49,21 +75,21 @@ impl Request {
         Ok(entries)
     }
 
-    pub(crate) fn set(self, key: &str, value: &str) -> io::Result<()> {
+    pub(crate) fn set(&mut self, key: &str, value: &str) -> io::Result<()> {
         let (key, value) = (CString::new(key)?, CString::new(value)?);
         // SAFETY: The node is open, and both arguments are C strings.
         self.check(unsafe { sys::weft_node_set(self.0, key.as_ptr(), value.as_ptr()) })?;
         Ok(())
     }
 
-    pub(crate) fn delete(self, key: &str) -> io::Result<()> {
+    pub(crate) fn delete(&mut self, key: &str) -> io::Result<()> {
         let key = CString::new(key)?;
         // SAFETY: The node is open, and `key` is a C string.
         self.check(unsafe { sys::weft_node_delete(self.0, key.as_ptr()) })?;
         Ok(())
     }
 
-    pub(crate) fn register_peer(self, node: u64, address: SocketAddr) -> io::Result<()> {
+    pub(crate) fn register_peer(&mut self, node: u64, address: SocketAddr) -> io::Result<()> {
         let address = CString::new(address.to_string())?;
         // SAFETY: The node is open, and `address` is a C string.
         self.check(unsafe { sys::weft_node_register_peer(self.0, node, address.as_ptr()) })?;

@@ -309,3 +309,23 @@ with weft.connect(sys.argv[1]).peers("stage", align=True) as peers:
         assert_eq!(output.stdout, format!("{}\n", expected(id)).as_bytes());
     }
 }
+
+#[test]
+fn requests_of_threads_and_clones_reach_a_node_that_has_restarted() {
+    let mut cluster = Cluster::start(2);
+    let node = Node::at(cluster.socket(2));
+
+    for value in ["before", "after"] {
+        std::thread::scope(|scope| {
+            for key in 0..8 {
+                let (node, key) = (node.clone(), key.to_string());
+                scope.spawn(move || {
+                    assert_eq!(node.get(0, &key).unwrap(), None);
+                    node.set(&key, value).unwrap();
+                    assert_eq!(node.get(0, &key).unwrap().as_deref(), Some(value));
+                });
+            }
+        });
+        cluster.start_node(2, &[]);
+    }
+}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import copy
 import errno
 import functools
@@ -340,6 +341,7 @@ def fork_flag() -> Union[mmap.mmap, bytes]:
 
 left_to_parent = _LeftToParent()
 os.register_at_fork(after_in_child=left_to_parent.detect_fork)
+_idle: collections.deque[tuple[str, Link]] = collections.deque(maxlen=1)
 
 
 def connect(path: str, output: bytearray) -> Optional[Link]:
@@ -366,6 +368,24 @@ def connect(path: str, output: bytearray) -> Optional[Link]:
         raise NoNodeError(f"no node answers at {path}: {error.strerror or error}; start a local "
                           "cluster with `weft dev`, or a single node with `weft run`") from error
     return Link(connected, output)
+
+
+def keep_idle(path: str, link: Link) -> None:
+    """Keeps a link whose request has been answered. The process has only one idle link, so that it
+    needs no cleaning up. A relative path could later refer to another node."""
+    if os.path.isabs(path):
+        _idle.append((path, link))  # The link that this displaces closes itself.
+    else:
+        link.close()
+
+
+def take_idle(path: str) -> Optional[Link]:
+    left_to_parent.detect_fork()
+    try:
+        idle_path, link = _idle.pop()
+    except IndexError:
+        return None
+    return link if idle_path == path and not link.is_closed else None
 
 
 def is_shortage(error: NoNodeError) -> bool:

@@ -10,6 +10,7 @@ resumes too. A sink or a watch resumes if it was waiting, and fails if it was ha
 
 from __future__ import annotations
 
+import contextlib
 import operator
 import time
 from typing import Any, Callable, Generator, Iterator, Optional, Sequence, TypeVar, Union
@@ -18,7 +19,7 @@ from .._base import exit_code
 from .._protocol import NoNodeError, Record, StreamError, WeftError
 from .._protocol.streams import SinkStream, SourceStream, summarize_losses
 from .._protocol.wire import Answers, request
-from .link import BoundToProcess, Link, connect, left_to_parent
+from .link import BoundToProcess, Link, connect, keep_idle, left_to_parent, take_idle
 from .source_status import SourceStatus
 
 _Result = TypeVar("_Result")
@@ -29,6 +30,9 @@ LINGER_S = 0.002  # How long a record waits for further records to share its fra
 QUEUE_BYTES = 256 * 1024  # A source accepts no more records while this many bytes are unsent.
 SLICE_RECORDS = 1024  # The most records that a source packs in one step.
 STILL_STOPPING = "timed out: the local node is stopping, and no new one has started yet"
+
+# Performing one of these requests twice has the same effect as performing it once.
+_REPEATABLE = frozenset({"kv_get", "kv_ls", "kv_set", "kv_del", "members", "owner"})
 
 # For each socket at which a stopping node was found, how long the program would wait for a new one.
 _restart_waits: dict[str, float] = {}
@@ -54,14 +58,30 @@ def await_answer(link: Link, answers: Answers, command: str) -> Steps[Any]:
                 return answer
 
 
-def call(path: str, command: str, fields: dict[str, Any]) -> Steps[Any]:
-    """Sends a request on a new connection, and returns the answer."""
-    answers = Answers(command)
-    link = yield from open_link(path, bytearray(request(command, fields)))
+def _ask(link: Link, path: str, command: str) -> Steps[Any]:
+    """Returns the answer to the queued request, and then keeps or closes the link."""
     try:
-        return (yield from await_answer(link, answers, command))
-    finally:
+        answer = yield from await_answer(link, Answers(command), command)
+    except BaseException:
         link.close()
+        raise
+    if command in _REPEATABLE:
+        keep_idle(path, link)
+    else:
+        link.close()
+    return answer
+
+
+def call(path: str, command: str, fields: dict[str, Any]) -> Steps[Any]:
+    """Sends a request, and returns the answer. The node may close an idle connection just as a
+    request arrives, so only requests that can be repeated on a new connection use an idle one."""
+    output = request(command, fields)
+    if command in _REPEATABLE and (idle := take_idle(path)) is not None:
+        idle.output += output
+        with contextlib.suppress(NoNodeError):
+            return (yield from _ask(idle, path, command))
+    link = yield from open_link(path, bytearray(output))
+    return (yield from _ask(link, path, command))
 
 
 def split_records(records: Sequence[Record], first: int) -> Iterator[Sequence[Record]]:
