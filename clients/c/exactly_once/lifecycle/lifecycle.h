@@ -121,7 +121,7 @@ struct lifecycle_options {
     bool outlives_node;
     /* The last files are settled even if the sink has reported an error, such as a lost source. */
     bool settles_after_error;
-    /* The length of each LIFECYCLE_WAIT. */
+    /* The length of a LIFECYCLE_WAIT for the node. Other waits grow to this length. */
     uint64_t pause_ms;
     /* How long the last files may take after the end of the input; UINT64_MAX for no limit. */
     uint64_t settle_last_ms;
@@ -158,6 +158,7 @@ struct lifecycle {
     struct commit_file question;
     enum lifecycle_wait wait;
     uint64_t wake_ms;
+    uint64_t pause_ms; /* Grows with each wait until the sink is attached. */
     struct error message;
 
     struct outcome_node node; /* The latest answer to LIFECYCLE_ASK_NODE. */
