@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 
@@ -121,6 +122,18 @@ static const char *const colour_codes[] = {
         [COLUMNS_FAINT] = "\033[2m",
 };
 
+static void put_spaces(size_t count, FILE *out)
+{
+    static const char spaces[] = "                                ";
+
+    while (count > 0) {
+        size_t size = MIN(count, sizeof(spaces) - 1);
+
+        (void)fwrite(spaces, 1, size, out);
+        count -= size;
+    }
+}
+
 /* Prints one cell, padded unless it is the last in its row. */
 static void put_cell(const struct columns *c, const struct layout *layout, size_t column,
         const struct columns_cell *cell, FILE *out)
@@ -132,11 +145,14 @@ static void put_cell(const struct columns *c, const struct layout *layout, size_
     if (layout->is_dropped[column]) {
         return;
     }
-    (void)fprintf(out, "%*s%s%s%s", is_number ? (int)padding : 0, "",
-            is_coloured ? colour_codes[cell->colour] : "", cell->text,
-            is_coloured ? "\033[0m" : "");
+    put_spaces(is_number ? padding : 0, out);
+    if (is_coloured) {
+        (void)fprintf(out, "%s%s\033[0m", colour_codes[cell->colour], cell->text);
+    } else {
+        (void)fputs(cell->text, out);
+    }
     if (column < layout->last) {
-        (void)fprintf(out, "%*s", (int)(is_number ? 0 : padding) + GAP, "");
+        put_spaces((is_number ? 0 : padding) + GAP, out);
     }
 }
 

@@ -10,8 +10,10 @@
 
 #include <json-c/json.h>
 
+#include "api/fields.h"
 #include "base/macros.h"
 #include "base/text/format.h"
+#include "base/text/json_walk.h"
 #include "base/text/read_json.h"
 #include "base/writer.h"
 #include "base/xmalloc.h"
@@ -22,21 +24,26 @@ enum {
     MISSING_MAX = 3, /* the most members that show_missing lists */
 };
 
-static bool has_string(struct json_object *object, const char *field)
+static bool has_string(struct bytes object, const char *field)
 {
-    return json_object_is_type(json_field(object, field), json_type_string);
+    return bytes_starts_with(fields_find(object, field), bytes_text("\""));
 }
 
+/* Builds no objects, which would double the cost of a long list. */
 bool answer_has_field(struct bytes json, const char *field)
 {
-    struct json_object *answer = json_parse(json);
-    bool fits = json_object_is_type(answer, json_type_array) || has_string(answer, field);
+    struct json_walk rows;
+    struct bytes row;
 
-    for (size_t i = 0; i < json_count(answer); i++) {
-        fits = fits && has_string(json_item(answer, i), field);
+    if (!json_walk_enter(json, '[', &rows)) {
+        return json_walk_document(json, &row) && has_string(row, field);
     }
-    json_close(answer);
-    return fits;
+    while (json_walk_next(&rows, NULL, &row)) {
+        if (!has_string(row, field)) {
+            return false;
+        }
+    }
+    return json_walk_is_complete(&rows) && bytes_is_utf8(json);
 }
 
 bool answer_text(
@@ -168,12 +175,54 @@ static void put_table(FILE *out, struct json_object *rows, const struct table_co
     columns_finish(&c, out);
 }
 
-void show_answer(show_view *view, struct bytes json, const struct columns_style *style, FILE *out)
+/* Adds a cell for each column, with the string in the row's field of that name, or else empty.
+ * `buffer` must be as large as the row. */
+static void add_text_row(
+        struct columns *c, const struct table_column *shown, struct bytes row, uint8_t *buffer)
 {
-    struct json_object *answer = json_parse(json);
+    struct bytes values[COLUMNS_MAX] = {{NULL, 0}};
+    struct json_walk fields;
+    struct bytes name;
+    struct bytes value;
 
-    view(answer, style, out);
-    json_close(answer);
+    (void)json_walk_enter(row, '{', &fields);
+    while (json_walk_next(&fields, &name, &value)) {
+        for (size_t i = 0; i < c->columns_count; i++) {
+            if (bytes_equal_text(bytes_of(name.data + 1, name.size - 2), shown[i].field)) {
+                values[i] = value;
+            }
+        }
+    }
+    for (size_t i = 0; i < c->columns_count; i++) {
+        struct writer text = writer_of(buffer, row.size);
+
+        (void)json_walk_text(values[i], &text);
+        columns_cell(c, writer_bytes(&text));
+    }
+}
+
+/* Prints a table of strings directly from the JSON text. Building an object for each row would be
+ * most of the cost of a long table. */
+static void put_text_table(FILE *out, struct bytes json, const struct table_column *shown,
+        size_t count, const struct columns_style *style)
+{
+    uint8_t *buffer = xmalloc(json.size + 1);
+    struct column columns[COLUMNS_MAX];
+    struct columns c;
+    struct json_walk rows;
+    struct bytes row;
+
+    for (size_t i = 0; i < count; i++) {
+        columns[i] = shown[i].column;
+    }
+    columns_init(&c, columns, count, style);
+    if (json_walk_enter(json, '[', &rows)) {
+        while (json_walk_next(&rows, NULL, &row)) {
+            add_text_row(&c, shown, row, buffer);
+        }
+    }
+    columns_finish(&c, out);
+    free(buffer);
 }
 
 /* --- cluster keys --- */
@@ -737,22 +786,23 @@ void show_checkpoints(struct json_object *answer, const struct columns_style *st
 
 /* --- KV entries and health --- */
 
-/* An empty value is an empty cell. */
-static void cell_text(struct columns *c, struct json_object *row, const char *field)
+static void put_entries(struct bytes json, const struct columns_style *style, FILE *out)
 {
-    columns_cell(c, json_text(row, field));
+    static const struct table_column shown[] = {
+            {{"NODE", true, 0}, "node", NULL},
+            {{"VERSION", true, 0}, "version", NULL},
+            {{"KEY", false, 0}, "key", NULL},
+            {{"VALUE", false, 0}, "value", NULL},
+    };
+
+    put_text_table(out, json, shown, COUNT_OF(shown), style);
 }
 
 void show_keys(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
-    static const struct table_column shown[] = {
-            {{"NODE", true, 0}, "node", cell_text},
-            {{"VERSION", true, 0}, "version", cell_text},
-            {{"KEY", false, 0}, "key", cell_text},
-            {{"VALUE", false, 0}, "value", cell_text},
-    };
+    const char *json = json_object_to_json_string_ext(answer, JSON_C_TO_STRING_PLAIN);
 
-    put_table(out, answer, shown, COUNT_OF(shown), style);
+    put_entries(bytes_text(json == NULL ? "" : json), style, out);
 }
 
 void show_value(struct json_object *answer, const struct columns_style *style, FILE *out)
@@ -771,4 +821,19 @@ void show_health(struct json_object *answer, const struct columns_style *style, 
     print_template(out, answer, has_value(answer, "reason") ? "{reason}" : "{state}");
     print_template(out, answer, "[; {commit_trouble}]");
     print_template(out, answer, "[; the stage is {stage_state}][: {stage_cause}]\n");
+}
+
+/* --- any answer --- */
+
+void show_answer(show_view *view, struct bytes json, const struct columns_style *style, FILE *out)
+{
+    struct json_object *answer;
+
+    if (view == show_keys) {
+        put_entries(json, style, out);
+        return;
+    }
+    answer = json_parse(json);
+    view(answer, style, out);
+    json_close(answer);
 }
