@@ -258,7 +258,8 @@ need_tool() {
 }
 
 # need_for_bench [ARGS]: fetches the servers and Python packages of the benchmarks "keys", "group",
-# "large", "peers", "streaming", "timely", "job" and "service", if a run with ARGS includes them.
+# "large", "peers", "streaming", "timely", "waits", "job" and "service", if a run with ARGS
+# includes them.
 need_for_bench() {
     if [[ " $* " == *" keys "* ]]; then
         need_postgresql
@@ -288,6 +289,9 @@ need_for_bench() {
     fi
     if [[ " $* " == *" group "* || ! " $*" =~ \ [a-z] ]]; then
         need openmpi-bin libopenmpi-dev
+    fi
+    if [[ " $* " == *" waits "* || ! " $*" =~ \ [a-z] ]]; then
+        need redis-tools libhiredis-dev openmpi-bin libopenmpi-dev
     fi
     [[ " $*" =~ \ (job|service) || ! " $*" =~ \ [a-z] ]] || return 0
 

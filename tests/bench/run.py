@@ -52,6 +52,7 @@ BENCHES = {
     "growth": ("how costs grow with ten times the usual size of everything",
                program("growth")),
     "node": ("whole nodes: throughput, the first connection, and idle cost", nodes("node")),
+    "waits": ("KV entries, bursts of records, small jobs and a clean stop", nodes("waits")),
     "checkpoint": ("the latency of a checkpoint, and its effect on throughput",
                    nodes("checkpoint")),
     "peers": ("an all-to-all shuffle, compared with ZeroMQ and bare TCP", nodes("peers")),

@@ -35,6 +35,13 @@ class AtMost(NamedTuple):
 
 # A target applies to the row's ratio if the row has a baseline, and otherwise to its value.
 TARGETS = {
+    "KV get among 10,000 entries, processor time": AtMost(0.5, 1.5),
+    "weft kv ls of 10,000 entries, processor time": AtMost(1, 2),
+    "a KV entry until another node has it": AtMost(10, 20),
+    "the last of three records until it arrives": AtMost(1.5, 3),
+    "a short job of 8 peers after 100 others": AtMost(2, 2.6),
+    "a job of one line, exactly once": AtMost(2, 4),
+    "a clean stop of three nodes": AtMost(2, 2.6),
     "Rust, one task, time for a record": AtMost(1.5, 2),
     "Rust, 64 tasks, time for a record": AtMost(0.8, 1.1),
     "C peers, unencrypted, 64 B": AtLeast(3, 1.8),
@@ -233,7 +240,7 @@ TARGETS = {
 
 # The targets of these rows apply to their values, although they have a baseline.
 OF_VALUE = {"lines of 100 B, send to recv", "checkpoint, 3 idle nodes, p99",
-            "share of busy threads after adding workers"}
+            "share of busy threads after adding workers", "a KV entry until another node has it"}
 
 # The rate of a limited link does not depend on the machine, so these targets apply to the values.
 FULL_LINK = {"files sent exactly once on a full link": AtLeast(80, 56)} | {
