@@ -67,9 +67,9 @@ impl Node {
         self.request(|request| request.list(prefix))
     }
 
-    /// Sets a KV entry of the local node, which that node returns at once, and the others within a
-    /// second or two. The key has up to 255 bytes. The entry lasts until you delete it or the node
-    /// stops, even if this program exits.
+    /// Sets a KV entry of the local node, which that node returns at once, and the others a moment
+    /// later. The key has up to 255 bytes. The entry lasts until you delete it or the node stops,
+    /// even if this program exits.
     pub fn set(&self, key: &str, value: &str) -> io::Result<()> {
         self.request(|request| request.set(key, value))
     }
