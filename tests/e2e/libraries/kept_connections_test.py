@@ -70,6 +70,24 @@ for key in map(str.strip, sys.stdin):
     if key == "fork":
         os._exit(0)
 """
+# A program that becomes a daemon closes all descriptors, and its next files get their numbers.
+DAEMON = """
+import os, socket, weft
+
+node = weft.connect()
+for then in ("request", "fork"):
+    node.kv.set("colour", "madder")
+    os.closerange(3, 64)
+    pairs = [socket.socketpair() for _ in range(4)]
+    if then == "request":
+        assert node.kv.get("colour", timeout=20) == "madder"
+    elif os.fork() > 0:
+        os._exit(os.wait()[1] != 0)
+    for one, other in pairs:
+        with one, other:
+            one.sendall(b"own")
+            assert other.recv(100) == b"own", then
+"""
 
 
 def serve(link, number, closes):
@@ -143,3 +161,9 @@ class KeptConnections(ClusterTest):
         expect("failed")
         node.start()
         expect("None")
+
+    def test_python_leaves_a_descriptor_alone_that_the_program_has_closed_and_reused(self):
+        node = self.start_node(1)
+        program = self.start_process([sys.executable, "-c", DAEMON],
+                                     {"WEFT_NODE_SOCKET": node.socket})
+        self.assertEqual(program.wait(LIMIT_S), 0)

@@ -125,6 +125,17 @@ def _check_directory(path: str) -> None:
 
 # --- connections ---
 
+def _identify(descriptor: int) -> Optional[tuple[int, int]]:
+    """Returns the device and inode of an open file, or None if the descriptor is closed."""
+    try:
+        found = os.fstat(descriptor)
+    except OSError as error:
+        if error.errno != errno.EBADF:
+            raise
+        return None
+    return found.st_dev, found.st_ino
+
+
 class Link:
     """A non-blocking connection to the node, and its queue of unsent output.
 
@@ -137,6 +148,7 @@ class Link:
     is_send_closed = False  # The node has closed its receiving end.
     # A signal handler has used the link, and may have done what the interrupted call waits for.
     was_reentered = False
+    _identity: Optional[tuple[int, int]] = None  # Set once the link has been kept idle.
 
     def __init__(self, connected: socket.socket, output: bytearray) -> None:
         self.output = output
@@ -257,11 +269,22 @@ class Link:
         if self.is_closed and not self.waiters:
             self._socket.close()
 
+    def note_identity(self) -> None:
+        self._identity = self._identity or _identify(self.fileno())
+
+    def check_identity(self) -> None:
+        """The program does not know of an idle link, and may close all descriptors, as a daemon
+        does. The link then gives up its number, which may belong to another file by now."""
+        if self._identity is not None and self._identity != _identify(self.fileno()):
+            self.is_closed = True
+            self._socket.detach()
+
     def close(self) -> None:
         """Closes the connection. A second call completes a call that was interrupted."""
         if self._pid != os.getpid():
             self.leave_to_parent()
             return
+        self.check_identity()
         self.is_closed = True
         try:
             self._socket.shutdown(socket.SHUT_RDWR)  # This also affects copies in other processes.
@@ -274,6 +297,7 @@ class Link:
 
     def leave_to_parent(self) -> None:
         self.is_closed = self.is_inherited = True
+        self.check_identity()
         self._socket.close()
 
     def __del__(self) -> None:
@@ -374,6 +398,7 @@ def keep_idle(path: str, link: Link) -> None:
     """Keeps a link whose request has been answered. The process has only one idle link, so that it
     needs no cleaning up. A relative path could later refer to another node."""
     if os.path.isabs(path):
+        link.note_identity()
         _idle.append((path, link))  # The link that this displaces closes itself.
     else:
         link.close()
@@ -385,6 +410,7 @@ def take_idle(path: str) -> Optional[Link]:
         idle_path, link = _idle.pop()
     except IndexError:
         return None
+    link.check_identity()
     return link if idle_path == path and not link.is_closed else None
 
 
