@@ -564,7 +564,7 @@ static void become_active(struct node *n)
 }
 
 /* Publishes the state `left`, once the streams have finished or run out of time. The node may exit
- * before the next periodic update of its other entries, so it updates them first. */
+ * before the next periodic update of its other entries and its log, so it updates them now. */
 static void publish_left(struct node *n)
 {
     node_publish_backlog(n);
@@ -572,6 +572,7 @@ static void publish_left(struct node *n)
     node_update_runs(n);
     node_publish_incidents(n);
     set_state(n, NODE_LEFT);
+    node_log_losses(n);
     checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, false);
     n->life.left_round = n->gossip.counters.rounds;
     shuffle_pool_leave(&n->pool, n->now_ms);

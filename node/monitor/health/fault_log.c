@@ -117,7 +117,8 @@ void node_log_commit_changes(struct node *n)
 
 /* --- losses between peers --- */
 
-/* Losses that follow a warning closely are added up for the next one. */
+/* Losses that follow a warning closely are added up for the next one, unless the node has left and
+ * will have no later chance to log them. */
 static void log_losses(struct node *n, const char *stage, struct shuffle_pair *pair)
 {
     uint64_t lost = pair->lost_messages - pair->logged_messages;
@@ -125,7 +126,7 @@ static void log_losses(struct node *n, const char *stage, struct shuffle_pair *p
     char count[FORMAT_TEXT_BYTES];
     struct error line;
 
-    if (lost + gaps == 0 || n->now_ms < pair->next_log_ms) {
+    if (lost + gaps == 0 || (n->now_ms < pair->next_log_ms && n->state != NODE_LEFT)) {
         return;
     }
     if (lost > 0) {
@@ -144,7 +145,7 @@ static void log_losses(struct node *n, const char *stage, struct shuffle_pair *p
     pair->next_log_ms = n->now_ms + LOSS_LOG_MS;
 }
 
-static void check_losses(struct node *n)
+void node_log_losses(struct node *n)
 {
     for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
         for (size_t i = 0; i < stage->pairs.count; i++) {
@@ -216,7 +217,7 @@ void node_check_waits(struct node *n)
     if (n->now_ms < n->waits.check_ms) {
         return;
     }
-    check_losses(n);
+    node_log_losses(n);
     node_check_pressure(n);
     shuffle_stalled_update(&n->streams, n->now_ms);
     log_congestion(n, MAX(n->waits.check_ms, WAITS_CHECK_MS) - WAITS_CHECK_MS);

@@ -1,5 +1,6 @@
 /* When a node that has left exits. */
 #include "tests/sim/node/requests.h"
+#include "tests/sim/peers/pair.h"
 
 enum {
     PROMPT_MS = 100, /* No regular round can explain what happens within this time. */
@@ -111,4 +112,32 @@ TEST(node_waits_for_a_program_that_has_not_read_its_output)
     assert_false(world_within(w, world_is_down, 1, INTERVAL_MS));
     assert_true(world_within(w, world_is_down, 1, 3 * INTERVAL_MS));
     story_end(w);
+}
+
+TEST(node_logs_its_last_losses_before_it_exits)
+{
+    struct pair *p = xcalloc(1, sizeof(*p));
+    struct world *w = story_begin(2, NULL);
+
+    *p = (struct pair){.w = w,
+            .sender = library_open(w, SENDER, 0),
+            .receiver = library_open(w, RECEIVER, 0),
+            .record_bytes = 100};
+    world_run(w, 2100);
+    for (int ms = 0; ms < 50; ms++) {
+        pair_step(p, 1);
+    }
+    for (int ms = 0; ms < 10; ms++) {
+        assert_true(pair_send(p));
+        world_run(w, 1);
+    }
+    library_close(p->receiver, true);
+    world_run(w, 10);
+    library_close(p->sender, false);
+    assert_int_equal(logged(SENDER, "has lost"), 0);
+    world_apply(w, SENDER, WORLD_STOP);
+    assert_true(world_within(w, world_is_down, SENDER, 2 * PROMPT_MS));
+    assert_int_equal(logged(SENDER, "has lost"), 1);
+    story_end(w);
+    free(p);
 }
