@@ -33,6 +33,22 @@ TEST(trace_names_the_messages_of_an_election_and_a_commit)
     story_end(w);
 }
 
+TEST(trace_names_the_messages_of_a_cut_and_of_catching_up)
+{
+    struct world *w = begin_committing(trace);
+
+    world_apply(w, 3, WORLD_KILL);
+    (void)world_source(w, &(struct world_source_options){
+                                  .node = 2, .stage = "words", .sinks = 1, .pace_us = 100000});
+    world_run(w, SETTLE_MS);
+    world_restart(w, 3, false);
+    world_run(w, SETTLE_MS);
+    assert_true(logged(1, "debug: WANT received from node 2") > 0);
+    assert_true(logged(1, "debug: PREPARE_CUT sent to node 2") > 0);
+    assert_true(logged(3, "debug: STATE received from node") > 0);
+    story_end(w);
+}
+
 TEST(trace_follows_a_connection_until_its_peer_is_killed)
 {
     struct world *w = begin_committing(trace);
