@@ -20,7 +20,7 @@ from support import PYTHON_LIBRARY, machine
 from support.admin import ask_at
 from support.cluster import LIMIT_S, WEFT, wait_until
 from support.machine import needs
-from support.process import Process
+from support.process import Process, is_running
 
 PROGRAM = os.path.abspath(WEFT)
 # An ordinary user for a user namespace. Its /tmp/weft-UID is unique to this process.
@@ -34,13 +34,6 @@ def setUpModule():
     machine.isolate_network()
     machine.isolate_mounts()
     subprocess.run(["mount", "-t", "tmpfs", "none", "/run"], check=True)
-
-
-def is_running(pid):
-    try:
-        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):
-        return False
 
 
 @needs("namespaces")

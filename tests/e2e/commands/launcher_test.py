@@ -8,9 +8,9 @@ import termios
 import time
 
 from commands import dev_test
-from commands.dev_test import is_running
 from commands.run_program_test import AS_PROCESS_1, LISTEN, SLEEP, ProgramTest, children
 from support.cluster import wait_until
+from support.process import is_running
 
 setUpModule = dev_test.setUpModule
 

@@ -8,8 +8,8 @@ import sys
 import time
 
 from commands import dev_test
-from commands.dev_test import is_running
 from support.cluster import LIMIT_S, wait_until
+from support.process import is_running
 
 setUpModule = dev_test.setUpModule
 

@@ -14,6 +14,7 @@ import time
 
 from support.cluster import LIMIT_S, WEFT, ClusterTest, agree, wait_until
 from support.machine import needs
+from support.process import is_running
 
 
 class Terminal:
@@ -55,14 +56,6 @@ class Terminal:
 def children(pid):
     with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as f:
         return [int(child) for child in f.read().split()]
-
-
-def is_running(pid):
-    """Neither gone nor a zombie."""
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        with open(f"/proc/{pid}/stat", encoding="ascii") as f:
-            return f.read().rsplit(")", 1)[1].split()[0] != "Z"
-    return False
 
 
 def caught(outer):

@@ -8,6 +8,7 @@ import signal
 from support.cluster import wait_until
 from support.machine import needs
 from support.pipes import OneNode
+from support.process import is_running
 from support.programs import NO
 
 # Each of these processes appends its id to the file "$0", and then sleeps.
@@ -24,10 +25,6 @@ def stat_of(pid):
     except OSError:
         return None
     return fields[0].decode(), int(fields[1])
-
-
-def is_running(pid):
-    return (stat_of(pid) or "Z")[0] != "Z"
 
 
 def children_of(parent):

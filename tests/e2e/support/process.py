@@ -26,6 +26,18 @@ class Process(subprocess.Popen):
         self.wait(EXIT_S)
 
 
+def is_running(pid):
+    """Returns whether any thread of a process is left. A process is shown as a zombie once its
+    main thread has exited, although its other threads may still hold its sockets and locks."""
+    try:
+        with open(f"/proc/{pid}/stat", "rb") as file:
+            fields = file.read().rpartition(b")")[2].split()
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+    state, threads = fields[0], int(fields[17])
+    return state != b"Z" or threads > 1
+
+
 def freeze(process):
     """Sends SIGSTOP to a child process, and waits until all of its threads have stopped. They keep
     running until one thread has handled the signal, which a busy processor or disk can delay."""
