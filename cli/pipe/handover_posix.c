@@ -22,8 +22,8 @@ struct outputs {
     uint64_t newest;
 };
 
-/* Adds the files whose names end in an epoch, apart from their token, as those of completed runs
- * do. */
+/* Adds the output files of completed runs. Without its token, the name of such a file ends in an
+ * epoch. Returns false if the directory cannot be opened. */
 static bool add_outputs(struct outputs *found, const char *path)
 {
     DIR *listing = opendir(path);
@@ -122,7 +122,7 @@ bool handover_is_complete(const struct handover *h, struct error *why)
     struct batch_usage input;
     uint64_t node;
 
-    /* The run reports a directory that cannot be read. */
+    /* If the directory cannot be read, let the run begin, because it will report that error. */
     if (realpath(h->dir->path, directory) == NULL ||
             batch_files_measure(h->dir->in, h->stage, 0, &input, NULL) != 0 || input.files == 0) {
         return true;

@@ -221,7 +221,7 @@ static bool why_sink_waits(
 
 static void review_spare(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (shuffle_spare_is_due(st, sink) != ((sink->number & SHUFFLE_SINK_SPARE) != 0)) {
+    if (shuffle_spare_is_required(st, sink) != ((sink->number & SHUFFLE_SINK_SPARE) != 0)) {
         sink->number ^= SHUFFLE_SINK_SPARE;
         publish_sinks(st, sink);
     }

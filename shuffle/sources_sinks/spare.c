@@ -48,9 +48,10 @@ void shuffle_spare_publish(struct shuffle_streams *st, struct shuffle_sink *sink
     }
 }
 
-/* The number stays while a stream refers to it. A sink whose job has ended without it is an
- * ordinary sink of the next job, once no cut can still add it as a spare. */
-bool shuffle_spare_is_due(const struct shuffle_streams *st, struct shuffle_sink *sink)
+/* Becoming spare or ordinary changes the sink's number, so that must wait while a stream refers to
+ * the number. If a job ends without having placed a spare sink, the sink becomes an ordinary sink
+ * of the next job, as soon as no cut can still add it as a spare. */
+bool shuffle_spare_is_required(const struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     bool is_in_cut = sink->cut.state != SHUFFLE_SINK_CUT_NONE || sink->cut.outcomes.count > 0;
 

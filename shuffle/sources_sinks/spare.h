@@ -29,7 +29,7 @@ uint64_t shuffle_spare_begin(const struct shuffle_streams *st, struct shuffle_si
 void shuffle_spare_publish(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Returns whether the sink must be spare from now on. */
-bool shuffle_spare_is_due(const struct shuffle_streams *st, struct shuffle_sink *sink);
+bool shuffle_spare_is_required(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* True if a checkpoint may put this at-most-once sink into a placement. */
 bool shuffle_spare_may_offer(const struct shuffle_streams *st, const struct shuffle_sink *sink);

@@ -3,7 +3,8 @@
  * The other members must learn that state, or they would report the node as dead. Early rounds
  * normally get a confirmation from each of them within milliseconds. If one does not confirm,
  * because it is silent or runs chitchat or because the cluster is large, the node relies on three
- * regular rounds instead. Its programs and its disk get at most that time to take what remains. */
+ * regular rounds instead. The node also waits, for at most those three rounds, until its programs
+ * have been sent their remaining output and its changes are on disk. */
 #pragma once
 
 #include "node/core/state/state.h"
