@@ -8,6 +8,7 @@ import unittest
 SOURCE = pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"
 # A part is a package or a module directly in `weft`. The lowest comes first.
 ORDER = ["_base", "_protocol", "_streams", "_peer_messages", "_native", "_peers", "_group",
+         "_sources", "_sinks",
          "_exactly_once", "_batches", "_client", "aio", "postgres", "sqlalchemy", "django",
          "__init__"]
 

@@ -65,7 +65,7 @@ import sys as _sys
 
 from ._batches import Batches
 from ._batches.batch import Batch
-from ._client import Changes, Keys, Node, Sink, Source, connect
+from ._client import Changes, Keys, Node, connect
 from ._exactly_once.partition import partition_of
 from ._group import Group, GroupError
 from ._peer_messages import (
@@ -88,7 +88,9 @@ from ._protocol import (
            StreamError,
            WeftError,
 )
-from ._streams.producer import Producer
+from ._sinks.sink import Sink
+from ._sources.producer import Producer
+from ._sources.source import Source
 
 # This is the version of all of Weft: CMake and the wheels read it from here. The name "weft" on
 # PyPI belongs to another project. PyPI rejects local versions such as "+cluster", so a requirement
@@ -106,4 +108,4 @@ _sys.modules.update({f"{__name__}.{old}": _sys.modules[f"{__name__}.{new}"] for 
     ("_batch", "_batches.batch"),
     ("_committing", "_exactly_once.committing"),
     ("_partition", "_exactly_once.partition"),
-    ("_producer", "_streams.producer"))})
+    ("_producer", "_sources.producer"))})

@@ -28,9 +28,9 @@ from .._base.arguments import to_bytes
 from .._base.threads import Wakeup, start_daemon
 from .._protocol import NoNodeError, Record, SendTimeoutError, StreamError, WeftError
 from .._protocol.streams import SourceStream
-from .blocking import check_can_poll, deadline_of
-from .link import Link, left_to_parent, socket_path
-from .steps import QUEUE_BYTES, SourceSteps, Steps
+from .._streams.blocking import check_can_poll, deadline_of
+from .._streams.link import Link, left_to_parent, socket_path
+from .._streams.steps import QUEUE_BYTES, SourceSteps, Steps
 
 _RECONNECT_S = 0.05  # The pause after a connection has failed.
 _EXIT_S = 5.0  # How long an exiting program waits for its producers to end their input.

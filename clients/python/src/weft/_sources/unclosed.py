@@ -18,8 +18,8 @@ from typing import Optional
 from .._base import exit_code
 from .._base.threads import Lock, Locked
 from .._protocol.streams import SourceStream
-from .link import left_to_parent
-from .steps import LINGER_S, SourceSteps
+from .._streams.link import left_to_parent
+from .._streams.steps import LINGER_S, SourceSteps
 
 WAIT_S = 10.0
 

@@ -1,0 +1,94 @@
+"""Batches for asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import sys
+import threading
+import time
+import weakref
+from typing import (
+    Callable,
+    Optional,
+)
+
+from .._streams.blocking import deadline_of
+from .._streams.looping import (
+    AioTimeoutError,
+    setter_for_threads,
+    wait_for_event,
+)
+from .batch import Batch
+from .batches import BatchReader
+
+
+class Batches:
+    """The asyncio version of [`weft.Batches`](#weftbatches). Only one task may iterate."""
+
+    def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
+        self.timeout = timeout
+        self._reader = reader
+        self._finalizer = weakref.finalize(self, reader.close, False)
+        self._calls = 0  # The number of calls that have requested a batch or closed the sink.
+        self._in_thread = threading.Lock()
+
+    async def _run_in_thread(self, function: Callable[[], None], is_optional: bool) -> None:
+        """Cancelling a call does not stop its thread. The function therefore waits for the thread
+        of any earlier call, and an optional function is skipped if a later call has begun."""
+        self._calls = call = self._calls + 1
+
+        def perform() -> None:
+            with self._in_thread:
+                if call == self._calls or not is_optional:
+                    function()
+
+        await asyncio.get_running_loop().run_in_executor(None, perform)
+
+    @property
+    def lost(self) -> list[str]:
+        """The asyncio version of [`weft.Batches.lost`](#weftbatches)."""
+        return self._reader.shared.lost
+
+    def __aiter__(self) -> Batches:
+        self._reader.is_new_loop = True
+        return self
+
+    async def __anext__(self) -> Batch:
+        self._reader.check()
+        deadline = deadline_of(self.timeout)
+        changed = asyncio.Event()
+        self._reader.shared.on_change = setter_for_threads(changed)
+        if (read_after := self._reader.confirming_after()) is not None:
+            after = read_after()
+            self._reader.confirm(await after if inspect.isawaitable(after) else after)
+        await self._run_in_thread(self._reader.remove_previous, is_optional=True)
+        while True:
+            changed.clear()
+            if (read_after := self._reader.pending_after()) is not None:
+                after = read_after()
+                self._reader.resume(await after if inspect.isawaitable(after) else after)
+            batch = self._reader.next()
+            if batch is not None:
+                return batch
+            if self._reader.has_ended:
+                raise StopAsyncIteration
+            left = deadline - time.monotonic()
+            if left <= 0:
+                raise AioTimeoutError(self._reader.timeout_message())
+            await wait_for_event(changed, left)
+
+    async def close(self) -> None:
+        """The asyncio version of [`weft.Batches.close`](#weftbatchesclose)."""
+        if sys.exc_info()[1] is None:
+            self._reader.note_exit(None)
+        self._finalizer.detach()
+        await self._run_in_thread(self._reader.close, is_optional=False)
+
+    async def __aenter__(self) -> Batches:
+        return self
+
+    async def __aexit__(self, kind: object, error: Optional[BaseException],
+                        traceback: object) -> None:
+        self._reader.note_exit(error)
+        await self.close()

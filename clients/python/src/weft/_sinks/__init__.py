@@ -1,0 +1,1 @@
+"""Sinks that hand each record to the program as it arrives."""
