@@ -45,7 +45,15 @@
  * Errors. A function that returns int returns one of enum weft_result. The object's error function
  * then returns a message with the reason. A source or sink that has failed stays failed: close it,
  * and open another one. An open function returns NULL only if there is no memory; every function
- * accepts that NULL and fails.
+ * accepts that NULL and fails. Except for peers, which have their own list, errno has one of these
+ * kinds after WEFT_ERROR:
+ *
+ *     ECONNREFUSED   No node answers, or it has closed the connection of a request.
+ *     EAGAIN         The node is running, but accepts no connection at the moment.
+ *     EACCES         This user may not connect to the node.
+ *     ENOMEM         The process lacks memory or descriptors.
+ *     EINVAL         An argument is invalid, or the call is not possible in this state.
+ *     EIO            The node has refused the request, or the object has failed.
  *
  * Waiting. A function returns WEFT_AGAIN after the object's timeout. Nothing is lost then,
  * and it can be called again. By default there is no timeout.

@@ -128,6 +128,9 @@ struct weft_source *weft_source_attach_named(
  * when the source is ready, before the first record. A header above 64 KiB fails the source. */
 void weft_source_set_header(struct weft_source *source, const void *header, size_t size);
 
+/* Returns the hash by which nodes assign a key to a sink or partition, which is its XXH3-64. */
+uint64_t weft_hash(const void *key, size_t size);
+
 /* These two send a record in the format WEFT_HASHED or WEFT_LAMINAR. */
 int weft_source_send_hashed(
         struct weft_source *source, const void *record, size_t size, uint64_t hash);
@@ -154,5 +157,12 @@ int weft_sink_take(struct weft_sink *sink, const void **records, size_t *size);
  * weft_sink_flush, which a program must call before it sleeps. */
 void weft_sink_acknowledge(struct weft_sink *sink, uint64_t records, uint64_t size);
 void weft_sink_flush(struct weft_sink *sink);
+
+#include "weft_new_batches.h"
+#include "weft_new_group.h"
+#include "weft_new_peers.h"
+#include "weft_new_sink.h"
+#include "weft_new_source.h"
+#include "weft_new_storage.h"
 
 #endif

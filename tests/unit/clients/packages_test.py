@@ -7,7 +7,7 @@ import unittest
 
 SOURCE = pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"
 # A part is a package or a module directly in `weft`. The lowest comes first.
-ORDER = ["_base", "_protocol", "_streams", "_peer_messages", "_native", "_peers", "_group",
+ORDER = ["_native", "_base", "_protocol", "_streams", "_peer_messages", "_peers", "_group",
          "_sources", "_sinks",
          "_exactly_once", "_batches", "_client", "aio", "postgres", "sqlalchemy", "django",
          "__init__"]
@@ -31,10 +31,10 @@ def upward_imports(module, text):
 class Packages(unittest.TestCase):
     def setUp(self):
         self.paths = {".".join(path.relative_to(SOURCE).with_suffix("").parts): path
-                      for path in SOURCE.glob("weft/**/*.py*") if path.suffix != ".pyc"}
+                      for path in SOURCE.glob("weft/**/*.py*") if path.suffix == ".py"}
 
     def test_every_part_has_a_place_in_the_order(self):
-        self.assertEqual({module.split(".")[1] for module in self.paths}, set(ORDER))
+        self.assertEqual({module.split(".")[1] for module in self.paths}, set(ORDER[1:]))
 
     def test_no_module_imports_a_higher_part(self):
         for module, path in self.paths.items():

@@ -103,9 +103,8 @@ __all__ = ["AbsentPeerError", "Barrier", "Batch", "Batches", "Changes", "EndOfMe
            "Peers", "Producer", "SendTimeoutError", "Sink", "Source", "StreamError", "WeftError",
            "connect", "partition_of"]
 
-# Pickles from releases up to 0.15 refer to these modules by other names.
-_sys.modules.update({f"{__name__}.{old}": _sys.modules[f"{__name__}.{new}"] for old, new in (
-    ("_batch", "_batches.batch"),
-    ("_committing", "_exactly_once.committing"),
-    ("_partition", "_exactly_once.partition"),
-    ("_producer", "_sources.producer"))})
+# Pickles from releases up to 0.15 look for public names in these modules.
+for _old in ("_committing", "_exactly_once.partition", "_partition", "_producer",
+             "_streams.producer"):
+    _sys.modules.setdefault(f"{__name__}.{_old}", _sys.modules[__name__])
+_sys.modules[f"{__name__}._batch"] = _sys.modules[f"{__name__}._batches.batch"]

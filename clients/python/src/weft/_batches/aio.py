@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import os
 import sys
 import threading
 import time
 import weakref
 from typing import (
     Callable,
+    Iterable,
     Optional,
+    Union,
 )
 
 from .._streams.blocking import deadline_of
@@ -26,7 +29,12 @@ from .batches import BatchReader
 class Batches:
     """The asyncio version of [`weft.Batches`](#weftbatches). Only one task may iterate."""
 
-    def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
+    def __init__(self, path: str, stage: str, directory: Union[str, os.PathLike[str]],
+                 after: Union[int, Callable[[], object], None], sources: Union[int, Iterable[str]],
+                 max_bytes: int, partition: Optional[tuple[int, int]], commit_interval: float,
+                 timeout: Optional[float]) -> None:
+        reader = BatchReader(path, stage, directory, after, sources, max_bytes, partition,
+                             commit_interval)
         self.timeout = timeout
         self._reader = reader
         self._finalizer = weakref.finalize(self, reader.close, False)

@@ -252,7 +252,12 @@ class Batches:
     `Exception` that escapes from a `with node.batches(...)` block while you process a batch.
     """
 
-    def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
+    def __init__(self, path: str, stage: str, directory: Union[str, os.PathLike[str]],
+                 after: Union[int, Callable[[], object], None], sources: Union[int, Iterable[str]],
+                 max_bytes: int, partition: Optional[tuple[int, int]], commit_interval: float,
+                 timeout: Optional[float]) -> None:
+        reader = BatchReader(path, stage, directory, after, sources, max_bytes, partition,
+                             commit_interval)
         self.timeout = timeout
         self._reader = reader
         self._changed = Wakeup()

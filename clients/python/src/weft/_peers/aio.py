@@ -38,8 +38,9 @@ class Peers:
 
     engine = ENGINE
 
-    def __init__(self, path: str, core: PeerCore, timeout: Optional[float],
-                 open_timeout: float) -> None:
+    def __init__(self, path: str, stage: str, align: bool, watch: bool, pace: bool,
+                 timeout: Optional[float], open_timeout: float) -> None:
+        core = PeerCore(stage, align, watch, pace)
         self.timeout = timeout
         self._open_timeout = open_timeout
         self._engine: AioEngine = _PeersEngine(self, path, core)

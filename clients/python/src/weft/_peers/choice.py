@@ -15,7 +15,7 @@ from .pure import PureEngine
 # A node takes every variable that begins with WEFT_ for one of its settings.
 _VARIABLE = "PYWEFT_ENGINE"
 # An editable installation keeps its old extension after an update (native/module_posix.c).
-_INTERFACE = 3
+_INTERFACE = 4
 _HOW_TO_BUILD = (
     "To build it, install a C compiler and the headers of Python and xxHash (on Debian: `sudo "
     "apt-get install gcc libc6-dev python3-dev libxxhash-dev`). Then run `pip install "

@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 from typing import (
     AsyncIterator,
+    Callable,
     Optional,
     TypeVar,
 )
 
+from .._protocol import Mark, Outcome
 from .._protocol.streams import SinkStream
 from .._streams import steps as _steps
 from .._streams.blocking import deadline_of
@@ -24,7 +26,14 @@ _Result = TypeVar("_Result")
 class Sink(BoundToProcess):
     """The asyncio version of [`weft.Sink`](#weftsink). Tasks may share a sink."""
 
-    def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:
+    def __init__(self, path: str, stage: str, sources: int,
+                 on_mark: Optional[Callable[[Mark], None]],
+                 on_outcome: Optional[Callable[[Outcome], None]], timeout: Optional[float], *,
+                 workers: int = 1, is_committing: bool = False,
+                 on_header: Optional[Callable[[str], None]] = None,
+                 since: Optional[int] = None) -> None:
+        stream = SinkStream(stage, sources, on_mark, on_outcome, on_header, workers=workers,
+                            is_committing=is_committing, since=since)
         self.timeout = timeout
         self._steps = _steps.SinkSteps(path, stream)
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from typing import (
+    Callable,
     Iterator,
     Optional,
 )
 
 from .._base.threads import Abandoned, Locked
+from .._protocol import Mark, Outcome
 from .._protocol.streams import SinkStream
 from .._streams import steps as _steps
 from .._streams.blocking import deadline_of
@@ -22,7 +24,14 @@ class Sink(LockedStream):
     input never ends, so check `lost`.
     """
 
-    def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:
+    def __init__(self, path: str, stage: str, sources: int,
+                 on_mark: Optional[Callable[[Mark], None]],
+                 on_outcome: Optional[Callable[[Outcome], None]], timeout: Optional[float], *,
+                 workers: int = 1, is_committing: bool = False,
+                 on_header: Optional[Callable[[str], None]] = None,
+                 since: Optional[int] = None) -> None:
+        stream = SinkStream(stage, sources, on_mark, on_outcome, on_header, workers=workers,
+                            is_committing=is_committing, since=since)
         self.timeout = timeout
         self._steps = _steps.SinkSteps(path, stream)
         super().__init__(self._steps)

@@ -10,13 +10,14 @@ from types import TracebackType
 from typing import (
     Any,
     AsyncIterable,
+    Callable,
     Iterable,
     Optional,
     Sequence,
     Union,
 )
 
-from .._protocol import Record, WeftError
+from .._protocol import KeyOf, Mark, Outcome, Record, WeftError
 from .._protocol.streams import SourceStream
 from .._streams import steps as _steps
 from .._streams.blocking import deadline_of
@@ -78,7 +79,11 @@ class Producer:
 class Source(BoundToProcess):
     """The asyncio version of [`weft.Source`](#weftsource). Tasks may share a source."""
 
-    def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
+    def __init__(self, path: str, stage: str, key: Optional[KeyOf], sinks: int,
+                 on_mark: Optional[Callable[[Mark], None]],
+                 on_outcome: Optional[Callable[[Outcome], None]], name: Optional[str],
+                 to: Union[int, str, None], timeout: Optional[float]) -> None:
+        stream = SourceStream(stage, key, sinks, on_mark, on_outcome, name, to)
         self.timeout: Optional[float] = None
         self._attach_timeout = timeout
         self._stream = stream

@@ -29,8 +29,8 @@ from .._base.threads import Wakeup, start_daemon
 from .._protocol import NoNodeError, Record, SendTimeoutError, StreamError, WeftError
 from .._protocol.streams import SourceStream
 from .._streams.blocking import check_can_poll, deadline_of
-from .._streams.link import Link, left_to_parent, socket_path
-from .._streams.steps import QUEUE_BYTES, SourceSteps, Steps
+from .._streams.link import left_to_parent, socket_path
+from .._streams.steps import QUEUE_BYTES, SourceSteps, Steps, Waitable
 
 _RECONNECT_S = 0.05  # The pause after a connection has failed.
 _EXIT_S = 5.0  # How long an exiting program waits for its producers to end their input.
@@ -192,7 +192,7 @@ class Sender:
             # KeyError if it returned.
             Wakeup().wait()
 
-    def _wait(self, link: Optional[Link]) -> None:
+    def _wait(self, link: Optional[Waitable]) -> None:
         """Waits until a caller wakes the thread, or the link is ready."""
         poll = select.poll()
         poll.register(self._wakeup[0], select.POLLIN)

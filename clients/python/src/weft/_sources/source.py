@@ -16,10 +16,11 @@ from typing import (
     Iterator,
     Optional,
     Sequence,
+    Union,
 )
 
 from .._base.threads import Abandoned, Lock, Locked, Wakeup, start_daemon
-from .._protocol import Record
+from .._protocol import KeyOf, Mark, Outcome, Record
 from .._protocol.streams import SourceStream
 from .._streams import steps as _steps
 from .._streams.blocking import deadline_of, wait_for_input
@@ -41,7 +42,11 @@ class Source(LockedStream):
     records first get ten seconds to be committed. Unless they are, the program exits with 1.
     """
 
-    def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
+    def __init__(self, path: str, stage: str, key: Optional[KeyOf], sinks: int,
+                 on_mark: Optional[Callable[[Mark], None]],
+                 on_outcome: Optional[Callable[[Outcome], None]], name: Optional[str],
+                 to: Union[int, str, None], timeout: Optional[float]) -> None:
+        stream = SourceStream(stage, key, sinks, on_mark, on_outcome, name, to)
         self.timeout: Optional[float] = None
         self._stream = stream
         self._steps = _steps.SourceSteps(path, stream)

@@ -9,8 +9,7 @@ from typing import Callable, Optional, TypeVar
 
 from .._protocol import WeftError
 from . import steps as _steps
-from .link import Link
-from .steps import Steps
+from .steps import Steps, Waitable
 
 _Result = TypeVar("_Result")
 
@@ -49,7 +48,7 @@ def await_restart(path: str, deadline: float) -> None:
     run(_steps.wait_for_restart(path), deadline, lambda: _steps.STILL_STOPPING)
 
 
-def wait_for_input(link: Link) -> None:
+def wait_for_input(link: Waitable) -> None:
     """Waits until the link has input or is closed. Another thread may use the link meanwhile."""
 
     def waiter() -> None:
@@ -65,7 +64,7 @@ def wait_for_input(link: Link) -> None:
         link.stop_waiting(waiter)
 
 
-def _wait(link: Optional[Link], seconds: float) -> bool:
+def _wait(link: Optional[Waitable], seconds: float) -> bool:
     if link is None:
         time.sleep(min(seconds, _steps.PAUSE_S))
         return True

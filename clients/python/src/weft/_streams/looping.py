@@ -11,8 +11,7 @@ from typing import Callable, TypeVar
 
 from .._protocol import SendTimeoutError
 from . import steps as _steps
-from .link import Link
-from .steps import Steps
+from .steps import Steps, Waitable
 
 _Result = TypeVar("_Result")
 
@@ -50,7 +49,7 @@ async def await_restart(path: str, deadline: float) -> None:
     await run(_steps.wait_for_restart(path), deadline, lambda: _steps.STILL_STOPPING)
 
 
-async def _wait(loop: asyncio.AbstractEventLoop, link: Link, seconds: float) -> None:
+async def _wait(loop: asyncio.AbstractEventLoop, link: Waitable, seconds: float) -> None:
     """Waits until the link is ready, for at most `seconds`. Several tasks may wait for one link,
     and each change wakes all of them."""
     future = loop.create_future()

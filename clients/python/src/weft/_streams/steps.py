@@ -19,11 +19,13 @@ from .._base import exit_code
 from .._protocol import NoNodeError, Record, StreamError, WeftError
 from .._protocol.streams import SinkStream, SourceStream, summarize_losses
 from .._protocol.wire import Answers, request
+from .connection import Connection
 from .link import BoundToProcess, Link, connect, keep_idle, left_to_parent, take_idle
 from .source_status import SourceStatus
 
 _Result = TypeVar("_Result")
-Steps = Generator[Optional[Link], None, _Result]
+Waitable = Union[Link, Connection[Any]]
+Steps = Generator[Optional[Waitable], None, _Result]
 
 PAUSE_S = 0.02  # The length of the pause when a generator yields None.
 LINGER_S = 0.002  # How long a record waits for further records to share its frame.

@@ -1,0 +1,1 @@
+"""The types of the extension, with one file for each of its parts."""

@@ -1,0 +1,1 @@
+"""native/batches_posix.c."""

@@ -1,0 +1,1 @@
+"""native/group_posix.c."""

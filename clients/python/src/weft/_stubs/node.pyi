@@ -1,0 +1,1 @@
+"""native/node_posix.c."""

@@ -1,0 +1,1 @@
+"""native/sink_posix.c."""

@@ -1,0 +1,1 @@
+"""native/source_posix.c."""

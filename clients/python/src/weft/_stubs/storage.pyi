@@ -1,0 +1,1 @@
+"""native/storage_posix.c."""
