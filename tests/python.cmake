@@ -89,16 +89,6 @@ script_test(clients_lifecycle_replay_python unit/clients/exactly_once/lifecycle/
 # The readers of a Python batch must return exactly the records that its files contain.
 script_test(clients_batch_python unit/clients/batch_test.py)
 
-# The core of a Python peer must keep the order of messages, and report every gap.
-script_test(clients_peers_python unit/clients/peers_test.py)
-
-# The handles of peers in C and in Python must take the same steps.
-add_executable(peers_replay unit/clients/peers/replay.c)
-target_link_libraries(peers_replay PRIVATE test_flags weft_clients_c)
-target_link_options(peers_replay PRIVATE ${WEFT_LINK_PARTS})
-script_test(clients_peers_replay unit/clients/peers/replay_test.py $<TARGET_FILE:peers_replay>)
-label_test(clients_peers_replay basic TARGETS peers_replay)
-
 # A PostgreSQL worker with a key must pick the right kinds of keys at the right times.
 script_test(clients_pick_policy_python unit/clients/pick_policy_test.py)
 

@@ -33,9 +33,8 @@ CIPHERS = {"unencrypted": "none", "ChaCha": "chacha20poly1305", "AEGIS": "aegis1
 # With these thresholds, glibc keeps the pages of ZeroMQ's large messages.
 TUNED = {"MALLOC_MMAP_THRESHOLD_": str(32 << 20), "MALLOC_TRIM_THRESHOLD_": str(1 << 30),
          "MALLOC_TOP_PAD_": str(64 << 20)}
-SYSTEMS = {"Weft": ("peers", {"PYWEFT_ENGINE": "extension"}), "ZeroMQ": ("zeromq", {}),
+SYSTEMS = {"Weft": ("peers", {}), "ZeroMQ": ("zeromq", {}),
            "bare TCP": ("tcp", {}), "tuned ZeroMQ": ("zeromq", TUNED),
-           "pure engine": ("peers", {"PYWEFT_ENGINE": "pure"}),
            "receiving thread": ("peers", {"RECEIVING_THREAD": "1"})}
 
 
@@ -186,8 +185,6 @@ class Mesh:
             systems += ["bare TCP"] + ["tuned ZeroMQ"] * (load.record_bytes >= 64 << 10)
             if load.records == 0:
                 systems.append("receiving thread")
-        elif self.group == "unencrypted":
-            systems.append("pure engine")
         self.node_costs = []  # The seconds in which a node sends a gigabyte and receives another.
         results = [[self.measure(system, load) for system in systems] for _ in range(turns)]
         (rates, costs), *baselines = (tuple(zip(*column)) for column in zip(*results))
@@ -207,8 +204,6 @@ class Mesh:
         for system, (others, _) in zip(systems[2:], baselines[1:]):
             if system == "receiving thread":
                 rows.compare(f"{name}, {system}", units[0], "one thread", others, rates)
-            elif system == "pure engine":
-                rows.compare(f"{name}, {system}", units[0], "ZeroMQ", others, baselines[0][0])
             else:
                 rows.compare(f"{name}, {system}", units[0], system, rates, others)
 
@@ -247,7 +242,7 @@ class ServiceMesh(Mesh):
                 for copy in copies:
                     copy.send_signal(number)
             engines, *snapshots = zip(*(copy.stdout.read().splitlines() for copy in copies))
-        assert set(engines) == {tuning.get("PYWEFT_ENGINE", name)}, f"{system} has run on {engines}"
+        assert set(engines) == {"extension" if system == "Weft" else name}, engines
         self.check_snapshots(system, snapshots)
         return tuple(map(float, figures.split()))
 
@@ -261,14 +256,13 @@ class ServiceMesh(Mesh):
         assert any(asked), f"{system} has taken no snapshot under load"
 
     def compare(self, load, turns):
-        systems = "Weft", "pure engine", "ZeroMQ"
+        systems = "Weft", "ZeroMQ"
         results = [[self.measure(system, load) for system in systems] for _ in range(turns)]
-        extension, pure, zeromq = (tuple(zip(*column)) for column in zip(*results))
+        extension, zeromq = (tuple(zip(*column)) for column in zip(*results))
         name = f"asyncio service, {load.name}"
         figures = (name, "req/s"), (f"{name}, p99", "ms"), (f"{name}, processor", "us")
         for (row, unit), values, baselines in zip(figures, extension, zeromq):
             rows.compare(row, unit, "zmq.asyncio", values, baselines)
-        rows.compare(f"{name}, pure engine", "req/s", "zmq.asyncio", pure[0], zeromq[0])
 
 
 def loads_of(group):

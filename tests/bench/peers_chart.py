@@ -13,7 +13,6 @@ from collections.abc import Sequence
 LINES = {
     "Weft": ("Weft", "lc '#2f6f9f' pt 7"),
     "ZeroMQ": ("ZeroMQ", "lc '#c2542d' pt 5"),
-    "pure engine": ("Weft, pure engine", "lc '#2f6f9f' pt 6 dt 2"),
     "bare TCP": ("bare TCP", "lc '#777777' pt 9 dt 3"),
     "tuned ZeroMQ": ("ZeroMQ, tuned malloc", "lc '#c2542d' pt 4 dt 2"),
 }

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Runs end-to-end tests, and skips the tests that this machine cannot run.
 
-usage: [WEFT=PROGRAM] run.py [--pure] FOLDER.FILE[.CLASS[.TEST]]...
+usage: [WEFT=PROGRAM] run.py FOLDER.FILE[.CLASS[.TEST]]...
 
-The path of a file selects all of its tests. With --pure, Python's peers do not use the extension.
-The program is build/release/weft by default. The exit code is 77 if all tests were skipped.
+The path of a file selects all of its tests. The program is build/release/weft by default.
+The exit code is 77 if all tests were skipped.
 """
 
 import os
@@ -39,9 +39,6 @@ class Result(unittest.TextTestResult):
 
 
 def main(names):
-    if names[0] == "--pure":
-        os.environ["PYWEFT_ENGINE"] = "pure"
-        del names[0]
     os.environ.update(LC_ALL="C.UTF-8", LANGUAGE="")  # Tests compare the output of other programs.
     # A shell ignores SIGINT in a background job, and the tests' programs would inherit that.
     signal.signal(signal.SIGINT, signal.default_int_handler)

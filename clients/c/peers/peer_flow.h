@@ -42,7 +42,7 @@
  * both. Exact detection would have to know the waits on the program's own queues, locks and event
  * loops, which Weft cannot see. Other programs need one of the manual's safe shapes.
  *
- * _peers/flow.py is the counterpart in Python. Times are monotonic milliseconds. */
+ * Times are monotonic milliseconds. */
 #pragma once
 
 #include <stdbool.h>

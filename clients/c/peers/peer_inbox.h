@@ -13,7 +13,7 @@
  * as consumed (*taken*) once the program reads its first message. With WEFT_PEERS_PACE, each turn
  * takes only its own part of the chunk, and at most about an eighth of the sender's pacing window.
  * A paced turn may also exceed PEER_TURN_MESSAGES, up to 1/512 of the window (under 1 ms of work),
- * because short turns slow down fast programs in the Python version, _peers/inbox.py. */
+ * because short turns slow down fast programs. */
 #pragma once
 
 #include "base/macros.h"

@@ -18,7 +18,7 @@
  * avoidance may override it (peer_flow.h). Credit is the hard limit on memory
  * (shuffle/peers/credit.h).
  *
- * This file is pure arithmetic. _peers/pace.py is the counterpart in Python. */
+ * This file is pure arithmetic. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-"""The peers of weft.aio. Every test runs on both engines, and most also on uvloop."""
+"""The peers of weft.aio. Most tests also run on uvloop."""
 
 import asyncio
 import collections
@@ -67,7 +67,6 @@ async def fill_stream(peers, node, record=RECORD):
 
 
 class Tasks(Handles):
-    is_quick_on_both_engines = True
     new_loop = staticmethod(asyncio.new_event_loop)
 
     def handle(self, node, stage="", **options):
@@ -285,7 +284,7 @@ class Flow(Shared, Tasks):
 
 
 class FlowOnUvloop(OnUvloop, Flow):
-    is_quick_on_both_engines = False
+    pass
 
 
 class Cancellations(Shared, Tasks):

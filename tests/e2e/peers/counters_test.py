@@ -66,8 +66,6 @@ class Client:
 
 @needs("asyncio")
 class Example(ClusterTest):
-    uses_python_peers = is_quick_on_both_engines = True
-
     def start(self, command, name, env=None, **options):
         env = {"PYTHONPATH": f"{PYTHON_LIBRARY}:{ROOT}/build/asyncio", **(env or {})}
         with open(self.path(f"{name}.log"), "ab") as log:

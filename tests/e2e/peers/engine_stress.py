@@ -103,13 +103,13 @@ def closes(count):
         threads = busy_threads(peers, errors)
         if (child := os.fork()) == 0:
             peers.close()
-            os._exit(weft.Peers.engine == "extension" and descriptors() > before)
+            os._exit(descriptors() > before)
         peers.close()
         for thread in threads:
             thread.join(30)
         assert errors == ["the handle is closed"] * 7, errors
         assert os.waitpid(child, 0)[1] == 0, "the child has kept descriptors"
-    assert weft.Peers.engine == "pure" or descriptors() == before
+    assert descriptors() == before
 
 
 def exit_now(_):

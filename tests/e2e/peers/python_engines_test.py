@@ -1,16 +1,16 @@
-"""The choice between Python's two engines, and what the extension could easily get wrong."""
+"""What Python's binding of peers could easily get wrong."""
 
+import array
 import asyncio
 import contextlib
 import copy
 import pathlib
 import pickle
 import random
-import shutil
+import struct
 import subprocess
 import sys
 import sysconfig
-import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -22,40 +22,17 @@ from support import BUILD, ROOT
 from support.cluster import LIMIT_S, ClusterTest, ProcessTest
 from support.peers import Handles, records, send_until_held
 from support.programs import FAST, Shared
-from weft._peer_messages import owner_of
+from weft._native import hash_key
 
 STRESS = pathlib.Path(__file__).with_name("engine_stress.py")
 
 
+def owner_of(ids, key):
+    """Rendezvous hashing, as weft.h defines it."""
+    return max(ids, key=lambda node: (hash_key(struct.pack("<QQ", hash_key(key), node)), node))
+
+
 class Choice(ProcessTest):
-    def engine(self, wanted, **env):
-        program = self.start_process(
-            [sys.executable, "-c", "import weft; print(weft.Peers.engine)"],
-            {"PYWEFT_ENGINE": wanted, **env}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        return program.communicate(timeout=LIMIT_S)[0].decode().splitlines()[-1]
-
-    def copy_without_extension(self):
-        """An editable installation may have left an extension in the source tree."""
-        folder = tempfile.TemporaryDirectory(prefix="weft-")
-        self.addCleanup(folder.cleanup)
-        return shutil.copytree(f"{ROOT}/clients/python/src/weft", pathlib.Path(folder.name, "weft"),
-                               ignore=shutil.ignore_patterns("*.so"))
-
-    def test_extension_runs_if_it_is_installed_and_not_turned_off(self):
-        source = {"PYTHONPATH": str(self.copy_without_extension().parent)}
-        self.assertEqual((self.engine(""), self.engine("pure"), self.engine("", **source)),
-                         ("extension", "pure", "pure"))
-        self.assertIn('must be "extension" or "pure"', self.engine("fast"))
-
-    def test_missing_or_damaged_extension_is_reported_with_the_way_to_build_it(self):
-        package = self.copy_without_extension()
-        source = {"PYTHONPATH": str(package.parent)}
-        advice = ".*libxxhash-dev.*pip install --force-reinstall --no-cache-dir"
-        self.assertRegex(self.engine("extension", **source), f"it is not installed{advice}")
-        (package / "_native.abi3.so").write_bytes(b"")
-        self.assertRegex(self.engine("extension", **source), f"so: file too short{advice}")
-        self.assertEqual(self.engine("", **source), "pure")
-
     def test_owner_is_the_same_for_all_kinds_of_arguments(self):
         chance = random.Random(1)
         for _ in range(1000):
@@ -68,10 +45,6 @@ class Choice(ProcessTest):
 
 
 class Alike(Shared, Handles):
-    """Both engines must pass these tests."""
-
-    is_quick_on_both_engines = True
-
     def test_messages_are_ordinary_named_tuples(self):
         peers = self.open(self.nodes[0])
         peers.send_to("1", memoryview(b"abcd")[::2])
@@ -80,6 +53,22 @@ class Alike(Shared, Handles):
             self.assertEqual(hash(message), hash(tuple(message)))
             self.assertEqual(pickle.loads(pickle.dumps(message)), message)
         self.assertEqual(message.barrier, weft.Barrier(2 ** 64 - 1, 0, 0))
+
+    def test_any_buffer_is_a_record_even_if_it_resembles_an_envelope(self):
+        peers, prefix = self.open(self.nodes[0]), bytes.fromhex("ff 57 45 46 54 fe 00")
+        sent = [array.array("H", [257]), prefix, prefix + b"\0", prefix + b"\1" + bytes(24)]
+        for record in sent:
+            peers.send_to(1, record)
+        self.assertEqual(records(peers, len(sent)), [*map(bytes, sent)])
+
+    def test_wrong_arguments_are_rejected(self):
+        peers = self.open(self.nodes[0])
+        self.assertRaises(TypeError, peers.send_to, 1, 7)
+        self.assertRaises(ValueError, peers.send_to, 1, bytes((16 << 20) + 1))
+        self.assertRaises(TypeError, peers.send_to, 1.0, "x")
+        self.assertRaises(ValueError, peers.fan_out_barrier, [1], 1 << 64)
+        for stage in "", "two words", "laminar":
+            self.assertRaises(ValueError, weft.connect(self.nodes[0].socket).peers, stage)
 
     def test_end_of_the_block_calls_the_public_methods(self):
         calls = mock.Mock()
@@ -170,8 +159,6 @@ class Alike(Shared, Handles):
 
 
 class DeadNode(ClusterTest, Handles):
-    is_quick_on_both_engines = True
-
     def test_each_call_raises_its_usual_error(self):
         node = self.start_node(1, **FAST)
         peers, idle = self.open(node), self.open_in("other", node)
@@ -194,7 +181,7 @@ class Stress(ClusterTest):
     counts = {"interrupts": 3000, "closes": 20, "exits": 3, "leaks": 100_000}
 
     def environment(self):
-        return {"PYWEFT_ENGINE": "extension"}
+        return {}
 
     def test_interrupts_threads_forks_and_exits_break_nothing(self):
         env = {**self.environment(), "WEFT_NODE_SOCKET": self.start_node(1, **FAST).socket}
@@ -209,14 +196,6 @@ class Stress(ClusterTest):
 class LongStress(Stress):
     is_release_check = True
     counts = {"leaks": 1_000_000}
-
-
-class PureStress(Stress):
-    is_release_check = True
-    counts = {"interrupts": 3000, "closes": 20, "exits": 3}
-
-    def environment(self):
-        return {"PYWEFT_ENGINE": "pure"}
 
 
 class AddressSanitizer(Stress):
@@ -237,7 +216,7 @@ class AddressSanitizer(Stress):
              "-I", sysconfig.get_path("include"), "-o", package / "_native.abi3.so",
              *(path for pattern in patterns for path in root.glob(pattern))], check=True)
         runtime = subprocess.check_output(["cc", f"-print-file-name={self.runtime}"], text=True)
-        return {"PYWEFT_ENGINE": "extension", "PYTHONPATH": str(package.parent),
+        return {"PYTHONPATH": str(package.parent),
                 "LD_PRELOAD": runtime.strip(), "PYTHONMALLOC": "malloc",
                 "ASAN_OPTIONS": "detect_leaks=0", "TSAN_OPTIONS": "report_signal_unsafe=0"}
 

@@ -9,7 +9,6 @@ import signal
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from unittest import mock
 
 import weft
 import weft.aio
@@ -23,8 +22,6 @@ RETURNING = "recv", "__getitem__", "__del__"
 
 
 class Basics(Shared, Handles):
-    is_quick_on_both_engines = True
-
     def test_records_and_barriers_arrive_in_order_with_their_sender(self):
         one, two = self.open_all(self.nodes[:2])
         self.assertEqual((two.id, two.list(), two.drain()), (2, [1, 2], []))
@@ -79,8 +76,6 @@ class Basics(Shared, Handles):
 
 
 class Limits(Shared, Handles):
-    is_quick_on_both_engines = True
-
     def test_longest_record_may_need_an_escape(self):
         one, two = self.open_all(self.nodes[:2])
         record = b"\xffWEFT\xfe\0\1".ljust(16 << 20)
@@ -103,7 +98,6 @@ class Limits(Shared, Handles):
         self.assertEqual((list(raised.exception.failed), raised.exception.timed_out), ([3], [2]))
         self.assertEqual(one.recv().barrier.checkpoint, 2)
 
-    @mock.patch("weft._peers.flow.STUCK_S", 0.5)  # The extension needs the full ten seconds.
     def test_program_that_only_sends_is_told_to_receive(self):
         peers, sent = self.open(self.nodes[0]), 0
         with self.assertRaisesRegex(TimeoutError, "receive them first"):
@@ -116,8 +110,6 @@ class Limits(Shared, Handles):
 
 
 class Sharing(Shared, Handles):
-    is_quick_on_both_engines = True
-
     def test_threads_send_and_flush_while_one_receives(self):
         peers = self.open(self.nodes[0])
 
@@ -180,7 +172,7 @@ class Sharing(Shared, Handles):
                 self.assertEqual(received, [Message("record", 1, record)])
             if len(interrupted) == before and number > 100:
                 break
-        self.assertGreater(len(interrupted), 200 if weft.Peers.engine == "pure" else 10)
+        self.assertGreater(len(interrupted), 10)
 
     def test_forked_child_is_refused_and_disturbs_nothing(self):
         peers = self.open(self.nodes[0])

@@ -199,23 +199,28 @@ class Areas(Busy):
         peers, echo = self.open(one), self.start_echo(two)
         self.share(peers, echo.pid)
         self.stage = lambda: "other"
-        careless = self.start_peer(one, """
-            import contextlib, itertools
+        careless = self.start_peer(one, f"""
+            import ctypes, itertools, pathlib, signal, time
+            def areas():
+                with open("/proc/self/maps") as lines:
+                    return [line.split()[0] for line in lines if "weft-area" in line]
             for _ in range(10_000):
                 peers.send_to(1, bytes(50_000))
                 peers.recv()
-                stream = peers._engine._steps.core.streams[1]
-                if stream.area.memory is not None:
+                if len(areas()) == 3:  # The stream, the inbox, and the acknowledgements.
                     break
-            with contextlib.suppress(PermissionError):
-                stream.area.memory.resize(4096)
-                sys.exit("the size is not sealed")
-            with peers._engine._steps._lock.inner:
-                stream.add_message(bytes(50_000))
-                stream.area.memory[:] = os.urandom(len(stream.area.memory))
-                peers._engine._steps._sockets.write(stream)
+            os.kill({one.process.pid}, signal.SIGSTOP)
+            while ") T " not in pathlib.Path("/proc/{one.process.pid}/stat").read_text():
+                time.sleep(0.01)
+            peers.send_to(1, b"!" * 50_000)
+            peers.fan_out_barrier([1], 1)
+            for area in areas():
+                start, end = (int(address, 16) for address in area.split("-"))
+                if b"!" * 50_000 in ctypes.string_at(start, end - start):
+                    ctypes.memmove(start, os.urandom(end - start), end - start)
+            os.kill({one.process.pid}, signal.SIGCONT)
             print(*sorted(message.kind for message in itertools.islice(peers, 2)))
-            peers.close()""", PYWEFT_ENGINE="pure")
+            peers.close()""")
         self.exchange(peers)
         self.assertEqual(careless.communicate(timeout=LIMIT_S), (b"lost reset\n", b""))
         self.exchange(peers)
@@ -256,9 +261,8 @@ class WithoutAreas(Busy):
         one, two = map(self.relay, nodes)
         peers = self.open(one)
         self.start_echo(two)
-        pages = 1 + (weft.Peers.engine == "extension")  # The pure engine asks for none.
-        wait_until("the offers of four areas and of the pages of acknowledgements have failed",
-                   lambda: self.exchange(peers) or len(one.dropped + two.dropped) == 4 + pages)
+        wait_until("the offers of four areas and of two pages of acknowledgements have failed",
+                   lambda: self.exchange(peers) or len(one.dropped + two.dropped) == 4 + 2)
         self.exchange(peers)
         self.assertEqual([areas(node.process.pid) for node in nodes], [0, 0])
 

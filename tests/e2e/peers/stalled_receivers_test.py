@@ -4,7 +4,6 @@ import asyncio
 import queue
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from unittest import mock
 
 import weft
 import weft.aio
@@ -19,7 +18,6 @@ def send_all(peers, node):
         peers.send_to(node, RECORD)
 
 
-@mock.patch("weft._peers.flow.STUCK_S", 2)  # The extension needs the full ten seconds.
 class StalledReceivers(ClusterTest, Handles):
     """Each test has a control, which lacks a separate receiver and blocks later than the other
     sends. Once the control has given up, those sends have outlasted the time limit."""

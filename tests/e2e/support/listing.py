@@ -6,9 +6,6 @@ the slots, the labels and the arguments for run.py. The tests that basic.txt nam
 classes that set `is_release_check`. A class with tests in several sets becomes one ctest test for
 each.
 
-A class that sets `uses_python_peers` runs on Python's extension, and once more on the pure engine.
-That second run belongs to the set `release`, unless the class sets `is_quick_on_both_engines`.
-
 The cost is the class's `usual_seconds`. Classes that take longer than most set it, so that
 they start first. A class that sets `needs_idle_machine` is omitted; .ci/release runs it alone.
 
@@ -59,14 +56,6 @@ def set_of(test, basic):
     return "extended"
 
 
-def runs_of(test, basic):
-    """Yields the set and the engine of each run of a test. "" stands for the default engine."""
-    test_set = set_of(test, basic)
-    yield test_set, ""
-    if getattr(test, "uses_python_peers", False):
-        yield test_set if getattr(test, "is_quick_on_both_engines", False) else "release", "pure"
-
-
 def slots_of(cls, test_set, tools):
     # PostgreSQL and its workers compute much more than nodes do.
     return getattr(cls, "slots", 2 if "postgresql" in tools and test_set != "basic" else 1)
@@ -80,14 +69,12 @@ def main():
     groups = collections.defaultdict(list)
     for test in load(modules):
         if not getattr(test, "needs_idle_machine", False):
-            for test_set, engine in runs_of(test, basic):
-                groups[type(test), test_set, engine].append(test)
-    for (cls, test_set, engine), tests in groups.items():
+            groups[type(test), set_of(test, basic)].append(test)
+    for (cls, test_set), tests in groups.items():
         folder, file = cls.__module__.split(".")
-        is_split = sum((other, its) == (cls, engine) for other, _, its in groups) > 1
+        is_split = sum(other is cls for other, _ in groups) > 1
         suffix = f"_{test_set}" if is_split and test_set != "extended" else ""
-        suffix += f"_{engine}" if engine else ""
-        arguments = [f"--{engine}"] * bool(engine) + [test.id() for test in tests]
+        arguments = [test.id() for test in tests]
         tools = {machine.NEEDS[name].tool for test in tests for name in machine.needs_of(test)}
         labels = [f"e2e/{folder}", *(f"tool:{tool}" for tool in sorted(tools) if tool)]
         print(f"e2e_{file}_{cls.__name__}{suffix}", test_set, getattr(cls, "usual_seconds", 0),

@@ -33,8 +33,6 @@ def send_until_held(peers, node, record):
 
 
 class Handles(Stories):
-    uses_python_peers = True
-
     def open(self, node, **options):
         peers = weft.connect(node.socket).peers(self.stage(), LIMIT_S, **options)
         self.addCleanup(peers.close)

@@ -4,46 +4,35 @@ from __future__ import annotations
 
 import asyncio
 import builtins
-from typing import (
-    Callable,
-    Iterable,
-    Optional,
-    SupportsIndex,
-    Union,
-)
+from typing import Iterable, Optional, SupportsIndex, Union
 
+from .._native import owner as quick_owner
 from .._peer_messages import (
     EndOfMessagesError,
     Message,
     NodeId,
     node_id,
     node_ids,
+    owner_of,
     to_barrier,
     to_u64,
 )
 from .._protocol import WeftError
-from .choice import ENGINE, any_owner, quick_owner
-from .engine import AioEngine, Limit
-from .protocol import PeerCore
-
-_PeersEngine: Callable[[object, str, PeerCore], AioEngine]
-if ENGINE == "extension":
-    from .aio_extension import AioExtensionEngine as _PeersEngine
-else:
-    from .aio_pure import AioPureEngine as _PeersEngine
+from .aio_extension import AioExtensionEngine, Limit
+from .extension import check_options
 
 
 class Peers:
     """The asyncio version of [`weft.Peers`](#weftpeers). The tasks of one loop may share it."""
 
-    engine = ENGINE
+    engine = "extension"
 
     def __init__(self, path: str, stage: str, align: bool, watch: bool, pace: bool,
                  timeout: Optional[float], open_timeout: float) -> None:
-        core = PeerCore(stage, align, watch, pace)
+        options = check_options(stage, align, watch, pace)
         self.timeout = timeout
         self._open_timeout = open_timeout
-        self._engine: AioEngine = _PeersEngine(self, path, core)
+        self._engine = AioExtensionEngine(self, path, stage, options)
 
     def _limit(self, timeout: Optional[float]) -> Limit:
         return (self.timeout, True) if timeout is None else (timeout, False)
@@ -63,7 +52,7 @@ class Peers:
     @staticmethod
     def owner(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
         """The asyncio version of [`weft.Peers.owner`](#weftpeersowner). It is not a coroutine."""
-        return quick_owner(nodes, key) or any_owner(nodes, key)
+        return quick_owner(nodes, key) or owner_of(nodes, key)
 
     async def send_to(self, node: NodeId, record: object, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Peers.send_to`](#weftpeerssend_to)."""
