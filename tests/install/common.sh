@@ -29,14 +29,16 @@ engine() {
     env -C / "$work/venv/bin/python" -c 'import weft; print(weft.Peers.engine)'
 }
 
-# conda_python VERSION: installs that Python once, and prints the path of its interpreter.
+# conda_python VERSION: installs that Python once, and prints the path of its interpreter. A
+# version such as 3.14t is free-threaded.
 conda_python() {
-    local prefix=$PWD/build/python-$1
+    local prefix=$PWD/build/python-$1 package=python=$1
+    [[ $1 != *t ]] || package=python-freethreading=${1%t}
     if [[ ! -x $prefix/bin/python3 ]]; then
         command -v micromamba >/dev/null ||
             fail "this test needs micromamba, to install Python $1 from conda-forge"
         quietly micromamba create --yes --prefix "$prefix" --override-channels \
-            --channel conda-forge "python=$1" pip
+            --channel conda-forge "$package" pip
     fi
     echo "$prefix/bin/python3"
 }
