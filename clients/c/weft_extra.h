@@ -79,7 +79,15 @@ struct weft_sink *weft_sink_open_since(
  * sink is opened then count towards `sources`. */
 #define WEFT_NO_EPOCH ((uint64_t)-1)
 
-/* --- answers in JSON --- */
+/* --- requests in JSON --- */
+
+/* Returns the path of the node's socket, or NULL if the configuration cannot be read. A handle that
+ * was opened without a path finds it now, and no longer reads the environment for each request. */
+const char *weft_node_path(struct weft_node *node);
+
+/* Like weft_node_begin for a request with one answer, but faster for simple requests, which share a
+ * connection. The descriptor may change, so call weft_node_poll after each WEFT_AGAIN. */
+int weft_node_ask(struct weft_node *node, const char *request);
 
 /* These two work like weft_node_list_members and weft_node_take_checkpoint, but return the answer
  * as weft_node_call does. The outcome of an aborted checkpoint is an answer too, and not an

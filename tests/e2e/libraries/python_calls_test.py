@@ -75,8 +75,8 @@ class PythonCalls(ClusterTest):
         def understood(module, *arguments, **keywords):
             with mock.patch.object(module, "Source") as source:
                 module.Node("unused", 1).source("s", None, 1, *arguments, **keywords)
-            _, stream, timeout = source.call_args.args
-            return timeout, stream._on_mark, stream._on_outcome
+            *_, on_mark, on_outcome, _, _, timeout = source.call_args.args
+            return timeout, on_mark, on_outcome
 
         mark, outcome = mock.Mock(), mock.Mock()
         for module in (weft._client, weft.aio):

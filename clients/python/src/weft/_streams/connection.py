@@ -5,11 +5,24 @@ from __future__ import annotations
 import errno
 import os
 import select
-from typing import Callable, Generic, Protocol, TypeVar
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Callable,
+    Generator,
+    Generic,
+    Optional,
+    Protocol,
+    TypeVar,
+    Union,
+)
 
 from .. import _native
 from .._protocol import NoNodeError, WeftError
-from .link import left_to_parent
+from .processes import left_to_parent
+
+if TYPE_CHECKING:
+    from .link import Link
 
 
 class Native(Protocol):
@@ -84,3 +97,8 @@ class Connection(Generic[_Native]):
     def leave_to_parent(self) -> None:
         self.is_closed = self.is_inherited = True
         self.native.close()
+
+
+_Result = TypeVar("_Result")
+Waitable = Union["Link", Connection[Any]]
+Steps = Generator[Optional[Waitable], None, _Result]

@@ -2,24 +2,21 @@
 
 from __future__ import annotations
 
-import collections
-import copy
 import errno
 import functools
 import mmap
 import os
-import re
 import socket
 import stat
-import threading
-import weakref
-from typing import Any, Callable, NoReturn, Optional, Union
+from typing import Any, Callable, Optional, Union
 
 from .._base.atomic import append_next, at_once, sending_steps
 from .._protocol import NoNodeError, WeftError
+from .processes import BoundToProcess as BoundToProcess  # noqa: PLC0414
+from .processes import left_to_parent as left_to_parent  # noqa: PLC0414
+from .requests import is_accepting as is_accepting  # noqa: PLC0414
+from .requests import socket_path as socket_path  # noqa: PLC0414
 
-_SYSTEM_FILE = "/etc/weft/weft.ini"
-_QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“", "‘": "’", "«": "»"}
 _READ_BYTES = 256 * 1024
 _SHORT_READ_BYTES = 120 * 1024
 _MADV_WIPEONFORK = 18
@@ -33,81 +30,8 @@ _SHORTAGES = {
 _ENDED = (errno.EPIPE, errno.ECONNRESET, errno.ENOTCONN, errno.EBADF)
 
 
-# --- the path of the node's socket ---
-
-def _unquote(text: str) -> str:
-    """Returns a configuration value without its quotes or trailing comment."""
-    text = text.strip()
-    close = _QUOTES.get(text[:1])
-    if close is not None and close in text[1:]:
-        return text[1:text.index(close, 1)].strip()
-    return re.split(r"(?:^|\s)[;#]", text, maxsplit=1)[0].strip()
-
-
-def _configured_path() -> str:
-    """Returns `[node] socket` from the configuration file, or "" if it is not set."""
-    file = _unquote(os.environ.get("WEFT_CONFIG", ""))
-    section = path = ""
-    try:
-        with open(file or _SYSTEM_FILE, encoding="utf-8-sig") as lines:
-            for line in map(str.strip, lines):
-                name, equals, value = line.partition("=")
-                if line.startswith("["):
-                    section = line[1:].partition("]")[0].strip().lower()
-                elif equals and (section, name.strip().lower()) == ("node", "socket"):
-                    path = _unquote(value)
-    except (OSError, UnicodeError) as error:
-        if file:
-            raise WeftError(f"cannot read $WEFT_CONFIG: {error}; or set WEFT_NODE_SOCKET to the "
-                            "path of the node's socket") from error
-    return path
-
-
 def _tmp_directory() -> str:
     return f"/tmp/weft-{os.geteuid()}"
-
-
-def is_accepting(path: str) -> bool:
-    """Raises the usual errors if no node answers. Returns False if it is too busy to accept."""
-    link = connect(path, bytearray())
-    if link is not None:
-        link.close()
-    return link is not None
-
-
-def _is_listening(path: str) -> bool:
-    try:
-        is_accepting(path)
-    except WeftError:
-        return False
-    return True
-
-
-def _path_without_runtime_directory() -> str:
-    """Chooses the socket for a process without XDG_RUNTIME_DIR, such as a cron job. The user's node
-    may have been started with that variable set."""
-    in_tmp = os.path.join(_tmp_directory(), "weft.sock")
-    of_login = f"/run/user/{os.geteuid()}/weft.sock"
-    try:
-        is_own = os.stat(of_login).st_uid == os.geteuid()
-    except OSError:
-        return in_tmp
-    return of_login if is_own and not _is_listening(in_tmp) else in_tmp
-
-
-def socket_path(given: Union[str, os.PathLike[str], None] = None) -> str:
-    """Returns the path of the node's socket. The default is the same as for the `weft` command."""
-    if given:
-        return os.fspath(given)
-    path = _unquote(os.environ.get("WEFT_NODE_SOCKET", "")) or _configured_path()
-    if path:
-        return path
-    directory = os.environ.get("XDG_RUNTIME_DIR", "")
-    if os.geteuid() == 0:
-        directory = "/run/weft"
-    elif not directory.startswith("/"):
-        return _path_without_runtime_directory()
-    return os.path.join(directory, "weft.sock")
 
 
 def _check_directory(path: str) -> None:
@@ -305,52 +229,6 @@ class Link:
             self.close()
 
 
-class BoundToProcess:
-    """A base class for objects with connections, which explains why they cannot be pickled."""
-
-    def __reduce__(self) -> NoReturn:
-        raise TypeError("cannot pickle a Weft handle, because it belongs to the process that "
-                        "opened it; pass the Node to the other process, and open a handle there")
-
-    # Without these two methods, the module `copy` would call __reduce__ and fail too.
-    def __copy__(self) -> BoundToProcess:
-        result = object.__new__(type(self))
-        vars(result).update(vars(self))
-        return result
-
-    def __deepcopy__(self, memo: dict[int, Any]) -> BoundToProcess:
-        result = memo[id(self)] = object.__new__(type(self))
-        vars(result).update(copy.deepcopy(vars(self), memo))
-        return result
-
-
-class _LeftToParent:
-    """The objects whose descriptors a forked child must close. A copy of a socket in the child
-    would keep a stream open after its program has exited."""
-
-    def __init__(self) -> None:
-        self._owners: weakref.WeakSet[Any] = weakref.WeakSet()
-        self._pid = os.getpid()
-        # Each process has its own lock, because an inherited lock may be held forever.
-        self._locks: dict[int, threading.RLock] = {}
-
-    def add(self, owner: object) -> None:
-        self.detect_fork()
-        self._owners.add(owner)
-
-    def detect_fork(self) -> None:
-        """Calls `leave_to_parent` of each object, if this is the first call in a forked child.
-        Python's fork hook is not enough, because servers such as uWSGI fork without running it."""
-        pid = os.getpid()
-        if pid == self._pid:
-            return
-        with self._locks.setdefault(pid, threading.RLock()):
-            if pid != self._pid:
-                for owner in list(self._owners):
-                    owner.leave_to_parent()
-                self._pid = pid
-
-
 def fork_flag() -> Union[mmap.mmap, bytes]:
     """Returns memory whose first byte is 0 in a forked child. Reading it needs no system call. If
     the kernel cannot provide that, the byte is always 0."""
@@ -361,11 +239,6 @@ def fork_flag() -> Union[mmap.mmap, bytes]:
         return b"\0"
     flag[0] = 1
     return flag
-
-
-left_to_parent = _LeftToParent()
-os.register_at_fork(after_in_child=left_to_parent.detect_fork)
-_idle: collections.deque[tuple[str, Link]] = collections.deque(maxlen=1)
 
 
 def connect(path: str, output: bytearray) -> Optional[Link]:
@@ -392,26 +265,6 @@ def connect(path: str, output: bytearray) -> Optional[Link]:
         raise NoNodeError(f"no node answers at {path}: {error.strerror or error}; start a local "
                           "cluster with `weft dev`, or a single node with `weft run`") from error
     return Link(connected, output)
-
-
-def keep_idle(path: str, link: Link) -> None:
-    """Keeps a link whose request has been answered. The process has only one idle link, so that it
-    needs no cleaning up. A relative path could later refer to another node."""
-    if os.path.isabs(path):
-        link.note_identity()
-        _idle.append((path, link))  # The link that this displaces closes itself.
-    else:
-        link.close()
-
-
-def take_idle(path: str) -> Optional[Link]:
-    left_to_parent.detect_fork()
-    try:
-        idle_path, link = _idle.pop()
-    except IndexError:
-        return None
-    link.check_identity()
-    return link if idle_path == path and not link.is_closed else None
 
 
 def is_shortage(error: NoNodeError) -> bool:

@@ -10,34 +10,29 @@ resumes too. A sink or a watch resumes if it was waiting, and fails if it was ha
 
 from __future__ import annotations
 
-import contextlib
 import operator
-import time
-from typing import Any, Callable, Generator, Iterator, Optional, Sequence, TypeVar, Union
+from typing import Any, Callable, Iterator, Optional, Sequence, TypeVar, Union
 
 from .._base import exit_code
 from .._protocol import NoNodeError, Record, StreamError, WeftError
 from .._protocol.streams import SinkStream, SourceStream, summarize_losses
-from .._protocol.wire import Answers, request
-from .connection import Connection
-from .link import BoundToProcess, Link, connect, keep_idle, left_to_parent, take_idle
+from .._protocol.wire import Answers
+from .connection import Steps as Steps  # noqa: PLC0414
+from .connection import Waitable as Waitable  # noqa: PLC0414
+from .link import Link, connect, left_to_parent
+from .requests import STILL_STOPPING as STILL_STOPPING  # noqa: PLC0414
+from .requests import Changes as Changes  # noqa: PLC0414
+from .requests import call as call  # noqa: PLC0414
+from .requests import wait_for_node as wait_for_node  # noqa: PLC0414
+from .requests import wait_for_restart as wait_for_restart  # noqa: PLC0414
 from .source_status import SourceStatus
 
 _Result = TypeVar("_Result")
-Waitable = Union[Link, Connection[Any]]
-Steps = Generator[Optional[Waitable], None, _Result]
 
 PAUSE_S = 0.02  # The length of the pause when a generator yields None.
 LINGER_S = 0.002  # How long a record waits for further records to share its frame.
 QUEUE_BYTES = 256 * 1024  # A source accepts no more records while this many bytes are unsent.
 SLICE_RECORDS = 1024  # The most records that a source packs in one step.
-STILL_STOPPING = "timed out: the local node is stopping, and no new one has started yet"
-
-# Performing one of these requests twice has the same effect as performing it once.
-_REPEATABLE = frozenset({"kv_get", "kv_ls", "kv_set", "kv_del", "members", "owner"})
-
-# For each socket at which a stopping node was found, how long the program would wait for a new one.
-_restart_waits: dict[str, float] = {}
 
 
 def open_link(path: str, output: bytearray) -> Steps[Link]:
@@ -60,32 +55,6 @@ def await_answer(link: Link, answers: Answers, command: str) -> Steps[Any]:
                 return answer
 
 
-def _ask(link: Link, path: str, command: str) -> Steps[Any]:
-    """Returns the answer to the queued request, and then keeps or closes the link."""
-    try:
-        answer = yield from await_answer(link, Answers(command), command)
-    except BaseException:
-        link.close()
-        raise
-    if command in _REPEATABLE:
-        keep_idle(path, link)
-    else:
-        link.close()
-    return answer
-
-
-def call(path: str, command: str, fields: dict[str, Any]) -> Steps[Any]:
-    """Sends a request, and returns the answer. The node may close an idle connection just as a
-    request arrives, so only requests that can be repeated on a new connection use an idle one."""
-    output = request(command, fields)
-    if command in _REPEATABLE and (idle := take_idle(path)) is not None:
-        idle.output += output
-        with contextlib.suppress(NoNodeError):
-            return (yield from _ask(idle, path, command))
-    link = yield from open_link(path, bytearray(output))
-    return (yield from _ask(link, path, command))
-
-
 def split_records(records: Sequence[Record], first: int) -> Iterator[Sequence[Record]]:
     """Splits `records[first:]` into slices of less than QUEUE_BYTES, or into single records."""
     for at in range(first, len(records), SLICE_RECORDS):
@@ -94,104 +63,6 @@ def split_records(records: Sequence[Record], first: int) -> Iterator[Sequence[Re
             yield part
         else:
             yield from zip(part)
-
-
-def _is_stopping(path: str) -> Steps[bool]:
-    health = yield from call(path, "health", {})
-    return health.get("state") in ("draining", "left")
-
-
-def wait_for_node(path: str, wait_s: float) -> Steps[None]:
-    """Waits for a node that is starting. A node that is stopping still answers requests, so it is
-    only noted for `wait_for_restart`."""
-    until = time.monotonic() + wait_s
-    while True:
-        try:
-            if (yield from _is_stopping(path)) and wait_s > 0:
-                _restart_waits[path] = wait_s
-            return
-        except NoNodeError:
-            if time.monotonic() >= until:
-                raise
-        yield None
-
-
-def wait_for_restart(path: str) -> Steps[None]:
-    """Precedes the opening of a stage, which a stopping node would refuse. If `wait_for_node` has
-    found such a node, this waits until it has exited, and then for its successor."""
-    until = time.monotonic() + _restart_waits.get(path, 0)
-    while (wait_s := _restart_waits.get(path)) is not None:
-        try:
-            if not (yield from _is_stopping(path)):
-                break
-            until = time.monotonic() + wait_s
-        except NoNodeError:
-            if time.monotonic() >= until:
-                break
-        yield None
-    _restart_waits.pop(path, None)
-
-
-class Changes(BoundToProcess):
-    """A request that has many answers, such as a watch."""
-
-    def __init__(self, path: str, command: str, fields: dict[str, Any]) -> None:
-        self._path = path
-        self._output = bytearray(request(command, fields))
-        self._answers = Answers(command)
-        self.rest: Iterator[dict[str, Any]] = iter(())  # The answers that have not been returned.
-        self._reason = ""  # Why the request has ended, or "" if it has not.
-        self._link = connect(path, self._output)
-        if self._link is not None:
-            self._link.send()  # Send the request at once, so that no later change is missed.
-
-    def fill(self) -> Steps[None]:
-        """Waits until `rest` has answers."""
-        while operator.length_hint(self.rest) == 0:
-            if self._reason or self._link is not None and self._link.is_closed:
-                raise WeftError(self._reason or "this request belongs to another process")
-            if self._link is None:
-                self._link = connect(self._path, self._output)
-            if self._link is None or not self._receive(self._link):
-                yield self._link
-
-    def _receive(self, link: Link) -> bool:
-        """Returns False if nothing has arrived yet."""
-        link.send()
-        try:
-            data = link.receive()
-            if data:
-                self._decode(data)
-        except WeftError:
-            raise
-        except BaseException as error:
-            self.interrupt(error)
-            raise
-        if data == b"" and not link.is_closed:
-            raise NoNodeError("the node closed the connection")
-        return data is not None
-
-    def _decode(self, data: bytes) -> None:
-        answers: list[dict[str, Any]] = []
-        try:
-            answers.extend(self._answers.feed(data, is_endless=True))
-        finally:
-            self.rest = iter(answers)  # This keeps the answers that precede an error.
-
-    def next(self) -> Steps[dict[str, Any]]:
-        yield from self.fill()
-        return next(self.rest)
-
-    def interrupt(self, error: BaseException) -> None:
-        """Ends the request, because the exception may have discarded an answer."""
-        self.rest = iter(())
-        self.close(f"this request was interrupted by {type(error).__name__} while it received a "
-                   "change; make the request again")
-
-    def close(self, reason: str = "this request is closed") -> None:
-        self._reason = self._reason or reason
-        if self._link is not None:
-            self._link.close()
 
 
 class Attached:
