@@ -14,15 +14,33 @@ processor busy sets `slots`, so that fewer tests run beside it.
 """
 
 import collections
+import importlib.machinery
 import pathlib
 import sys
 import unittest
+from unittest import mock
 
 from support import machine
 from support.released import V0_15
 
 FOLDER = pathlib.Path(__file__).resolve().parents[1]
 TOO_COSTLY_FOR_BASIC = {"browser", "prometheus", "readers", V0_15}
+
+
+class StandIns:
+    """Imports mocks in place of Python's library, because CMake lists the tests before it has built
+    the extension."""
+
+    def find_spec(self, name, *_):
+        if name.split(".")[0] == "weft":
+            return importlib.machinery.ModuleSpec(name, self, is_package=True)
+        return None
+
+    def create_module(self, spec):
+        return mock.MagicMock(__path__=[], __spec__=spec, __name__=spec.name)
+
+    def exec_module(self, module):
+        pass
 
 
 def flatten(suite):
@@ -62,6 +80,7 @@ def slots_of(cls, test_set, tools):
 
 
 def main():
+    sys.meta_path.insert(0, StandIns())
     modules = [f"{path.parent.name}.{path.stem}" for path in sorted(FOLDER.glob("*/*_test.py"))]
     for path in FOLDER.glob("*_test.py"):
         sys.exit(f"move {path} into the folder of its subject")
