@@ -240,7 +240,7 @@ void batch_sink_report_failure(struct batch_sink *s)
     struct error reason = s->error;
 
     if (status_is_disk_full(&s->error)) {
-        committer_report_full_disk(&s->committer);
+        status_report_refusal(&s->reporter, NULL);
     } else if (s->holds_lock) {
         status_report_refusal(&s->reporter, s->error.text);
     }
