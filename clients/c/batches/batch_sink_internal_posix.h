@@ -20,6 +20,7 @@ enum {
 
 void batch_sink_set_reason(struct batch_sink *s, const char *reason);
 void batch_sink_set_state(struct batch_sink *s, enum batch_sink_state state);
+void batch_sink_add_event(struct batch_sink *s, enum weft_event_type type, const char *text);
 void batch_sink_add_loss(struct batch_sink *s, const char *text);
 
 /* Publishes the highest epoch that the program may read, which precedes the first unsettled

@@ -110,8 +110,11 @@ int batch_sink_prepare(struct batch_sink *s)
         rc = lock_directory(s);
     }
     s->holds_lock = rc == 0;
-    if (rc == 0 && s->dir.partition.count != 0) {
+    if (rc == 0 && s->asks_after) {
         rc = wait_for_program(s);
+    } else if (rc == 0 && s->dir.partition.count != 0) {
+        s->after = atomic_load(&s->taken);
+        lease_add_gap(&s->lease);
     }
     if (rc == 0) {
         rc = remove_processed_batches(s);
@@ -171,7 +174,8 @@ enum lease_verdict batch_sink_renew_lease(struct batch_sink *s)
             .partition = s->dir.partition,
             .holder = s->holds_partition ? l->node.id : 0,
             /* The epochs of a lost history cannot be compared with the cluster's epochs. */
-            .latest = l->has_lost_history ? UINT64_MAX : s->dir.latest.epoch};
+            .latest = l->has_lost_history ? UINT64_MAX
+                                          : MAX(s->dir.latest.epoch, s->dir.highest_epoch)};
     enum lease_verdict verdict;
 
     if (!lease_needs_probe(&s->lease)) {
@@ -232,6 +236,13 @@ static bool hand_out_rest(struct batch_sink *s)
         }
     }
     return true;
+}
+
+void batch_sink_report_crash(struct batch_sink *s, const char *message)
+{
+    if (s->holds_lock) {
+        status_report_crash(&s->reporter, message);
+    }
 }
 
 void batch_sink_report_failure(struct batch_sink *s)

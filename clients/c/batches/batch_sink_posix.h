@@ -34,9 +34,14 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "base/byte_queue.h"
 #include "clients/c/batches/lease_posix.h"
 #include "clients/c/exactly_once/committer_posix.h"
 #include "clients/c/exactly_once/files/batch_files_posix.h"
+
+enum {
+    BATCH_EVENTS_MAX = 1000, /* If the program leaves more events unread, the oldest is dropped. */
+};
 
 enum batch_sink_state {
     BATCH_SINK_RUNNING,
@@ -63,6 +68,7 @@ struct batch_sink {
     char *path; /* The path of the batch directory. */
     /* The program has already processed the batches up to this epoch. */
     uint64_t after;
+    bool asks_after; /* The thread waits in BATCH_SINK_LOCKED whenever it has locked the directory. */
     bool is_after_stored; /* `after` is the result of the program's function. */
     uint32_t sources; /* The input ends after this many sources, or never if this is 0. */
     char *names; /* The names of those sources, or NULL. */
@@ -73,6 +79,7 @@ struct batch_sink {
     struct lease lease;
     atomic_bool needs_operator; /* `progress.reason` is a wait that does not end by itself. */
     atomic_uint_least64_t taken; /* The number of the latest batch that the program has taken. */
+    atomic_uint_least64_t received; /* The records that all attachments have written. */
 
     /* The fields from here to `error` belong to the thread. */
     uint32_t ended_sources; /* Unnamed sources that had ended when the sink last detached. */
@@ -93,7 +100,8 @@ struct batch_sink {
     bool was_detached; /* The sink has detached for lack of room at least once. */
     /* The length of the latest pause for a full disk. A new batch resets it to 0. */
     uint64_t full_disk_pause_ms;
-    bool holds_lock; /* The thread has locked the directory. */
+    atomic_bool holds_lock; /* The thread has locked the directory. */
+    bool is_rejected; /* The cluster has refused the sink permanently. */
     bool holds_partition; /* The attached sink has passed the partition check. */
     bool was_granted; /* The partition was granted since the directory was locked. */
     uint64_t attached_ms; /* When the sink attached, on the clock of the lease. */
@@ -104,8 +112,10 @@ struct batch_sink {
 
     struct status_reporter reporter;
     pthread_t thread;
-    pthread_mutex_t mutex; /* protects `progress` */
+    pthread_mutex_t mutex; /* Protects the next three fields. */
     struct batch_progress progress;
+    struct byte_queue events; /* Each is a byte for its type, and a text that ends with a NUL. */
+    size_t events_count;
     int progress_fd; /* An eventfd that becomes readable when `progress` changes. */
     int close_fd; /* An eventfd that becomes readable when the thread must exit. */
     int resume_fd; /* An eventfd that becomes readable when the program needs the thread. */
@@ -115,9 +125,9 @@ struct batch_sink {
  * `list.names` are copied, and the other strings are borrowed.
  * If `subject->directory` is NULL, the reports name the
  * batch directory. Returns NULL if memory, file descriptors or threads are exhausted. With a
- * partition, `after` must be 0. An `interval_ms` of 0 selects the default. */
+ * partition or with `asks_after`, `after` must be 0. An `interval_ms` of 0 selects the default. */
 struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_t sources,
-        struct job_list list, uint64_t after, uint32_t interval_ms);
+        struct job_list list, uint64_t after, bool asks_after, uint32_t interval_ms);
 
 /* Tells the thread that the program has taken the batches up to this number. */
 void batch_sink_note_taken(struct batch_sink *s, uint64_t number);
@@ -129,9 +139,19 @@ bool batch_sink_admit(struct batch_sink *s, uint64_t gaps);
 /* Sets `after` in the state BATCH_SINK_LOCKED, and lets the thread continue. */
 void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored);
 
-/* Stops the thread and closes its sink. In a forked child, it only closes the inherited
+/* Reports the error of which the program is dying, if the directory is or was last its own. */
+void batch_sink_report_crash(struct batch_sink *s, const char *message);
+
+/* Stops the threads, unlocks the directory and closes all descriptors. It may be called again. */
+void batch_sink_stop(struct batch_sink *s);
+
+/* Stops and frees the sink. In a forked child, it only closes the inherited
  * descriptors, because the thread may have left the memory in an inconsistent state. */
 void batch_sink_close(struct batch_sink *s, bool is_child);
 
 /* Copies the thread's progress, and makes `progress_fd` unreadable until the next change. */
 void batch_sink_read_progress(struct batch_sink *s, struct batch_progress *progress);
+
+/* Removes the oldest event, and copies its text. Returns its enum weft_event_type, or 0 if there is
+ * no event. A new event makes `progress_fd` readable. */
+int batch_sink_take_event(struct batch_sink *s, struct error *text);

@@ -34,6 +34,52 @@ void batch_sink_set_state(struct batch_sink *s, enum batch_sink_state state)
     (void)eventfd_write(s->progress_fd, 1);
 }
 
+/* The caller holds the mutex. */
+static int pop_event(struct batch_sink *s, struct error *text)
+{
+    const char *event;
+
+    if (s->events_count == 0) {
+        return 0;
+    }
+    event = (const char *)s->events.data + s->events.start;
+    s->events.start += strlen(event) + 1;
+    s->events_count--;
+    return error_set(text, event[0], "%s", event + 1);
+}
+
+int batch_sink_take_event(struct batch_sink *s, struct error *text)
+{
+    int type;
+
+    (void)pthread_mutex_lock(&s->mutex);
+    type = pop_event(s, text);
+    (void)pthread_mutex_unlock(&s->mutex);
+    return type;
+}
+
+void batch_sink_add_event(struct batch_sink *s, enum weft_event_type type, const char *text)
+{
+    struct error event;
+    uint8_t *room;
+    size_t size;
+
+    (void)error_set(&event, 0, "%c%s", type, text);
+    size = strlen(event.text) + 1;
+    (void)pthread_mutex_lock(&s->mutex);
+    if (s->events_count == BATCH_EVENTS_MAX) {
+        (void)pop_event(s, NULL);
+    }
+    room = byte_queue_reserve(&s->events, size);
+    if (room != NULL) {
+        memcpy(room, event.text, size);
+        s->events.end += size;
+        s->events_count++;
+    }
+    (void)pthread_mutex_unlock(&s->mutex);
+    (void)eventfd_write(s->progress_fd, 1);
+}
+
 void batch_sink_add_loss(struct batch_sink *s, const char *text)
 {
     (void)pthread_mutex_lock(&s->mutex);
@@ -41,6 +87,7 @@ void batch_sink_add_loss(struct batch_sink *s, const char *text)
         (void)error_set(&s->progress.loss, 0, "%s", text);
     }
     (void)pthread_mutex_unlock(&s->mutex);
+    batch_sink_add_event(s, WEFT_SOURCE_LOST, text);
 }
 
 static uint64_t find_settled_epoch(const struct commit_files *f)

@@ -70,7 +70,7 @@ static struct weft_batches *open_batches(const struct status_subject *subject, b
         }
         sources = (uint32_t)names.count;
     }
-    b->sink = batch_sink_open(subject, sources, list, after, interval_ms);
+    b->sink = batch_sink_open(subject, sources, list, after, has_partition, interval_ms);
     if (b->sink == NULL) {
         (void)error_set(
                 &b->error, 0, "cannot start the sink: out of memory, file descriptors or threads");

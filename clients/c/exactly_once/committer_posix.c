@@ -405,12 +405,20 @@ void committer_give_up_directory(struct committer *c)
     c->run = (struct run_file){.dir = dir, .marker = {.fd = -1}};
 }
 
+void committer_abandon_directory(struct committer *c)
+{
+    if (!sink_dir_is_unused(c->own_files->dir)) {
+        return;
+    }
+    if (!c->run.is_resumed) {
+        (void)committer_end_run(c, NULL);
+    }
+    sink_dir_remove_lock(c->own_files->dir);
+}
+
 void committer_abandon_claim(struct committer *c)
 {
     if (!c->lifecycle.has_held_partition && sink_dir_unclaim_unused(c->own_files->dir)) {
-        if (!c->run.is_resumed) {
-            (void)committer_end_run(c, NULL);
-        }
-        sink_dir_remove_lock(c->own_files->dir);
+        committer_abandon_directory(c);
     }
 }

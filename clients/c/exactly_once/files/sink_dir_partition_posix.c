@@ -211,12 +211,18 @@ int sink_dir_restore_partition(struct sink_dir *dir, struct error *err)
     return sink_dir_sync(dir, err);
 }
 
+bool sink_dir_is_unused(const struct sink_dir *dir)
+{
+    struct survey survey;
+
+    return survey_directory(dir, &survey, NULL) == 0 && !survey.has_commits;
+}
+
 bool sink_dir_unclaim_unused(struct sink_dir *dir)
 {
     char name[COMMIT_NAME_BYTES];
-    struct survey survey;
 
-    if (!dir->is_claimed || survey_directory(dir, &survey, NULL) != 0 || survey.has_commits) {
+    if (!dir->is_claimed || !sink_dir_is_unused(dir)) {
         return false;
     }
     dir->is_claimed = false;

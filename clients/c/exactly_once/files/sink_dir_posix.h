@@ -163,10 +163,13 @@ bool sink_dir_keeps_lock(struct sink_dir *dir);
 /* Unlocks and closes the directory and the tracked files. It may then be opened again. */
 void sink_dir_give_up(struct sink_dir *dir);
 
+/* True if the directory has received no commit, and has no file that may be committed. */
+bool sink_dir_is_unused(const struct sink_dir *dir);
+
 /* Removes the partition's marker and returns true, unless the directory has received commits. */
 bool sink_dir_unclaim_unused(struct sink_dir *dir);
 
-/* Removes the lock file after sink_dir_unclaim_unused. The directory must not be changed again. */
+/* Removes the lock file of an unused directory. The directory must not be changed again. */
 void sink_dir_remove_lock(const struct sink_dir *dir);
 
 /* --- committed files --- */
