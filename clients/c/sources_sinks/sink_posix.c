@@ -176,6 +176,8 @@ static struct shuffle_wire_attach attach_of(
         attach.role = o->partition.count != 0 ? SHUFFLE_ROLE_PARTITION : SHUFFLE_ROLE_WORKER;
         options.number = o->number;
         options.ended = o->ended;
+        options.destination = o->destination;
+        options.location = o->location;
         options.partition = o->partition.index;
         options.partitions = o->partition.count;
         break;

@@ -41,6 +41,9 @@ struct sink_options {
     struct commit_partition partition;
     /* SINK_SHARED: the commit interval that the sink wants, or 0 for the default. */
     uint32_t interval_ms;
+    /* SINK_SHARED: the id and the location of the sink's database, or 0. */
+    uint64_t destination;
+    uint64_t location;
 };
 
 /* Attaches a sink on the connected socket `fd`, which the sink then owns. If `fd` is -1, the sink
