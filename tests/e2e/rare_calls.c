@@ -113,6 +113,44 @@ TEST(invalid_records_leave_the_source_usable)
     weft_source_close(source);
 }
 
+static void expect_record(struct weft_sink *sink, unsigned options, char letter, uint64_t before)
+{
+    struct weft_record record;
+
+    assert_int_equal(weft_sink_next_with(sink, &record, options), WEFT_OK);
+    assert_int_equal(record.data[0], letter);
+    assert_int_equal(weft_sink_acknowledged(sink), before);
+}
+
+TEST(peeked_and_kept_records_are_not_acknowledged)
+{
+    const struct weft_record records[] = {{"a", 1}, {"b", 1}, {"c", 1}};
+    struct weft_sink *sink = weft_sink_open(first_node(), "i", 1);
+    struct weft_source *source = weft_source_open(first_node(), "i", 1);
+    struct weft_record record;
+    size_t sent;
+
+    weft_sink_set_timeout(sink, LIMIT_MS);
+    weft_source_set_timeout(source, 0);
+    assert_int_equal(weft_sink_next_with(sink, &record, WEFT_NEXT_BUFFERED), WEFT_AGAIN);
+    while (!weft_source_is_ready(source)) {
+        struct weft_poll what = weft_source_poll(source);
+
+        assert_int_equal(poll(&(struct pollfd){what.fd, what.events, 0}, 1, LIMIT_MS), 1);
+        assert_int_equal(weft_source_advance(source), WEFT_OK);
+    }
+    assert_int_equal(weft_source_send_many(source, records, 3, &sent), WEFT_OK);
+    assert_int_equal(weft_source_flush(source), WEFT_OK);
+    expect_record(sink, WEFT_NEXT_PEEK, 'a', 0);
+    expect_record(sink, WEFT_NEXT_BUFFERED, 'a', 0);
+    expect_record(sink, WEFT_NEXT_KEEP, 'b', 0);
+    expect_record(sink, 0, 'c', 2);
+    assert_int_equal(weft_sink_next_with(sink, &record, WEFT_NEXT_KEEP), WEFT_AGAIN);
+    assert_int_equal(weft_sink_acknowledged(sink), 2);
+    weft_sink_close(sink);
+    weft_source_close(source);
+}
+
 /* --- groups --- */
 
 static int first_barrier(struct weft_group *group)

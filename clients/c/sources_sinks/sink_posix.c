@@ -11,9 +11,12 @@
  * when all records are acknowledged. */
 #include "clients/c/sources_sinks/sink_posix.h"
 
+#include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "clients/c/exactly_once/job_list_posix.h"
 #include "clients/c/stream_posix.h"
 #include "shuffle/wire/reason.h"
@@ -46,8 +49,9 @@ struct weft_sink {
     uint64_t granted_bytes;
 
     struct shuffle_records batch; /* the frame that weft_sink_next is reading */
-    size_t current_bytes; /* the size of the record that the program holds, or 0 */
-    uint64_t read_records; /* Records and bytes that precede the record that the program holds. */
+    uint64_t returned_records; /* Records and bytes that weft_sink_next has returned. */
+    uint64_t returned_bytes;
+    uint64_t read_records; /* Records and bytes that precede the records that the program holds. */
     uint64_t read_bytes;
 };
 
@@ -125,6 +129,9 @@ void sink_set_interval(struct weft_sink *s, uint32_t interval_ms)
 void weft_sink_flush(struct weft_sink *s)
 {
     if (s != NULL && stream_check_process(&s->stream) == WEFT_OK) {
+        if (s->read_records > s->acked_records) {
+            weft_sink_acknowledge(s, s->read_records, s->read_bytes);
+        }
         grant_if_pending(s);
         client_flush(&s->stream.client);
     }
@@ -309,9 +316,6 @@ struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t so
 void weft_sink_close(struct weft_sink *s)
 {
     if (s != NULL) {
-        if (s->read_records > s->acked_records) {
-            weft_sink_acknowledge(s, s->read_records, s->read_bytes);
-        }
         weft_sink_flush(s);
         stream_disconnect(&s->stream.client, s->stream.process);
         free(s);
@@ -556,13 +560,22 @@ struct weft_poll weft_sink_poll(const struct weft_sink *s)
     return (struct weft_poll){.fd = events == 0 ? -1 : s->stream.client.fd, .events = events};
 }
 
+static int check_sink(struct weft_sink *s)
+{
+    if (s == NULL) {
+        errno = ENOMEM;
+        return WEFT_ERROR;
+    }
+    return stream_check_process(&s->stream);
+}
+
 /* Receiving may move the buffer, so nothing is received while the program is reading records in
  * it. */
 int weft_sink_advance(struct weft_sink *s)
 {
     struct client *c;
 
-    if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
+    if (check_sink(s) != WEFT_OK) {
         return WEFT_ERROR;
     }
     c = &s->stream.client;
@@ -594,7 +607,7 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
     uint64_t deadline_ms = 0;
     bool waits = false;
 
-    if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
+    if (check_sink(s) != WEFT_OK) {
         return WEFT_ERROR;
     }
     s->holds_records = false;
@@ -635,6 +648,17 @@ static int flush_last_frames(struct weft_sink *s)
     return WEFT_END;
 }
 
+static int report_losses(struct weft_sink *s)
+{
+    struct error *err = &s->stream.error;
+
+    *err = s->loss;
+    if (s->lost > 1) {
+        (void)error_set(err, 0, "%s; and %" PRIu64 " more", s->loss.text, s->lost - 1);
+    }
+    return stream_error(err);
+}
+
 /* Acknowledges the records that have been read, and waits for the next frame of records. */
 static int next_batch(struct weft_sink *s)
 {
@@ -652,7 +676,7 @@ static int next_batch(struct weft_sink *s)
     } else if (rc == WEFT_END) {
         rc = flush_last_frames(s);
         if (rc == WEFT_END && s->lost > 0) {
-            rc = error_set(&s->stream.error, WEFT_ERROR, "%s", s->loss.text);
+            rc = report_losses(s);
         }
     } else if (rc == WEFT_AGAIN) {
         weft_sink_flush(s);
@@ -660,27 +684,45 @@ static int next_batch(struct weft_sink *s)
     return rc;
 }
 
-int weft_sink_next(struct weft_sink *s, struct weft_record *record)
+static inline int read_record(struct weft_sink *s, struct weft_record *record, unsigned options)
 {
     struct shuffle_record next;
     int rc;
 
     if (s == NULL) {
-        return WEFT_ERROR;
+        return check_sink(s);
     }
-    if (s->current_bytes > 0) {
-        s->read_records++;
-        s->read_bytes += s->current_bytes;
-        s->current_bytes = 0;
+    if ((options & WEFT_NEXT_KEEP) == 0) {
+        s->read_records = s->returned_records;
+        s->read_bytes = s->returned_bytes;
     }
     while (!shuffle_records_next(&s->batch, &next)) {
-        rc = next_batch(s);
+        rc = (options & (WEFT_NEXT_BUFFERED | WEFT_NEXT_KEEP)) != 0 ? WEFT_AGAIN : next_batch(s);
         if (rc != WEFT_OK) {
             return rc;
         }
     }
-    s->current_bytes = next.whole.size;
-    record->data = (const char *)next.body.data;
-    record->size = next.body.size;
+    if ((options & WEFT_NEXT_PEEK) != 0) {
+        s->batch.at = next.whole.data;
+    } else {
+        s->returned_records++;
+        s->returned_bytes += next.whole.size;
+    }
+    *record = (struct weft_record){(const char *)next.body.data, next.body.size};
     return WEFT_OK;
+}
+
+int weft_sink_next(struct weft_sink *s, struct weft_record *record)
+{
+    return read_record(s, record, 0);
+}
+
+int weft_sink_next_with(struct weft_sink *s, struct weft_record *record, unsigned options)
+{
+    return read_record(s, record, options);
+}
+
+uint64_t weft_sink_acknowledged(const struct weft_sink *s)
+{
+    return s == NULL ? 0 : MAX(s->read_records, s->acked_records);
 }
