@@ -152,7 +152,7 @@ class PythonClient(SharedClusterTest):
 
         def receive_nothing(ms):
             sink.timeout = ms / 1000
-            self.assertRaisesRegex(TimeoutError, "no record has arrived", next, sink)
+            self.assertRaisesRegex(TimeoutError, "waiting for a source", next, sink)
 
         for _ in range(2):
             with_growing_timeout(receive_nothing)

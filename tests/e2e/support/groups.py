@@ -4,10 +4,12 @@ import concurrent.futures
 import os
 import struct
 import subprocess
+import types
 
 import weft
 
 from support import BUILD
+from support.cluster import check_growth, memory_kib
 
 WAIT_S = 60
 # The test itself and the programs that it starts have different arguments, but are one launch.
@@ -35,6 +37,19 @@ def together(function, groups):
     """Calls the function for each member in a thread of its own, and returns the results."""
     with concurrent.futures.ThreadPoolExecutor(len(groups)) as threads:
         return list(threads.map(function, groups))
+
+
+def staying_level(test, turns):
+    """Yields the numbers of the turns. After the first fifth of them, the memory and descriptors of
+    this process must not grow."""
+    def measure():
+        return memory_kib(types.SimpleNamespace(pid=os.getpid())), len(os.listdir("/proc/self/fd"))
+
+    yield from range(turns // 5)
+    kib, descriptors = measure()
+    yield from range(turns // 5, turns)
+    check_growth(measure()[0] - kib, 4096)
+    test.assertLessEqual(measure()[1], descriptors + 1)  # A request may keep its connection.
 
 
 class CMember:

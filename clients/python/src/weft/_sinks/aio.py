@@ -3,24 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from typing import (
-    AsyncIterator,
-    Callable,
-    Optional,
-    TypeVar,
-)
+from typing import AsyncIterator, Callable, Optional
 
+from .. import _native
 from .._protocol import Mark, Outcome
-from .._protocol.streams import SinkStream
-from .._streams import steps as _steps
 from .._streams.blocking import deadline_of
-from .._streams.link import BoundToProcess
-from .._streams.looping import (
-    run,
-)
-from .._streams.steps import Steps
-
-_Result = TypeVar("_Result")
+from .._streams.looping import run
+from .._streams.processes import BoundToProcess
+from .steps import SinkSteps
 
 
 class Sink(BoundToProcess):
@@ -32,28 +22,27 @@ class Sink(BoundToProcess):
                  workers: int = 1, is_committing: bool = False,
                  on_header: Optional[Callable[[str], None]] = None,
                  since: Optional[int] = None) -> None:
-        stream = SinkStream(stage, sources, on_mark, on_outcome, on_header, workers=workers,
-                            is_committing=is_committing, since=since)
         self.timeout = timeout
-        self._steps = _steps.SinkSteps(path, stream)
+        self._steps = SinkSteps(path, stage, sources, workers, is_committing, since, on_mark,
+                                on_outcome, on_header)
 
     @property
     def lost(self) -> list[str]:
         """The asyncio version of [`weft.Sink.lost`](#weftsink)."""
-        return self._steps.stream.lost
+        return self._steps.lost
 
     @property
     def sender(self) -> Optional[int]:
         """The asyncio version of [`weft.Sink.sender`](#weftsink)."""
-        return self._steps.stream.sender
+        return self._steps.sender
 
-    async def _do(self, steps: Steps[_Result]) -> _Result:
-        return await run(steps, deadline_of(self.timeout),
-                          lambda: f"timed out: {self._steps.waits_for}")
-
-    async def _fill(self) -> bool:
+    async def _fill(self) -> _native.Sink:
         await asyncio.sleep(0)  # Let other tasks run, even if records are waiting.
-        return await self._do(self._steps.fill())
+        steps = self._steps
+        filled = await run(steps.fill(), deadline_of(self.timeout), steps.describe_timeout)
+        if filled is None:
+            raise StopAsyncIteration
+        return filled
 
     def batches(self) -> AsyncIterator[list[bytes]]:
         """The asyncio version of [`weft.Sink.batches`](#weftsinkbatches)."""
@@ -65,20 +54,19 @@ class Sink(BoundToProcess):
     async def __anext__(self) -> bytes:
         while True:
             try:
-                for record in self._steps.rest:
+                for record in self._steps.records:
                     return record
             except BaseException as error:
                 self._steps.interrupt(error)
                 raise
-            if not await self._fill():
-                raise StopAsyncIteration
+            await self._fill()
 
     async def close(self) -> None:
         """The asyncio version of [`weft.Sink.close`](#weftsinkclose)."""
         self._steps.close()
 
     async def __aenter__(self) -> Sink:
-        await self._do(self._steps.open())
+        await run(self._steps.open(), deadline_of(self.timeout), self._steps.describe_timeout)
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -93,11 +81,11 @@ class _RecordLists(AsyncIterator[list[bytes]]):
         self._sink = sink
 
     async def __anext__(self) -> list[bytes]:
-        steps = self._sink._steps
-        if not await self._sink._fill():
-            raise StopAsyncIteration
-        try:
-            return steps.take_rest()
-        except BaseException as error:
-            steps.interrupt(error)
-            raise
+        while True:
+            filled = await self._sink._fill()
+            try:
+                if records := filled.take_list():
+                    return records
+            except BaseException as error:
+                self._sink._steps.interrupt(error)
+                raise

@@ -2,21 +2,17 @@
 
 from __future__ import annotations
 
-from typing import (
-    Callable,
-    Iterator,
-    Optional,
-)
+from typing import Callable, Iterator, Optional
 
-from .._base.threads import Abandoned, Locked
+from .. import _native
+from .._base.threads import Lock, Locked
 from .._protocol import Mark, Outcome
-from .._protocol.streams import SinkStream
-from .._streams import steps as _steps
-from .._streams.blocking import deadline_of
-from .._streams.locked import LockedStream
+from .._streams.blocking import deadline_of, run
+from .._streams.processes import BoundToProcess
+from .steps import SinkSteps
 
 
-class Sink(LockedStream):
+class Sink(BoundToProcess, _native.SinkIterator):
     """An iterator over the records that a sink receives. If several loops or threads share it, each
     record goes to only one of them. Requesting more records acknowledges the earlier ones.
 
@@ -30,60 +26,40 @@ class Sink(LockedStream):
                  workers: int = 1, is_committing: bool = False,
                  on_header: Optional[Callable[[str], None]] = None,
                  since: Optional[int] = None) -> None:
-        stream = SinkStream(stage, sources, on_mark, on_outcome, on_header, workers=workers,
-                            is_committing=is_committing, since=since)
         self.timeout = timeout
-        self._steps = _steps.SinkSteps(path, stream)
-        super().__init__(self._steps)
-        self._do(self._steps.open, deadline_of(timeout))
+        self._steps = steps = SinkSteps(path, stage, sources, workers, is_committing, since,
+                                        on_mark, on_outcome, on_header)
+        self._lock = Lock(steps.note_reentry)
+        run(steps.open(), deadline_of(timeout), steps.describe_timeout)
 
     @property
     def lost(self) -> list[str]:
         """One message for each source that has failed, and whose records may be incomplete."""
-        return self._steps.stream.lost
+        return self._steps.lost
 
     @property
     def sender(self) -> Optional[int]:
         """The id of the node that sent the latest record, or None on an exactly-once stage. It is
         reliable only if a single thread or task reads the sink."""
-        return self._steps.stream.sender
+        return self._steps.sender
 
-    def _next_batch(self) -> list[bytes]:
-        while self._do(self._steps.fill, deadline_of(self.timeout)):
-            try:
-                # There are no records if the sink was closed, or another thread has taken them.
-                if records := self._steps.take_rest():
-                    return records
-            except BaseException as error:
-                self._lock.call(self._steps.interrupt, error)
-                raise
-        return []
+    def _fill(self) -> Optional[_native.Sink]:
+        steps, deadline = self._steps, deadline_of(self.timeout)
+        steps.check()  # In a forked child, no thread would release the lock.
+        try:
+            return self._lock.call(lambda fill: run(fill(), deadline, steps.describe_timeout),
+                                   steps.fill, deadline)
+        except Locked:
+            raise TimeoutError("timed out: another thread is reading the sink") from None
 
     def batches(self) -> Iterator[list[bytes]]:
         """Yields lists of records as they arrive. It is unrelated to `node.batches()`."""
-        return iter(self._next_batch, [])
-
-    def __iter__(self) -> Sink:
-        return self
-
-    def __next__(self) -> bytes:
-        while True:
-            try:
-                for record in self._steps.rest:
-                    return record
-            except BaseException as error:
-                self._lock.call(self._steps.interrupt, error)
-                raise
-            if not self._do(self._steps.fill, deadline_of(self.timeout)):
-                raise StopIteration
+        return iter(self._next_list, None)
 
     def close(self) -> None:
         """Closes the sink, as the end of a `with` block does. Closing does not acknowledge the
         record or list that you read last. A read in progress raises `StreamError`."""
-        try:
-            self._lock.call(_steps.SinkSteps.close, self._steps, deadline=0)
-        except (Locked, Abandoned):
-            self._steps.shut()  # The waiting thread has already acknowledged the records.
+        self._steps.close()
 
     def __enter__(self) -> Sink:
         return self
