@@ -12,7 +12,7 @@ COPY clients /weft/clients
 COPY conf /weft/conf
 COPY shuffle /weft/shuffle
 RUN pip install --no-index --no-build-isolation --target /library /weft/clients/python \
-    && PYTHONPATH=/library PYWEFT_ENGINE=extension python3 -c 'import weft'
+    && PYTHONPATH=/library python3 -c 'import weft'
 
 FROM debian:bookworm-slim
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3-venv \

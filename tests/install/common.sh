@@ -25,8 +25,15 @@ expect() {
     echo "  $1: $3"
 }
 
-engine() {
-    env -C / "$work/venv/bin/python" -c 'import weft; print(weft.Peers.engine)'
+# run_first_program WEFT PYTHON...: runs three copies of the README's first program, outside the
+# source tree.
+run_first_program() {
+    local directory
+    directory=$(mktemp -d -p "$folder")
+    awk '/^```/ { is_python = /python$/ && !blocks++; next } is_python' README.md \
+        >"$directory/hello.py"
+    quietly env -C "$directory" timeout 300 "$1" dev -S "$directory/socket" -- "${@:2}" hello.py
+    expect greetings 9 "$(grep --count '^hello from node' "$work/log")"
 }
 
 # conda_python VERSION: installs that Python once, and prints the path of its interpreter. A

@@ -11,7 +11,7 @@ COPY clients /weft/clients
 COPY conf /weft/conf
 COPY shuffle /weft/shuffle
 RUN pip install --no-index --no-build-isolation --target /library /weft/clients/python \
-    && PYTHONPATH=/library PYWEFT_ENGINE=extension python3 -c 'import weft'
+    && PYTHONPATH=/library python3 -c 'import weft'
 
 FROM debian:bookworm-slim
 # The psycopg of Debian 12 is too old, so two pure Python packages come from Debian 13.
