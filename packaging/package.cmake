@@ -46,4 +46,28 @@ This package contains the headers, which document all functions, the static
 library and a pkg-config file.")
 set(CPACK_COMPONENT_LIBWEFT-DEV_DEPENDS libweft0)
 set(CPACK_DEBIAN_ENABLE_COMPONENT_DEPENDS ON)
+
+# The Python library is only part of its package, for which the target `python` must be built.
+if(TARGET weft_python AND python_suffix STREQUAL .abi3.so)
+    list(APPEND CPACK_COMPONENTS_ALL python3-weft)
+    set(component COMPONENT python3-weft EXCLUDE_FROM_ALL)
+    set(modules lib/python3/dist-packages)
+    install(TARGETS weft_python LIBRARY DESTINATION ${modules}/weft ${component})
+    install(DIRECTORY clients/python/src/weft DESTINATION ${modules} ${component}
+        FILES_MATCHING REGEX "\\.(pyi?|sql|typed)$" PATTERN __pycache__ EXCLUDE)
+    # With this metadata, pip will not fetch the unrelated package "weft" from PyPI.
+    file(CONFIGURE OUTPUT METADATA
+        CONTENT "Metadata-Version: 2.1\nName: weft\nVersion: ${PROJECT_VERSION}+cluster\n")
+    install(FILES ${PROJECT_BINARY_DIR}/METADATA
+        DESTINATION ${modules}/weft-${PROJECT_VERSION}+cluster.dist-info ${component})
+endif()
+set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_NAME python3-weft)
+set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_SECTION python)
+set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_DEPENDS "python3 (>= 3.9)")
+set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_CONTROL_EXTRA
+    ${debian}/python3-weft/postinst ${debian}/python3-weft/prerm)
+set(CPACK_DEBIAN_PYTHON3-WEFT_DESCRIPTION
+"Python library for programs that use a Weft node
+With this library, a Python program sends and receives records, reads and
+writes KV entries, and lists the members of a cluster through its local node.")
 include(CPack)

@@ -22,7 +22,7 @@ packages_of() {
     check | sim) echo "${unit_packages[@]}" ;;
     test) echo "${test_packages[@]}" ;;
     lint) echo "${unit_packages[@]}" "${lint_packages[@]}" ;;
-    rust) echo "${compile_packages[@]}" python3 ca-certificates ;;
+    rust) echo "${compile_packages[@]}" python3 python3-dev ca-certificates ;;
     reference) echo python3 python3-pip ;;
     package) echo "${compile_packages[@]}" build-essential ca-certificates file \
         python3 python3-dev python3-venv qemu-user ;;

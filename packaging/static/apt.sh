@@ -40,3 +40,14 @@ private_apt() {
         return 1
     }
 }
+
+# unpack_packages DIRECTORY ROOT PACKAGE...: extracts packages without their dependencies.
+unpack_packages() {
+    local file
+    mkdir -p "$2"
+    (cd "$2" && private_apt "$1" download "${@:3}")
+    for file in "$2"/*.deb; do
+        dpkg-deb --extract "$file" "$2"
+        rm "$file"
+    done
+}

@@ -65,7 +65,7 @@ class Services(unittest.TestCase):
     def install_worker(self, directory, name, code, settings):
         run("python3", "-m", "venv", directory)
         run(f"{directory}/bin/pip", "install", "--quiet", "--no-index",
-            *glob.glob("/weft/*-any.whl"), *glob.glob("/weft/driver/*.whl"))
+            *glob.glob("/weft/*.whl"), *glob.glob("/weft/driver/*.whl"))
         write(f"{directory}/{name}", code)
         write(settings, f"DATABASE_URL={DATABASE_URL}\n", 0o600)
 
