@@ -154,7 +154,7 @@ if(TARGET weft)
         foreach(name peers groupby auctions pagerank)
             process_test(docs_${name} extended 30 docs/commands_test.py ${extended_build}/weft
                 ${PROJECT_SOURCE_DIR}/docs/learn/${name}.md)
-            label_test(docs_${name} extended TARGETS weft libweft)
+            label_test(docs_${name} extended TARGETS weft libweft python)
         endforeach()
         process_test(docs_c extended 30 docs/commands_test.py ${extended_build}/weft
             ${PROJECT_SOURCE_DIR}/clients/c/README.md)
@@ -163,7 +163,7 @@ if(TARGET weft)
             ${release_build}/weft)
         # It needs four minutes alone, and would approach its time limit beside many other tests.
         set_property(TEST docs_reading_order PROPERTY PROCESSORS 6)
-        label_test(docs_reading_order release TARGETS weft libweft
+        label_test(docs_reading_order release TARGETS weft libweft python
             TOOLS curl duckdb flask nodejs orms postgresql pv readers sqlite3)
     endif()
 endif()

@@ -287,7 +287,7 @@ def main():
                               "--kill-child", sys.executable, "-B", *sys.argv])
     subprocess.run("ip link set lo up && mount -t tmpfs none /dev/shm", shell=True, check=True)
     os.environ["TMPDIR"] = "/dev/shm"
-    sys.path.insert(0, str(ROOT / "clients/python/src"))
+    sys.path.insert(0, str(ROOT / "build/release/python"))
     for size in arguments.groups:
         bench_size(int(size), arguments.rounds)
 

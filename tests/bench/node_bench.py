@@ -18,14 +18,12 @@ import resource
 import socket
 import statistics
 import subprocess
-import sys
 import time
 import urllib.request
 
 import rows
-
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../../clients/python/src"))
-import weft  # noqa: E402
+import support  # noqa: F401  It puts the built library on the path.
+import weft
 
 LINES = 2_000_000
 LINE_BYTES = 100

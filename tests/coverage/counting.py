@@ -35,7 +35,7 @@ def run_tests(build: pathlib.Path, counts: pathlib.Path, arguments: list[str]) -
     site.mkdir(parents=True)
     shutil.copy(pathlib.Path(__file__).with_name("usercustomize.py"), site)
     environment = {**os.environ, "LLVM_PROFILE_FILE": counts / PROFILE_PATTERN,
-                   "PYTHONUSERBASE": counts, "COVERED_LIBRARY": PYTHON_LIBRARY,
+                   "PYTHONUSERBASE": counts, "COVERED_LIBRARY": build.resolve() / "python",
                    "COVERED_LINES": counts / "python"}
     with open(counts / "log", "wb") as log:
         return subprocess.run(
@@ -51,7 +51,7 @@ def read_c(build: pathlib.Path, *counts: pathlib.Path) -> list[File]:
     subprocess.run(["llvm-profdata", "merge", "--failure-mode=all", "-o", merged, *profiles],
                    check=True)
     # A program contains only the files that it calls, so the library and the tests add the others.
-    others = [build / "libweft.so", *build.glob("tests/*_tests")]
+    others = [build / "libweft.so", *build.glob("python/weft/*.so"), *build.glob("tests/*_tests")]
     report = subprocess.check_output(
         ["llvm-cov", "export", "--format=lcov", "--skip-functions", f"--instr-profile={merged}",
          build / "weft", *(f"--object={path}" for path in others)], text=True)
@@ -84,5 +84,6 @@ def read_python(counts: pathlib.Path) -> Iterator[File]:
         reached = set(lines)
     for path in sorted(PYTHON_LIBRARY.rglob("*.py")):
         numbers = executable_lines(compile(path.read_bytes(), path, "exec"))
+        module = path.relative_to(PYTHON_LIBRARY)
         yield File(os.path.relpath(path, ROOT),
-                   {number: f"{path}:{number}\n" in reached for number in numbers})
+                   {number: f"{module}:{number}\n" in reached for number in numbers})

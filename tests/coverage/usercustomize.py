@@ -24,7 +24,7 @@ def trace_line(frame: FrameType, event: str, argument: object) -> Any:
         reached.add(place)
         # A test may have used up the descriptors, and Python removes `open` while it exits.
         with contextlib.suppress(OSError, NameError), open(OUTPUT, "ab", buffering=0) as output:
-            output.write(f"{place[0]}:{place[1]}\n".encode())
+            output.write(f"{place[0][len(LIBRARY) + 1:]}:{place[1]}\n".encode())
     return trace_line
 
 

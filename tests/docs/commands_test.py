@@ -31,7 +31,7 @@ import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/e2e"))
-from support import machine, postgres
+from support import PYTHON_LIBRARY, machine, postgres
 from support.cluster import is_sanitized
 
 SETUP = ROOT / "docs/learn/setup.md"
@@ -171,11 +171,9 @@ def check(weft: str, title: str, steps: list[Step], timeout_s: int) -> int:
                    if not name.startswith(("WEFT", "XDG_", "PG"))}
     with (tempfile.TemporaryDirectory(prefix="weft-docs-") as directory,
           contextlib.ExitStack() as cleanups):
-        scratch, library = pathlib.Path(directory), pathlib.Path(weft).resolve().parent / "python"
-        if not (library / "weft/_native.abi3.so").exists():
-            library = ROOT / "clients/python/src"
+        scratch = pathlib.Path(directory)
         environment.update(PATH=path, HOME=directory, LC_ALL="C", PYTHONDONTWRITEBYTECODE="1",
-                           TMPDIR=directory, PYTHONPATH=str(library))
+                           TMPDIR=directory, PYTHONPATH=PYTHON_LIBRARY)
         if "postgresql" in needs:
             start_postgres(directory, environment, cleanups)
             steps = setup_steps("PostgreSQL") + steps

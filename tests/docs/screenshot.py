@@ -18,6 +18,7 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/e2e"))
+from support import PYTHON_LIBRARY
 from support.browser import Browser
 from support.cluster import wait_until
 
@@ -52,7 +53,7 @@ def main(weft: str) -> None:
         cluster = cleanups.enter_context(subprocess.Popen(
             [os.path.abspath(weft), "dev", "-S", f"{directory}/weft.sock", "--",
              sys.executable, "-c", PEER], cwd=directory, stdout=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": str(ROOT / "clients/python/src")}))
+            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY}))
         cleanups.callback(cluster.terminate)
         if not cluster.stdout or not cluster.stdout.readline():
             sys.exit("the peers did not start")

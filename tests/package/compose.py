@@ -19,13 +19,16 @@ import sys
 import tempfile
 import threading
 import time
+import types
 import unittest
 import urllib.error
 import urllib.request
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "clients/python/src"), str(ROOT / "docs/examples/orders")]
+sys.path.insert(0, str(ROOT / "docs/examples/orders"))
+# Only the containers have the library. This script needs just the producer's generator of orders.
+sys.modules["weft"] = types.ModuleType("weft")
 
 import producer
 

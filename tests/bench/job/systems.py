@@ -73,7 +73,7 @@ class System:
               stdout: Input = subprocess.PIPE) -> Process:
         # The three workers share one machine, so each of them gets one thread of polars.
         environment = {**os.environ, "LC_ALL": "C", "POLARS_MAX_THREADS": "1",
-                       "PYTHONPATH": f"{PACKAGES}:{PSYCOPG}:{ROOT / 'clients/python/src'}"}
+                       "PYTHONPATH": f"{PACKAGES}:{PSYCOPG}:{ROOT / 'build/release/python'}"}
         self.programs.append(subprocess.Popen(list(map(str, command)), cwd=self.dir,
                                               env=environment, stdin=stdin, stdout=stdout))
         return self.programs[-1]
