@@ -272,7 +272,7 @@ with weft.connect(sys.argv[1]).peers("stage", align=True) as peers:
     let cluster = Cluster::start(3);
     let mut python = Command::new("python3");
     python.args(["-B", "-c", PYTHON]);
-    python.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../python/src"));
+    python.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../../build/release/python"));
     let others = [(1, Command::new(support::compile_c(C, "peer"))), (2, python)];
     let others = others.map(|(id, mut command)| {
         command.arg(cluster.socket(id));
