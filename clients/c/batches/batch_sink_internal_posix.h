@@ -13,7 +13,7 @@ enum {
 
 /* A function of the thread returns 0, this value, or a negative code with a message in `error`. */
 enum {
-    CLOSED = 1, /* The program has closed the sink. */
+    CLOSED = WEFT_END, /* The program has closed the sink. */
 };
 
 /* --- progress and waiting --- */
@@ -27,8 +27,11 @@ void batch_sink_add_loss(struct batch_sink *s, const char *text);
  * file. */
 void batch_sink_update_ready(struct batch_sink *s);
 
-/* Sleeps until `until_ms`, or until the sink's socket is ready or the program needs the thread.
- * Returns true if the program has closed the sink. */
+/* Implements `wait` of struct weft_storage_functions. It returns early if the program needs the
+ * thread, and returns CLOSED if the program has closed the sink. */
+int batch_sink_wait(void *context, struct weft_poll what, int timeout_ms);
+
+/* Does the same without a descriptor, and returns true for CLOSED. */
 bool batch_sink_pause(struct batch_sink *s, uint64_t until_ms);
 
 /* True once the program has removed half of the batches, which it removes in order. */
@@ -39,11 +42,9 @@ bool batch_sink_has_made_room(const struct batch_sink *s);
 /* Opens and locks the directory, waits for `after`, and removes the batches up to it. */
 int batch_sink_prepare(struct batch_sink *s);
 
-/* Lets a standby take over, unless the program is still processing a batch. */
-void batch_sink_give_up_directory(struct batch_sink *s);
-
-/* Locks a directory again that the worker has given up, or whose lock it has lost. */
-int batch_sink_regain_directory(struct batch_sink *s);
+/* Implements `prepare` of struct weft_storage_functions. The worker of a partition gives up its
+ * directory while its node is gone, and locks it again when the node is back. */
+int batch_sink_check_owner(void *context);
 
 /* Tells the program that its directory is accepted, and that it may ask for the lease again. */
 void batch_sink_announce_lease(struct batch_sink *s);

@@ -122,9 +122,10 @@ int batch_sink_prepare(struct batch_sink *s)
     return rc;
 }
 
-void batch_sink_give_up_directory(struct batch_sink *s)
+/* Lets a standby take over, unless the program is still processing a batch. */
+static void give_up_directory(struct batch_sink *s)
 {
-    if (s->dir.partition.count == 0 || s->is_pipe || s->dir.fd < 0 || lease_is_busy(&s->lease)) {
+    if (s->dir.fd < 0 || lease_is_busy(&s->lease)) {
         return;
     }
     (void)pthread_mutex_lock(&s->mutex);
@@ -137,13 +138,30 @@ void batch_sink_give_up_directory(struct batch_sink *s)
     s->committer.earlier_files.files.published = 0;
 }
 
-int batch_sink_regain_directory(struct batch_sink *s)
+int batch_sink_check_owner(void *context)
 {
-    batch_sink_give_up_directory(s);
-    if (s->dir.fd < 0) {
-        return batch_sink_prepare(s);
+    struct batch_sink *s = context;
+    struct client client;
+    int rc = 0;
+
+    while (rc == 0 && s->dir.partition.count != 0 && !s->is_pipe) {
+        int failure = storage_sink_connect(&s->stored, &client);
+
+        client_close(&client);
+        if (failure == ERR_NOT_FOUND) {
+            give_up_directory(s);
+        }
+        if (failure != 0 || (s->dir.fd >= 0 && sink_dir_keeps_lock(&s->dir))) {
+            break;
+        }
+        give_up_directory(s);
+        if (s->dir.fd < 0) {
+            rc = batch_sink_prepare(s);
+        } else if (batch_sink_pause(s, client_now_ms() + PAUSE_MS)) {
+            rc = CLOSED;
+        }
     }
-    return batch_sink_pause(s, client_now_ms() + PAUSE_MS) ? CLOSED : 0;
+    return rc;
 }
 
 /* --- the lease of a partition --- */

@@ -1,10 +1,5 @@
-/* The background thread of batches: a committing sink that writes the batch directory. It drives
- * the life cycle through committer_posix.h.
- *
- *   attach ──► records, marks ──► end of the input ──► ENDED
- *     ▲              │
- *     ├── the node has ended, or has left out the sink
- *     └── wait ◄── detach ◄── no room
+/* The background thread of batches: a sink of storage_sink_posix.h whose storage is the batch
+ * directory.
  *
  * The thread syncs the files and confirms the marks, so that the sink stays attached while the
  * program is busy. It waits for a node that restarts. After an error from which it cannot recover,
@@ -12,10 +7,9 @@
  * error.
  *
  * Disk space. When records arrive that would exceed `max_bytes`, the sink detaches until the
- * program has removed half of the batches. It cannot simply stop reading, because that would delay
- * its marks. The sources send the uncommitted records again. The sink stays attached while the
- * program has no batch to remove, and while it awaits an outcome, which may end a source. It also
- * detaches when the disk is full, and then retries with growing pauses as well.
+ * program has removed half of the batches. The sink stays attached while the program has no batch
+ * to remove, and while it awaits an outcome, which may end a source. It also detaches when the disk
+ * is full, and then retries with growing pauses as well.
  *
  * Commit interval. While two or more batches are waiting for the program, the sink asks for at most
  * one commit a second. It returns to its own interval as soon as the program has
@@ -36,7 +30,7 @@
 
 #include "base/byte_queue.h"
 #include "clients/c/batches/lease_posix.h"
-#include "clients/c/exactly_once/committer_posix.h"
+#include "clients/c/batches/storage_sink_posix.h"
 #include "clients/c/exactly_once/files/batch_files_posix.h"
 
 enum {
@@ -74,22 +68,16 @@ struct batch_sink {
     char *names; /* The names of those sources, or NULL. */
     atomic_uint_least64_t max_bytes; /* The limit for the size of the directory. */
     uint32_t interval_ms; /* The commit interval that the program wants. */
-    uint32_t separators;
     bool is_pipe; /* A pipe keeps its lock even while the node is gone, because it then exits. */
     struct lease lease;
     atomic_bool needs_operator; /* `progress.reason` is a wait that does not end by itself. */
     atomic_uint_least64_t taken; /* The number of the latest batch that the program has taken. */
-    atomic_uint_least64_t received; /* The records that all attachments have written. */
 
     /* The fields from here to `error` belong to the thread. */
-    uint32_t ended_sources; /* Unnamed sources that had ended when the sink last detached. */
     struct sink_dir dir;
     struct commit_directory files;
     struct committer committer;
-    struct weft_sink *sink; /* NULL while no sink is attached */
-    int node_fd; /* the sink's socket */
-    uint64_t records; /* Records and bytes that the current sink has written. */
-    uint64_t bytes;
+    struct storage_sink stored; /* The program may read its field `received`. */
     uint64_t highest_epoch; /* The highest epoch of a file that has its final name. */
     uint64_t previous_ready; /* The value of `progress.ready` before its latest increase. */
     uint8_t *head; /* The bytes that begin a file with a CSV header. */
@@ -100,14 +88,14 @@ struct batch_sink {
     bool was_detached; /* The sink has detached for lack of room at least once. */
     /* The length of the latest pause for a full disk. A new batch resets it to 0. */
     uint64_t full_disk_pause_ms;
+    uint64_t retry_ms; /* When a sink without room attaches again in any case. */
+    struct error full; /* Why the sink has no room. */
     atomic_bool holds_lock; /* The thread has locked the directory. */
-    bool is_rejected; /* The cluster has refused the sink permanently. */
     bool holds_partition; /* The attached sink has passed the partition check. */
     bool was_granted; /* The partition was granted since the directory was locked. */
     uint64_t attached_ms; /* When the sink attached, on the clock of the lease. */
     uint64_t marked_ms; /* When the sink returned its latest mark, on the same clock. */
     struct lease_probe probe;
-    struct client status; /* The connection that tells the node why the sink is detached. */
     struct error error;
 
     struct status_reporter reporter;

@@ -122,21 +122,29 @@ void batch_sink_update_ready(struct batch_sink *s)
 
 /* --- waiting --- */
 
-bool batch_sink_pause(struct batch_sink *s, uint64_t until_ms)
+int batch_sink_wait(void *context, struct weft_poll what, int timeout_ms)
 {
-    struct weft_poll node = weft_sink_poll(s->sink);
+    struct batch_sink *s = context;
     struct pollfd fds[] = {
             {s->close_fd, POLLIN, 0},
-            {node.fd, node.events, 0},
+            {what.fd, what.events, 0},
             {s->resume_fd, POLLIN, 0},
     };
     eventfd_t count;
 
-    (void)poll(fds, COUNT_OF(fds), client_remaining_ms(until_ms));
+    if (s->committer.lifecycle.step == LIFECYCLE_WAIT) {
+        batch_sink_set_reason(s, s->committer.lifecycle.message.text);
+    }
+    (void)poll(fds, COUNT_OF(fds), timeout_ms);
     if (fds[2].revents != 0) {
         (void)eventfd_read(s->resume_fd, &count);
     }
-    return fds[0].revents != 0;
+    return fds[0].revents != 0 ? CLOSED : 0;
+}
+
+bool batch_sink_pause(struct batch_sink *s, uint64_t until_ms)
+{
+    return batch_sink_wait(s, (struct weft_poll){.fd = -1}, client_remaining_ms(until_ms)) != 0;
 }
 
 bool batch_sink_has_made_room(const struct batch_sink *s)

@@ -1,6 +1,7 @@
 #include "clients/c/exactly_once/committer_posix.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/random.h>
 
@@ -16,7 +17,15 @@ enum {
 void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
         struct commit_directory *own_files, struct status_reporter *reporter)
 {
-    *c = (struct committer){.socket = socket, .own_files = own_files, .reporter = reporter};
+    *c = (struct committer){.socket = socket,
+            .connection = {.fd = -1},
+            .request = {.fd = -1},
+            .own_files = own_files,
+            .reporter = reporter};
+    if (own_files == NULL) {
+        lifecycle_init(&c->lifecycle, options, "the database", bytes_text(""), NULL);
+        return;
+    }
     lifecycle_init(
             &c->lifecycle, options, own_files->dir->path, own_files->dir->stage, &own_files->files);
     commit_files_bind(&c->earlier_files, own_files->dir);
@@ -44,24 +53,64 @@ uint32_t committer_number(const struct committer *c)
     return c->number;
 }
 
-/* Requests the outcome of the file's checkpoint on a new connection. The result is OUTCOME_PENDING
- * if the node does not answer in time. */
-static enum outcome ask_outcome(
-        const char *socket, const struct commit_file *file, uint64_t timeout_ms)
+/* --- requests --- */
+
+bool committer_await(
+        struct committer *c, struct client *client, int timeout_ms, struct client_answer *answer)
+{
+    uint64_t deadline_ms = stream_deadline_ms(timeout_ms);
+    int rc;
+
+    while ((rc = client_wait_answer(client, c->wait == NULL ? deadline_ms : 0, answer, NULL)) ==
+                    CLIENT_TIMED_OUT &&
+            c->wait != NULL && client_remaining_ms(deadline_ms) != 0) {
+        struct weft_poll what = {
+                client->fd, client_queued_bytes(client) > 0 ? POLLIN | POLLOUT : POLLIN};
+
+        if (c->wait(c->wait_context, what, client_remaining_ms(deadline_ms)) != 0) {
+            break;
+        }
+    }
+    return rc == 0;
+}
+
+static void count_marked_records(struct committer *c)
+{
+    (void)status_add_records(c->reporter, c->marked_records);
+    c->marked_records = 0;
+}
+
+bool committer_ask(struct committer *c, const struct commit_file *file, int timeout_ms,
+        enum outcome *outcome, struct outcome_node *node)
 {
     const struct request request = {
             .command = REQUEST_OUTCOME, .epoch = file->epoch, .checkpoint = file->cut_id};
-    enum outcome outcome = OUTCOME_PENDING;
     struct client_answer answer;
-    struct client client;
+    bool is_answered;
 
-    if (stream_connect(&client, socket, NULL) != 0) {
-        return outcome;
+    *outcome = OUTCOME_PENDING;
+    if (stream_connect(&c->request, c->socket, NULL) != 0) {
+        return false;
     }
-    if (stream_ask(&client, &request, client_now_ms() + timeout_ms, &answer)) {
-        outcome = outcome_read(answer.json, file->epoch);
+    client_call(&c->request, &request);
+    is_answered = committer_await(c, &c->request, timeout_ms, &answer) &&
+                  outcome_read_node(answer.json, node);
+    if (is_answered) {
+        *outcome = outcome_read(answer.json, file->epoch);
     }
-    client_close(&client);
+    client_close(&c->request);
+    if (*outcome == OUTCOME_COMMITTED && file->cut_id == c->marked_cut_id) {
+        count_marked_records(c);
+    }
+    return is_answered;
+}
+
+static enum outcome ask_outcome(struct committer *c, const struct commit_file *file, int timeout_ms)
+{
+    struct outcome_node node;
+    enum outcome outcome;
+
+    (void)committer_ask(c, file, timeout_ms, &outcome, &node);
     return outcome;
 }
 
@@ -81,7 +130,7 @@ bool committer_accept_node(struct committer *c, const struct client_answer *answ
     return true;
 }
 
-static int read_directory(struct committer *c, struct error *err)
+int committer_read_latest(struct committer *c, struct weft_latest *latest, struct error *err)
 {
     struct sink_dir *dir = c->own_files->dir;
     struct commit_file marker;
@@ -89,13 +138,28 @@ static int read_directory(struct committer *c, struct error *err)
     if (sink_dir_read_latest(dir, &marker, err) != 0) {
         return ERR_IO;
     }
-    lifecycle_directory_read(&c->lifecycle, client_now_ms(), &marker, dir->highest_epoch);
+    *latest = (struct weft_latest){marker.epoch, marker.cut_id, dir->highest_epoch};
     return 0;
+}
+
+static int read_directory(struct committer *c, const struct committer_driver *driver, void *context,
+        struct error *err)
+{
+    struct weft_latest latest = {.epoch = 0};
+    int rc = driver->read_latest == NULL ? committer_read_latest(c, &latest, err)
+                                         : driver->read_latest(context, &latest);
+
+    if (rc == 0) {
+        lifecycle_directory_read(&c->lifecycle, client_now_ms(),
+                &(struct commit_file){.epoch = latest.epoch, .cut_id = latest.checkpoint},
+                latest.highest_epoch);
+    }
+    return rc;
 }
 
 static void ask_about_history(struct committer *c)
 {
-    enum outcome outcome = ask_outcome(c->socket, &c->lifecycle.question, HISTORY_ANSWER_MS);
+    enum outcome outcome = ask_outcome(c, &c->lifecycle.question, HISTORY_ANSWER_MS);
 
     lifecycle_outcome_answered(&c->lifecycle, client_now_ms(), outcome);
 }
@@ -163,19 +227,10 @@ static int lock_file(struct committer *c, struct error *err)
     return 0;
 }
 
-static void count_marked_records(struct committer *c)
-{
-    status_add_records(c->reporter, c->marked_records);
-    c->marked_records = 0;
-}
-
 static int finish_file(struct committer *c, enum shuffle_outcome_code code, struct error *err)
 {
     int rc;
 
-    if (code == SHUFFLE_OUTCOME_COMMITTED && c->lifecycle.settle.file.cut_id == c->marked_cut_id) {
-        count_marked_records(c);
-    }
     commit_files_settle(&c->earlier_files.files, &c->lifecycle.settle.file, code);
     rc = commit_files_perform(&c->earlier_files, err);
     if (rc == 0) {
@@ -207,7 +262,7 @@ static int perform_settle_step(struct committer *c, struct error *err)
     case SETTLE_LOCK:
         return lock_file(c, err);
     case SETTLE_ASK:
-        return settle_answered(s, ask_outcome(c->socket, &s->file, SETTLE_ANSWER_MS), err);
+        return settle_answered(s, ask_outcome(c, &s->file, SETTLE_ANSWER_MS), err);
     case SETTLE_PUBLISH:
         return finish_file(c, SHUFFLE_OUTCOME_COMMITTED, err);
     case SETTLE_REMOVE_READ:
@@ -245,35 +300,31 @@ int committer_settle(struct committer *c, struct error *err)
 static int settle_detached(struct committer *c, const struct committer_driver *driver,
         void *context, struct error *err)
 {
-    int rc = committer_settle(c, err);
+    int rc = driver->settle == NULL ? committer_settle(c, err) : driver->settle(context);
 
-    if (rc != 0) {
-        return rc;
+    if (rc == 0) {
+        lifecycle_settled(&c->lifecycle, client_now_ms());
     }
-    if (driver->on_settled != NULL) {
-        driver->on_settled(context);
-    }
-    lifecycle_settled(&c->lifecycle, client_now_ms());
-    return 0;
+    return rc;
 }
 
 static int perform_step(struct committer *c, const struct committer_driver *driver, void *context,
-        struct client *client, struct error *err)
+        struct error *err)
 {
     struct lifecycle *l = &c->lifecycle;
     int rc;
 
     switch (l->step) {
     case LIFECYCLE_ASK_NODE:
-        return driver->ask_node(context, client);
+        return driver->ask_node(context, &c->connection);
     case LIFECYCLE_READ_DIRECTORY:
-        return read_directory(c, err);
+        return read_directory(c, driver, context, err);
     case LIFECYCLE_PROBE:
     case LIFECYCLE_CHECK_CUT:
         ask_about_history(c);
         return 0;
     case LIFECYCLE_BEGIN_RUN:
-        return driver->begin_run(context, client);
+        return driver->begin_run(context, &c->connection);
     case LIFECYCLE_SETTLE:
         return settle_detached(c, driver, context, err);
     case LIFECYCLE_ATTACH:
@@ -290,7 +341,7 @@ static int perform_step(struct committer *c, const struct committer_driver *driv
     case LIFECYCLE_TIMED_OUT:
         return error_set(err, ERR_IO, "timed out %s", l->message.text);
     case LIFECYCLE_FAILED:
-        if (l->has_lost_history) {
+        if (l->has_lost_history && c->own_files != NULL) {
             sink_dir_mention_attribute(c->own_files->dir, &l->message);
         }
         return error_set(err, ERR_DENIED, "%s", l->message.text);
@@ -312,13 +363,12 @@ static bool keeps_connection(enum lifecycle_step step)
 int committer_run(struct committer *c, const struct committer_driver *driver, void *context,
         struct error *err)
 {
-    struct client client = {.fd = -1};
     int rc = 0;
 
     while (rc == 0 && c->lifecycle.step != LIFECYCLE_ENDED) {
-        rc = perform_step(c, driver, context, &client, err);
+        rc = perform_step(c, driver, context, err);
         if (rc != 0 || !keeps_connection(c->lifecycle.step)) {
-            client_close(&client);
+            client_close(&c->connection);
         }
     }
     return rc;
@@ -347,7 +397,7 @@ int committer_check_partition(struct committer *c, uint64_t epoch, struct error 
     return rc;
 }
 
-static void count_records(struct committer *c, const struct weft_event *event)
+void committer_count_records(struct committer *c, const struct weft_event *event)
 {
     if (event->type == WEFT_MARK) {
         c->marked_cut_id = event->checkpoint;
@@ -364,7 +414,6 @@ int committer_on_event(struct committer *c, const struct weft_event *event, stru
 {
     int rc;
 
-    count_records(c, event);
     if (event->type == WEFT_MARK) {
         rc = commit_files_on_mark(&c->own_files->files, event->checkpoint, event->epoch, err);
     } else if (event->type == WEFT_COMMITTED || event->type == WEFT_ABORTED) {

@@ -1,8 +1,9 @@
-/* The adaptor of lifecycle/lifecycle.h: runs the life cycle of a committing sink, for `weft recv`
- * and for batches, on a real directory and the node's socket.
+/* The adaptor of lifecycle/lifecycle.h: runs the life cycle of a committing sink on the node's
+ * socket, and performs the steps that concern a real directory.
  *
- * The two differ in how they connect, wait and write records, so each supplies those steps in a
- * struct committer_driver. Functions that return int return 0, or a negative code with a message. */
+ * `weft recv` and batches/storage_sink_posix.h differ in how they connect, wait and write records,
+ * so each supplies those steps in a struct committer_driver.
+ * Functions that return int return 0, or a negative code with a message. */
 #pragma once
 
 #include "clients/c/exactly_once/files/commit_files_posix.h"
@@ -15,7 +16,13 @@
 struct committer {
     struct lifecycle lifecycle;
     const char *socket; /* The node's socket; borrowed, or NULL for the default path. */
-    struct commit_directory *own_files; /* The files that the sink is writing; borrowed. */
+    /* If this is set, it waits for the node's answers, as in struct weft_storage_functions. */
+    int (*wait)(void *context, struct weft_poll what, int timeout_ms);
+    void *wait_context;
+    struct client connection; /* The connection of LIFECYCLE_ASK_NODE. */
+    struct client request; /* The connection of a request for an outcome. */
+    /* The files that the sink is writing; borrowed. NULL if its storage is a database. */
+    struct commit_directory *own_files;
     struct commit_directory earlier_files; /* Settles the files of earlier runs, one at a time. */
     struct run_file run;
     struct job_list list;
@@ -23,7 +30,7 @@ struct committer {
     struct status_reporter *reporter; /* borrowed */
     uint64_t committed_records; /* The records of the current attachment that were committed. */
     /* The latest mark, and the records that its commit adds. A sink that detaches before the
-     * outcome arrives counts these records when it settles their file. */
+     * outcome arrives counts these records when it asks for that outcome. */
     uint64_t marked_cut_id;
     uint64_t marked_records;
     /* A message that names the last file which a pass could not settle, and the reason. Valid only
@@ -44,15 +51,16 @@ void committer_set_list(struct committer *c, struct job_list list);
 struct committer_driver {
     /* Performs LIFECYCLE_ASK_NODE on a new connection, which it opens in `client`. */
     int (*ask_node)(void *context, struct client *client);
-    /* Performs LIFECYCLE_BEGIN_RUN on that connection. */
+    /* Reads the latest commit for LIFECYCLE_READ_DIRECTORY. NULL selects committer_read_latest. */
+    int (*read_latest)(void *context, struct weft_latest *latest);
+    /* Performs LIFECYCLE_BEGIN_RUN on the connection of `ask_node`. */
     int (*begin_run)(void *context, struct client *client);
+    /* Performs a pass while the sink is not attached. NULL selects committer_settle. */
+    int (*settle)(void *context);
     /* Performs LIFECYCLE_ATTACH, and returns when the sink is no longer attached. */
     int (*attach)(void *context);
     /* Sleeps until `wake_ms`, during LIFECYCLE_WAIT and LIFECYCLE_SETTLE_LAST. */
     int (*sleep)(void *context);
-    /* Called after each pass over the files of earlier runs while the sink is not attached. It may
-     * be NULL. */
-    void (*on_settled)(void *context);
 };
 
 /* Performs one step after another. Returns 0 at LIFECYCLE_ENDED, and an error at the other final
@@ -61,6 +69,18 @@ int committer_run(struct committer *c, const struct committer_driver *driver, vo
         struct error *err);
 
 /* --- for the driver's functions --- */
+
+/* Waits for the answer to the latest request on `client`. Returns false if none has arrived. */
+bool committer_await(
+        struct committer *c, struct client *client, int timeout_ms, struct client_answer *answer);
+
+/* Requests the outcome of the file's checkpoint on a new connection. Returns false, and sets
+ * OUTCOME_PENDING, if the node does not answer in time. */
+bool committer_ask(struct committer *c, const struct commit_file *file, int timeout_ms,
+        enum outcome *outcome, struct outcome_node *node);
+
+/* Reads the directory's marker of the latest commit. */
+int committer_read_latest(struct committer *c, struct weft_latest *latest, struct error *err);
 
 /* Completes LIFECYCLE_ASK_NODE with the node's answer. Returns false, and leaves the step
  * unchanged, if the answer does not contain the node's id, which is part of every file name. */
@@ -81,6 +101,9 @@ int committer_settle(struct committer *c, struct error *err);
 /* Performs LIFECYCLE_CHECK_PARTITION for the `epoch` of the event WEFT_NUMBER. The caller must
  * disconnect the sink after an error, or if the step is not LIFECYCLE_ATTACH again. */
 int committer_check_partition(struct committer *c, uint64_t epoch, struct error *err);
+
+/* Counts the committed records for the reporter. Call this for each event. */
+void committer_count_records(struct committer *c, const struct weft_event *event);
 
 /* Applies a mark or an outcome to the sink's own files, and ignores other events. */
 int committer_on_event(struct committer *c, const struct weft_event *event, struct error *err);

@@ -1,8 +1,7 @@
 /* The life cycle of a committing sink, as a state machine.
  *
- * `weft recv --commit-to`, batches and the simulator all drive this core. The Python client
- * implements the same rules, and both replay the scripts in
- * tests/unit/clients/exactly_once/lifecycle.
+ * `weft recv --commit-to`, batches, workers with a database and the simulator all drive this core.
+ * tests/unit/clients/exactly_once/lifecycle replays scripts against it.
  *
  *     ┌─► ASK_NODE ─► READ_DIRECTORY ─► PROBE or CHECK_CUT ─► BEGIN_RUN ─► SETTLE ─► ATTACH
  *     │      │                                │                   │                   │ │
@@ -106,7 +105,7 @@ enum lifecycle_loss {
     LIFECYCLE_REJECTED, /* The node has refused the sink, and only an operator can change that. */
 };
 
-/* The options in which `weft recv` and batches differ. */
+/* The options in which `weft recv`, batches and workers with a database differ. */
 struct lifecycle_options {
     /* A single program reads all files, and stores the latest epoch that it has read (settle.h). */
     bool is_single_reader;
@@ -137,6 +136,9 @@ struct lifecycle_options lifecycle_recv_options(void);
 /* Returns the options of a batch reader. Its input ends when the given number of sources have
  * ended, or never if that number is 0. */
 struct lifecycle_options lifecycle_batch_options(uint32_t sources);
+
+/* The options of a sink without files, whose storage settles its records itself. */
+struct lifecycle_options lifecycle_database_options(void);
 
 /* The progress of the probes of one history check. */
 struct lifecycle_probes {
@@ -176,10 +178,13 @@ struct lifecycle {
     uint64_t settle_deadline_ms;
 };
 
-/* `path` names the directory in messages. It is borrowed, as are `stage` and the sink's `files`.
- * The first step is LIFECYCLE_ASK_NODE. */
+/* `path` names the directory in messages. It is borrowed, as are `stage` and the sink's `files`,
+ * which are NULL for a database. The first step is LIFECYCLE_ASK_NODE. */
 void lifecycle_init(struct lifecycle *l, struct lifecycle_options options, const char *path,
         struct bytes stage, struct commit_files *files);
+
+/* Returns to LIFECYCLE_ASK_NODE after the driver has stopped. The answered probes still count. */
+void lifecycle_restart(struct lifecycle *l);
 
 /* Initializes the sink's files for this node. `random` makes the current file's name unique. */
 void lifecycle_node_answered(struct lifecycle *l, const struct outcome_node *node, uint64_t random);
