@@ -21,9 +21,15 @@ void batch_sink_read_progress(struct batch_sink *s, struct batch_progress *progr
 
 void batch_sink_set_reason(struct batch_sink *s, const char *reason)
 {
+    bool differs;
+
     (void)pthread_mutex_lock(&s->mutex);
+    differs = strcmp(s->progress.reason.text, reason) != 0;
     (void)error_set(&s->progress.reason, 0, "%s", reason);
     (void)pthread_mutex_unlock(&s->mutex);
+    if (differs) {
+        (void)eventfd_write(s->progress_fd, 1); /* An event loop can then explain its timeout. */
+    }
 }
 
 void batch_sink_set_state(struct batch_sink *s, enum batch_sink_state state)
