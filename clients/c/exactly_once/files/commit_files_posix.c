@@ -126,19 +126,21 @@ static int leave_segment(struct commit_directory *d, struct error *err)
     return rc;
 }
 
-/* The next sync of the directory also covers the marker. A partition's marker is also
- * advanced beforehand, because a reader may move the file away as soon as it is published, and a
- * crash at that moment would leave no evidence of the commit. */
+/* The next sync of the directory also covers the marker. In a private directory and for a
+ * partition, the marker is advanced beforehand, because a reader may remove the file as soon as it
+ * is published, and a crash at that moment would leave no evidence of the commit. An output
+ * directory may be rotated during the publication, so its marker is advanced afterwards. */
 static int publish_segment(
         struct commit_directory *d, const struct commit_step *step, struct error *err)
 {
+    bool is_private = d->dir->suffix == NULL;
     int rc;
 
-    if (d->dir->is_claimed) {
+    if (is_private || d->dir->is_claimed) {
         sink_dir_note_latest(d->dir, &step->file);
     }
     rc = sink_dir_publish(d->dir, &d->marked, step->to, err);
-    if (rc == 0) {
+    if (rc == 0 && !is_private) {
         sink_dir_note_latest(d->dir, &step->file);
     }
     return rc;

@@ -86,3 +86,17 @@ void epoch_marker_advance(int fd, const char *suffix, const struct commit_file *
         create_empty(fd, name);
     }
 }
+
+bool epoch_marker_rename(
+        int fd, const char *suffix, const struct commit_file *known, const struct commit_file *file)
+{
+    char old_name[EPOCH_MARKER_NAME_BYTES];
+    char name[EPOCH_MARKER_NAME_BYTES];
+
+    if (known->epoch == 0 || known->epoch >= file->epoch) {
+        return false;
+    }
+    epoch_marker_name(known, suffix, old_name);
+    epoch_marker_name(file, suffix, name);
+    return renameat(fd, old_name, fd, name) == 0;
+}

@@ -30,3 +30,8 @@ bool epoch_marker_read(int fd, struct bytes stage, const char *suffix, struct co
 
 /* Advances the marker to `file`, unless it is already at that epoch or a later one. */
 void epoch_marker_advance(int fd, const char *suffix, const struct commit_file *file);
+
+/* Advances a marker that is probably at `known`, without listing the directory. Returns false if
+ * the caller must use epoch_marker_advance. Other markers of the same kind are not merged. */
+bool epoch_marker_rename(int fd, const char *suffix, const struct commit_file *known,
+        const struct commit_file *file);

@@ -98,6 +98,8 @@ void sink_dir_remove_sources(const struct sink_dir *dir)
     if (unlinkat(work_directory(dir), sink_dir_name_sources(dir, name), 0) == 0) {
         (void)sync_directory(work_directory(dir));
     }
+    /* The Python library of release 0.15 leaves this temporary file if it is killed. */
+    (void)unlinkat(work_directory(dir), strcat(name, ".new"), 0);
 }
 
 /* --- committed files --- */
@@ -217,10 +219,13 @@ int sink_dir_publish(
 
 void sink_dir_note_latest(struct sink_dir *dir, const struct commit_file *file)
 {
+    /* Only a private directory has one writer, and it may have too many batches to be listed. */
+    if (is_output(dir) || !epoch_marker_rename(dir->fd, EPOCH_MARKER_LATEST, &dir->latest, file)) {
+        epoch_marker_advance(work_directory(dir), EPOCH_MARKER_LATEST, file);
+    }
     if (file->epoch > dir->latest.epoch) {
         dir->latest = *file;
     }
-    epoch_marker_advance(work_directory(dir), EPOCH_MARKER_LATEST, file);
 }
 
 void sink_dir_hide_latest(const struct sink_dir *dir)

@@ -220,12 +220,18 @@ static int open_entry(void *context, const char *name)
     const struct opening *opening = context;
     struct sink_dir *dir = opening->dir;
     struct commit_file file;
+    bool is_committed;
 
-    if (commit_files_parse(&file, dir->stage, name) ||
-            commit_files_parse_marker(&file, dir->stage, name)) {
+    if (!is_output(dir)) {
+        is_committed = commit_files_parse_final(&file, dir->stage, name) ||
+                       commit_files_parse_suffixed(&file, dir->stage, name, EPOCH_MARKER_REMOVED);
+    } else if (commit_files_parse(&file, dir->stage, name) ||
+               commit_files_parse_marker(&file, dir->stage, name)) {
         return migrate_file(dir, name, opening->err);
+    } else {
+        is_committed = commit_files_parse_output(&file, dir->stage, name);
     }
-    if (commit_files_parse_output(&file, dir->stage, name) && file.epoch > dir->highest_epoch) {
+    if (is_committed && file.epoch > dir->highest_epoch) {
         dir->highest_epoch = file.epoch;
     }
     return 0;
@@ -259,11 +265,8 @@ int sink_dir_open(struct sink_dir *dir, struct error *err)
     if (sync_parent(dir) != 0 && is_new) {
         return sink_dir_fail(dir, "sync the parent of", "", err);
     }
-    if (!is_output(dir)) {
-        return 0;
-    }
     dir->highest_epoch = 0;
-    if (sink_dir_open_hidden(dir, err) != 0) {
+    if (is_output(dir) && sink_dir_open_hidden(dir, err) != 0) {
         return ERR_IO;
     }
     return sink_dir_list_entries(dir, dir->fd, open_entry, &(struct opening){dir, err}, err);

@@ -60,7 +60,7 @@ struct sink_dir {
     int fd;
     int hidden_fd; /* the subdirectory; -1 in a private directory */
     int lock_fd; /* the lock file, which is beside the markers; -1 unless it is locked or awaited */
-    /* The highest epoch of the committed files that were there when it was opened. */
+    /* The highest epoch of the committed files, or of removed batches, when it was opened. */
     uint64_t highest_epoch;
     bool needs_sync; /* `fd` has a committed file whose name is not durable yet. */
     struct commit_partition partition; /* The caller sets it before sink_dir_claim. */
