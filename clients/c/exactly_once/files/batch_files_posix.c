@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -12,24 +13,7 @@
 #include "base/array.h"
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
-#include "base/writer.h"
 #include "clients/c/exactly_once/files/epoch_marker_posix.h"
-#include "shuffle/wire/record.h"
-
-enum {
-    READ_BYTES = 256 << 10,
-    LENGTH_BYTES = 4,
-};
-
-static const uint8_t MAGIC[] = {0x89, 'W', 'B', 1};
-
-void batch_files_head(size_t header_bytes, uint8_t head[static BATCH_HEAD_BYTES])
-{
-    struct writer w = writer_of(head, BATCH_HEAD_BYTES);
-
-    writer_put(&w, bytes_of(MAGIC, sizeof(MAGIC)));
-    writer_u32le(&w, (uint32_t)header_bytes);
-}
 
 static int fail_batch_file(
         const struct batch_files *f, const char *action, const char *name, struct error *err)
@@ -46,38 +30,29 @@ static struct commit_file file_of_batch(const struct batch_files *f, const struc
     return file;
 }
 
-static void name_batch(const struct batch_files *f, const struct batch_name *name,
-        char text[static COMMIT_NAME_BYTES])
+void batch_files_name(
+        const struct batch_files *f, size_t index, char name[static COMMIT_NAME_BYTES])
 {
-    struct commit_file file = file_of_batch(f, name);
+    struct commit_file file = file_of_batch(f, &f->names[index]);
 
-    commit_files_final_name(&file, text);
+    commit_files_final_name(&file, name);
 }
 
 /* --- life cycle --- */
 
 int batch_files_open(struct batch_files *f, const char *path, const char *stage, struct error *err)
 {
-    *f = (struct batch_files){.path = path, .stage = stage, .file_fd = -1};
+    *f = (struct batch_files){.path = path, .stage = stage, .file = {.fd = -1}};
     f->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     return f->fd < 0 ? fail_batch_file(f, "open the directory", "", err) : 0;
 }
 
-static void close_file(struct batch_files *f)
-{
-    descriptor_close(&f->file_fd);
-    f->offset = 0;
-    f->in.start = f->in.end;
-}
-
 void batch_files_close(struct batch_files *f)
 {
-    close_file(f);
+    batch_file_close(&f->file);
     descriptor_close(&f->fd);
     free(f->names);
-    byte_queue_close(&f->in);
-    free(f->header);
-    *f = (struct batch_files){.fd = -1, .file_fd = -1};
+    *f = BATCH_FILES_CLOSED;
 }
 
 /* --- the directory --- */
@@ -149,6 +124,7 @@ static int compare_batches(const void *a, const void *b)
 struct names {
     struct batch_files *files;
     struct batch_name latest; /* the last file that is already known */
+    uint64_t epoch_max;
     size_t capacity;
 };
 
@@ -163,7 +139,7 @@ static int add_entry(void *context, const char *name)
         return 0;
     }
     found = (struct batch_name){file.epoch, file.node};
-    if (compare_batches(&found, &n->latest) <= 0) {
+    if (compare_batches(&found, &n->latest) <= 0 || found.epoch > n->epoch_max) {
         return 0;
     }
     if (f->names_count == n->capacity) {
@@ -180,10 +156,10 @@ static int add_entry(void *context, const char *name)
     return 0;
 }
 
-int batch_files_list(struct batch_files *f, struct error *err)
+int batch_files_list_until(struct batch_files *f, uint64_t epoch, struct error *err)
 {
     size_t known = f->names_count;
-    struct names n = {.files = f, .capacity = known};
+    struct names n = {.files = f, .epoch_max = epoch, .capacity = known};
     int rc;
 
     if (known > 0) {
@@ -196,6 +172,11 @@ int batch_files_list(struct batch_files *f, struct error *err)
         qsort(f->names + known, f->names_count - known, sizeof(*f->names), compare_batches);
     }
     return rc;
+}
+
+int batch_files_list(struct batch_files *f, struct error *err)
+{
+    return batch_files_list_until(f, UINT64_MAX, err);
 }
 
 /* Renaming a file sets its change time, so that is the time of its commit. */
@@ -223,14 +204,14 @@ int batch_files_measure(const char *path, const char *stage, uint64_t ready,
     *usage = (struct batch_usage){.bytes = 0};
     rc = rc == 0 ? batch_files_list(&f, err) : rc;
     for (size_t i = 0; i < f.names_count; i++) {
-        name_batch(&f, &f.names[i], name);
+        batch_files_name(&f, i, name);
         if (fstatat(f.fd, name, &file, 0) == 0) {
             add_usage(usage, f.names[i].epoch, &file);
         }
         readable += f.names[i].epoch <= ready;
     }
     if (readable > 0) {
-        name_batch(&f, &f.names[(readable - 1) / 2], usage->middle);
+        batch_files_name(&f, (readable - 1) / 2, usage->middle);
     }
     batch_files_close(&f);
     return rc;
@@ -256,7 +237,7 @@ int batch_files_check_gap(const struct batch_files *f, uint64_t after, struct er
             removed.epoch, after, f->path, name);
 }
 
-int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
+int batch_files_unlink(struct batch_files *f, uint64_t epoch, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
     struct commit_file last;
@@ -270,156 +251,86 @@ int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
     }
     /* Advance the marker before removing files, so that a crash cannot hide a removal. */
     last = file_of_batch(f, &f->names[count - 1]);
-    epoch_marker_advance(f->fd, EPOCH_MARKER_REMOVED, &last);
+    if (!epoch_marker_rename(f->fd, EPOCH_MARKER_REMOVED, &f->removed, &last)) {
+        epoch_marker_advance(f->fd, EPOCH_MARKER_REMOVED, &last);
+    }
+    f->removed = last;
+    f->needs_sync = true;
     for (size_t i = 0; i < count; i++) {
-        name_batch(f, &f->names[i], name);
+        batch_files_name(f, i, name);
         if (unlinkat(f->fd, name, 0) != 0 && errno != ENOENT) {
             return fail_batch_file(f, "remove", name, err);
         }
     }
     if (count >= f->names_first) {
-        close_file(f);
+        batch_file_release(&f->file);
     }
     f->names_first = count < f->names_first ? f->names_first - count : 0;
     array_remove(f->names, &f->names_count, 0, count, sizeof(*f->names));
-    return fsync(f->fd) != 0 && errno != EINVAL ? fail_batch_file(f, "sync", "", err) : 0;
-}
-
-/* --- a file --- */
-
-/* Reads until `size` bytes are buffered. Returns 1, or 0 if the file ends first. */
-static int fill(struct batch_files *f, size_t size, struct error *err)
-{
-    char name[COMMIT_NAME_BYTES];
-    size_t buffered = byte_queue_size(&f->in);
-
-    if (buffered < size && byte_queue_reserve(&f->in, MAX(size, READ_BYTES) - buffered) == NULL) {
-        return error_set(err, ERR_FULL, "%s", CLIENT_NO_MEMORY);
-    }
-    while (byte_queue_size(&f->in) < size) {
-        ssize_t got =
-                pread(f->file_fd, f->in.data + f->in.end, f->in.capacity - f->in.end, f->offset);
-
-        if (got < 0 && errno != EINTR) {
-            name_batch(f, &f->names[f->names_first - 1], name);
-            return fail_batch_file(f, "read", name, err);
-        }
-        if (got == 0) {
-            return 0;
-        }
-        f->in.end += got < 0 ? 0 : (size_t)got;
-        f->offset += got < 0 ? 0 : got;
-    }
-    return 1;
-}
-
-static int fail_format(const struct batch_files *f, struct error *err)
-{
-    char name[COMMIT_NAME_BYTES];
-
-    name_batch(f, &f->names[f->names_first - 1], name);
-    return error_set(err, ERR_INVALID,
-            "%.300s/%s is damaged or is not a batch file; move it away, or choose another "
-            "directory",
-            f->path, name);
-}
-
-/* Reads a length and that many bytes, which may be at most `max`. Returns 1, or 0 at the end of the
- * file. */
-static int read_part(struct batch_files *f, size_t max, struct bytes *part, struct error *err)
-{
-    size_t size;
-    int rc = fill(f, LENGTH_BYTES, err);
-
-    *part = bytes_of("", 0);
-    if (rc != 1) {
-        return rc < 0 || f->in.start == f->in.end ? rc : fail_format(f, err);
-    }
-    size = shuffle_record_u32(f->in.data + f->in.start);
-    rc = size > max ? 0 : fill(f, LENGTH_BYTES + size, err);
-    if (rc != 1) {
-        return rc < 0 ? rc : fail_format(f, err);
-    }
-    *part = bytes_of(f->in.data + f->in.start + LENGTH_BYTES, size);
-    f->in.start += LENGTH_BYTES + size;
-    return 1;
-}
-
-int batch_files_record(struct batch_files *f, struct bytes *record, struct error *err)
-{
-    return f->file_fd < 0 ? 0 : read_part(f, SHUFFLE_BODY_MAX, record, err);
-}
-
-void batch_files_rewind(struct batch_files *f)
-{
-    close_file(f);
-    f->names_first = 0;
-}
-
-static int read_header(struct batch_files *f, struct error *err)
-{
-    struct bytes header;
-    char *text;
-    int rc = fill(f, sizeof(MAGIC), err);
-
-    if (rc < 0) {
-        return rc;
-    }
-    if (rc == 0 || memcmp(f->in.data + f->in.start, MAGIC, sizeof(MAGIC)) != 0) {
-        return fail_format(f, err);
-    }
-    f->in.start += sizeof(MAGIC);
-    rc = read_part(f, BATCH_HEADER_MAX, &header, err);
-    if (rc != 1) {
-        return rc < 0 ? rc : fail_format(f, err);
-    }
-    text = realloc(f->header, header.size + 1);
-    if (text == NULL) {
-        return error_set(err, ERR_FULL, "%s", CLIENT_NO_MEMORY);
-    }
-    memcpy(text, header.data, header.size);
-    text[header.size] = '\0';
-    f->header = text;
     return 0;
 }
 
+int batch_files_sync(struct batch_files *f, struct error *err)
+{
+    if (f->needs_sync && fsync(f->fd) != 0 && errno != EINVAL) {
+        return fail_batch_file(f, "sync", "", err);
+    }
+    f->needs_sync = false;
+    return 0;
+}
+
+int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
+{
+    int rc = batch_files_unlink(f, epoch, err);
+
+    return rc == 0 ? batch_files_sync(f, err) : rc;
+}
+
+/* --- reading --- */
+
+void batch_files_rewind(struct batch_files *f)
+{
+    batch_file_release(&f->file);
+    f->names_first = 0;
+}
+
+/* The listing omits later files, because a file that precedes them may still be unfinished. */
 int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
     int rc;
 
-    if (f->names_first == f->names_count) {
-        rc = batch_files_list(f, err);
+    if (f->names_first == f->names_count && f->listed_epoch < *epoch) {
+        rc = batch_files_list_until(f, *epoch, err);
         if (rc != 0) {
             return rc;
         }
+        f->listed_epoch = *epoch;
     }
     if (f->names_first == f->names_count || f->names[f->names_first].epoch > *epoch) {
         return 0;
     }
-    close_file(f);
-    name_batch(f, &f->names[f->names_first], name);
-    f->file_fd = openat(f->fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-    if (f->file_fd < 0) {
-        return fail_batch_file(f, "open", name, err);
+    batch_files_name(f, f->names_first, name);
+    (void)snprintf(f->file.path, sizeof(f->file.path), "%.260s/%s", f->path, name);
+    rc = batch_file_open(&f->file, f->fd, name, err);
+    if (rc != 0) {
+        return rc;
     }
     *epoch = f->names[f->names_first++].epoch;
-    rc = read_header(f, err);
-    return rc == 0 ? 1 : rc;
+    return 1;
 }
 
 /* Checks whether a file begins with the same header as the open file. */
-static int has_same_header(
-        const struct batch_files *f, const struct batch_name *name, struct error *err)
+static int has_same_header(const struct batch_files *f, size_t index, struct error *err)
 {
-    size_t size = BATCH_HEAD_BYTES + strlen(f->header);
+    size_t size = BATCH_HEAD_BYTES + f->file.header_size;
     uint8_t head[BATCH_HEAD_BYTES];
     char text[COMMIT_NAME_BYTES];
     uint8_t *found = malloc(size);
     bool is_same;
     int fd;
 
-    name_batch(f, name, text);
+    batch_files_name(f, index, text);
     fd = openat(f->fd, text, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (found == NULL || fd < 0) {
         int rc = fail_batch_file(f, "open", text, err);
@@ -428,10 +339,10 @@ static int has_same_header(
         descriptor_close(&fd);
         return rc;
     }
-    batch_files_head(strlen(f->header), head);
+    batch_files_head(f->file.header_size, head);
     is_same = pread(fd, found, size, 0) == (ssize_t)size &&
               memcmp(found, head, sizeof(head)) == 0 &&
-              memcmp(found + sizeof(head), f->header, size - sizeof(head)) == 0;
+              memcmp(found + sizeof(head), f->file.header, size - sizeof(head)) == 0;
     free(found);
     (void)close(fd);
     return is_same ? 1 : 0;
@@ -443,7 +354,7 @@ uint64_t batch_files_same_header_until(
     uint64_t epoch = f->names[f->names_first - 1].epoch;
 
     for (size_t i = f->names_first; i < f->names_count; i++) {
-        int rc = f->names[i].epoch > until ? 0 : has_same_header(f, &f->names[i], err);
+        int rc = f->names[i].epoch > until ? 0 : has_same_header(f, i, err);
 
         if (rc != 1) {
             return rc < 0 ? 0 : epoch;

@@ -1,4 +1,5 @@
 /* Batches that an earlier run has left in the directory. No node is needed for them. */
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/wait.h>
@@ -6,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/macros.h"
+#include "clients/c/exactly_once/files/batch_files_posix.h"
 #include "clients/c/exactly_once/files/directory_lock_posix.h"
 #include "clients/c/weft.h"
 #include "tests/cmocka.h"
@@ -409,4 +411,133 @@ TEST_WITH(partition_out_of_range_is_reported, begin, end)
     expect_failure(open_partition(3, 3, NULL), "there is no partition 3/3");
     expect_failure(open_partition(0, 0, NULL), "there is no partition 0/0");
     expect_failure(open_partition(0, 257, NULL), "there is no partition 0/257");
+}
+
+/* --- bindings --- */
+
+static void expect_batch(struct weft_batches *batches, uint64_t expected)
+{
+    uint64_t number;
+
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_OK);
+    assert_int_equal(number, expected);
+}
+
+TEST_WITH(sink_waits_until_the_program_has_set_its_number, begin, end)
+{
+    struct weft_batches *batches;
+    uint64_t number;
+
+    put("words-000000000001-1", BYTES(HEAD));
+    put("words-000000000002-1", BYTES(HEAD));
+    batches = weft_batches_open_with(
+            "/nonexistent/s", "words", directory, &(struct weft_batches_options){.asks_after = 1});
+    assert_int_equal(weft_batches_set_after(batches, 2), WEFT_ERROR);
+    assert_int_equal(errno, EINVAL);
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_PENDING);
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_PENDING);
+    assert_int_equal(weft_batches_set_after(batches, 1), WEFT_OK);
+    expect_batch(batches, 2);
+    assert_false(exists("words-000000000001-1"));
+    weft_batches_close(batches);
+}
+
+TEST_WITH(unprocessed_batch_is_delivered_again, begin, end)
+{
+    struct weft_batches *batches;
+
+    put("words-000000000001-1", BYTES(HEAD "\1\0\0\0a"));
+    put("words-000000000002-1", BYTES(HEAD));
+    batches = open_batches(0);
+    for (int is_processed = 0; is_processed <= 1; is_processed++) {
+        expect_batch(batches, 1);
+        expect_record(batches, "a");
+        assert_int_equal(weft_batches_finish(batches, is_processed), WEFT_OK);
+        assert_int_equal(exists("words-000000000001-1"), !is_processed);
+    }
+    expect_batch(batches, 2);
+    weft_batches_close(batches);
+}
+
+TEST_WITH(repeated_call_does_not_skip_a_damaged_file, begin, end)
+{
+    char path[2 * PATH_BYTES];
+    struct weft_batches *batches;
+    uint64_t number;
+
+    put("words-000000000001-1", BYTES("a,b\n"));
+    put("words-000000000002-1", BYTES(HEAD));
+    batches = open_batches(0);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
+        assert_int_equal(errno, EIO);
+        assert_false(weft_batches_has_ended(batches));
+    }
+    path_of("words-000000000001-1", path);
+    assert_int_equal(unlink(path), 0);
+    expect_batch(batches, 2);
+    weft_batches_close(batches);
+}
+
+TEST_WITH(file_that_is_published_late_keeps_its_place, begin, end)
+{
+    struct batch_files files;
+    uint64_t epoch = 2;
+
+    put("words-000000000002-1", BYTES(HEAD));
+    put("words-000000000005-1", BYTES(HEAD));
+    assert_int_equal(batch_files_open(&files, directory, "words", NULL), 0);
+    assert_int_equal(batch_files_next(&files, &epoch, NULL), 1);
+    put("words-000000000003-1", BYTES(HEAD));
+    epoch = 5;
+    assert_int_equal(batch_files_next(&files, &epoch, NULL), 1);
+    assert_int_equal(epoch, 3);
+    batch_files_close(&files);
+}
+
+TEST_WITH(files_of_a_batch_are_read_in_blocks, begin, end)
+{
+    struct weft_batches *batches;
+    struct weft_batch_file *file;
+    struct weft_record header;
+    const void *records;
+    size_t size;
+
+    put("words-000000000001-1", BYTES(HEAD));
+    put("words-000000000001-2", BYTES("\x89WB\x01\2\0\0\0id\1\0\0\0x\1\0\0\0y"));
+    put("words-000000000002-1", BYTES(HEAD));
+    batches = open_batches(0);
+    expect_batch(batches, 1);
+    assert_null(weft_batches_file(batches, 2));
+    file = weft_batch_file_open(weft_batches_file(batches, 1));
+    weft_batches_close(batches);
+    assert_int_equal(weft_batch_file_header(file, &header), WEFT_OK);
+    assert_true(weft_headers_equal(header, (struct weft_record){"\"id\"", 4}));
+    assert_int_equal(weft_batch_file_take(file, &records, &size), WEFT_OK);
+    assert_int_equal(size, 10);
+    assert_memory_equal(records, "\1\0\0\0x\1\0\0\0y", size);
+    assert_int_equal(weft_batch_file_take(file, &records, &size), WEFT_END);
+    weft_batch_file_close(file);
+}
+
+TEST_WITH(stopped_batches_unlock_their_directory, begin, end)
+{
+    struct weft_batches *stopped;
+    struct weft_batches *successor;
+    struct weft_event event;
+    uint64_t number;
+
+    put("words-000000000001-1", BYTES(HEAD));
+    stopped = open_batches(0);
+    expect_batch(stopped, 1);
+    weft_batches_stop(stopped);
+    successor = open_batches(0);
+    expect_batch(successor, 1);
+    weft_batches_report_failure(stopped, "it has failed");
+    assert_int_equal(weft_batches_next_event(stopped, &event), WEFT_END);
+    assert_int_equal(weft_batches_received(stopped), 0);
+    assert_int_equal(weft_batches_next(stopped, &number), WEFT_ERROR);
+    assert_true(exists("words-000000000001-1"));
+    weft_batches_close(stopped);
+    weft_batches_close(successor);
 }
