@@ -83,11 +83,10 @@ if(TARGET weft)
     endforeach()
 endif()
 
-# The Python client must take the same steps as the C core of a committing sink.
-script_test(clients_lifecycle_replay_python unit/clients/exactly_once/lifecycle/replay_test.py)
-
 # The readers of a Python batch must return exactly the records that its files contain.
 script_test(clients_batch_python unit/clients/batch_test.py)
+set_property(TEST clients_batch_python PROPERTY ENVIRONMENT TESTED_BUILD=${basic_build})
+label_test(clients_batch_python basic TARGETS python)
 
 # A PostgreSQL worker with a key must pick the right kinds of keys at the right times.
 script_test(clients_pick_policy_python unit/clients/pick_policy_test.py)

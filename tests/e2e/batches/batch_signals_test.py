@@ -54,5 +54,6 @@ class Closing(ClusterTest):
             env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY},
             capture_output=True, timeout=120, check=False)
         self.assertEqual((result.returncode, result.stderr), (0, ""))
-        # The signal must have arrived in these functions, which share state with the sink's thread.
-        self.assertLessEqual({"<lambda>", "remove", "admit", "close"}, set(result.stdout.split()))
+        # The signal must have arrived in these functions, which lie between the library's calls.
+        self.assertLessEqual({"<lambda>", "finish", "take_events", "close"},
+                             set(result.stdout.split()))

@@ -417,10 +417,10 @@ class Loops(Batches):
             node = await weft.aio.connect(self.nodes[0].socket)
             async with node.batches("orders", self.directory, 0, timeout=60) as batches:
                 call = asyncio.ensure_future(batches.__anext__())
+                connection = batches._reader._connection
                 await asyncio.get_running_loop().run_in_executor(
-                    None, wait_until, "the sink is attached",
-                    lambda: batches._reader.shared.steps is not None)
-                batches._reader.shared.on_change()
+                    None, wait_until, "the call is waiting", lambda: connection.waiters)
+                connection.wake()
                 for _ in range(turns):
                     await asyncio.sleep(0)
                 call.cancel()
@@ -518,7 +518,7 @@ class Failures(Batches):
             for batch in weft.connect(sys.argv[1]).batches("orders", sys.argv[2], 0):
                 print("batch", flush=True)"""
         self.check_too_large([sys.executable, "-c", program, self.nodes[0].socket, self.directory],
-                             f"StreamError: cannot write batches to {self.directory}: File too")
+                             f"StreamError: cannot write to {self.directory}/.orders-.*: File too")
 
     def test_failed_write_is_reported_by_the_c_library(self):
         self.check_too_large([CLIENT, "batches", self.nodes[0].socket, "orders", "1",

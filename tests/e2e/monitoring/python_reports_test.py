@@ -6,7 +6,6 @@ import subprocess
 import sys
 import textwrap
 
-import weft
 from support import PYTHON_LIBRARY
 from support.batches import Reports
 from support.cluster import wait_until
@@ -134,21 +133,3 @@ class Standbys(Workers):
 
     def test_worker_that_waits_for_the_partition_is_a_standby_until_it_takes_over(self):
         self.check_takeover(self.path("other"))
-
-
-class Reconnections(Workers):
-    def test_failures_are_not_counted_again(self):
-        self.worker("""
-            loop = batches()
-            reporter = loop._reader._reporter
-            reporter.add_failure("test", "it has failed")
-            for batch in loop:
-                reporter.disown()
-                while reporter._link is not None: time.sleep(0.02)
-                reporter.own()
-                reporter.add_failure("test", "it has failed again")""")
-        self.await_report(self.directory, failures=1)
-        self.feed(b"a\n")
-        self.await_report(self.directory, failures=2)
-        self.assertIn(f'weft_stage_failures_total{{stage="{self.stage()}"}} 2\n',
-                      weft.connect(self.nodes[0].socket).call("metrics"))

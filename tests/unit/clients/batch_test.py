@@ -4,6 +4,7 @@ import csv
 import io
 import os
 import pathlib
+import pickle
 import random
 import re
 import signal
@@ -13,18 +14,12 @@ import tempfile
 import threading
 import time
 import unittest
-from unittest import mock
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "e2e"))
 
+import support  # noqa: F401  It puts the built library on the path.
 from weft import Batch, WeftError
 from weft._base.threads import Wakeup
-from weft._batches import batches
-from weft._exactly_once import directory as _directory
-from weft._exactly_once import files as _files
-from weft._exactly_once.encoded import EncodedSinkStream
-from weft._protocol.streams import Losses
-from weft._protocol.wire import DATA, FAIL, FAIL_FIELDS, GRANT, MARK, SOURCE_LOST, Frames, frame
 
 SEED = int(os.environ.get("WEFT_SEED", "1"))
 
@@ -36,6 +31,8 @@ def encode(records):
 def random_records(chance, alphabet):
     """Returns records whose contents look like lengths, and whose lengths look like line feeds."""
     sizes = chance.choices((0, 1, 2, 4, 10, 11, 255, 256, 266, 2570), k=chance.randrange(30))
+    if chance.random() < 0.2:  # A read of the file ends near the end of this record.
+        sizes.insert(0, chance.choice((4096, 131072)) - chance.randrange(40))
     return [bytes(chance.choices(alphabet, k=size)) for size in sizes]
 
 
@@ -72,20 +69,19 @@ class Readers(unittest.TestCase):
             files = [random_records(chance, alphabet) for _ in range(chance.randint(1, 3))]
             records = sum(files, [])
             batch = self.batch(*([b"h", *file] for file in files))
-            with mock.patch.object(_files, "_BLOCK_BYTES", chance.choice((1, 5, 17, 300, 9999))):
-                self.assertEqual(list(batch), records)
-                if any(b"\n" in record for record in records):
-                    self.assertRaisesRegex(WeftError, "batch 7 contains a line feed", batch.lines)
-                    self.assertRaisesRegex(WeftError, "outside double quotes", batch.csv)
-                    continue
-                lines = b"".join(record + b"\n" for record in batch)
-                self.assertEqual(batch.lines().read(), lines)
-                if any(b"\r" in record[:-1] for record in records):
-                    self.assertRaisesRegex(WeftError, "outside double quotes", batch.csv)
-                    continue
-                lines = lines.replace(b"\r\n", b"\n")
-                self.assertEqual(batch.csv(header=False).read(), lines)
-                self.assertEqual(batch.csv().read(), b"h\n" + lines)
+            self.assertEqual(list(batch), records)
+            if any(b"\n" in record for record in records):
+                self.assertRaisesRegex(WeftError, "batch 7 contains a line feed", batch.lines)
+                self.assertRaisesRegex(WeftError, "outside double quotes", batch.csv)
+                continue
+            lines = b"".join(record + b"\n" for record in batch)
+            self.assertEqual(batch.lines().read(), lines)
+            if any(b"\r" in record[:-1] for record in records):
+                self.assertRaisesRegex(WeftError, "outside double quotes", batch.csv)
+                continue
+            lines = lines.replace(b"\r\n", b"\n")
+            self.assertEqual(batch.csv(header=False).read(), lines)
+            self.assertEqual(batch.csv().read(), b"h\n" + lines)
 
     def test_largest_record_is_read(self):
         records = [b"a", b"x" * (16 << 20), b"", b"b"]
@@ -190,137 +186,18 @@ class Readers(unittest.TestCase):
                 self.assertRaises(WeftError, list, batch)
                 self.assertRaises(WeftError, batch.lines)
 
+    def test_names_that_differ_in_an_inner_space_are_different_columns(self):
+        batch = self.batch([b"id,first name", b"1,a"], [b"id,firstname", b"2,b"])
+        self.assertRaisesRegex(WeftError, "different columns", batch.csv)
 
-class LostSources(unittest.TestCase):
-    def test_sink_keeps_all_messages(self):
-        stream = EncodedSinkStream("s", 0, None, None, is_committing=False)
-        stream.receive(2500 * frame(FAIL, FAIL_FIELDS.pack(0, 0, SOURCE_LOST) + b"lost"))
-        self.assertIsNone(stream.take())
-        self.assertEqual(len(stream.lost), 2500)
+    def test_batches_can_be_pickled(self):
+        for batch in (self.batch([b"a,b", b"1,2"]), Batch.of(["1,2"], "a,b")):
+            self.assertEqual(list(pickle.loads(pickle.dumps(batch)).table()), ["a,b", "1,2"])
 
-    def test_batch_reader_keeps_the_latest_messages_and_counts_all(self):
-        lost = Losses()
-        for number in range(2500):
-            lost.append(str(number))
-        self.assertEqual(lost, [str(number) for number in range(1500, 2500)])
-        lost.clear()
-        self.assertEqual(lost.summarize(), "0; and 2499 more")
-
-
-class Acknowledgements(unittest.TestCase):
-    def test_records_are_acknowledged_by_the_next_frame_or_by_counting(self):
-        stream = EncodedSinkStream("s", 1, None, None, is_committing=True)
-
-        def deliver(first, records):
-            stream.receive(frame(DATA, struct.pack("<IQ", 0, first) + encode(records)))
-            taken = stream.take()
-            self.assertEqual(taken, [encode(records)])
-            stream.mark_processed(taken)
-
-        def granted():
-            self.assertIsNone(stream.take())
-            grants = [body for tag, body in Frames().feed(stream.output) if tag == GRANT]
-            return struct.unpack_from("<IQ", grants[-1])[1]
-
-        many = [b"x" * 100] * 100
-        deliver(0, [b"", b"a"])
-        self.assertEqual(granted(), 2)
-        deliver(2, many)
-        self.assertEqual(granted(), 2)
-        deliver(102, many)
-        self.assertEqual(granted(), 102)
-        stream.count_rest()
-        self.assertEqual(granted(), 202)
-        deliver(202, many)
-        stream.receive(frame(MARK, struct.pack("<IQQQQ", 0, 302, 1, 1, 0)))
-        self.assertEqual(granted(), 302)
-        deliver(302, [b"x" * 100000])
-        self.assertEqual(granted(), 303)
-        deliver(303, many)
-        self.assertEqual(stream.acknowledged(), 403)
-
-
-class Markers(unittest.TestCase):
-    def test_marker_only_advances_even_if_it_is_deleted_in_between(self):
-        with tempfile.TemporaryDirectory() as path:
-            directory = _files.Directory(path, "a-1-2")
-            for epoch, expected in ((3, 3), (5, 5), (4, 5), (6, 6), (None, 0), (7, 7), (8, 8)):
-                if epoch is None:
-                    os.unlink(os.path.join(path, *os.listdir(path)))
-                else:
-                    directory.advance(_files.REMOVED, _files.File(epoch, 1))
-                    self.assertEqual(len(os.listdir(path)), 1)
-                self.assertEqual(directory.marker(_files.REMOVED).epoch, expected)
-
-    def test_files_of_similar_stages_are_not_listed(self):
-        with tempfile.TemporaryDirectory() as path:
-            for name in ("a-1-000000000007-2", "a-000000000008-2", "a-1-2-000000000009-2",
-                         "a-1-7-2", ".a-1-000000000010-2.55", ".a-1-000000000007-2.55.latest"):
-                pathlib.Path(path, name).touch()
-            directory = _files.Directory(path, "a-1")
-            self.assertEqual(directory.batches(), [_files.File(7, 2)])
-            self.assertEqual(directory.unfinished(), [_files.File(10, 2, 55)])
-
-
-class Ages(unittest.TestCase):
-    def setUp(self):
-        directory = tempfile.TemporaryDirectory()
-        self.addCleanup(directory.cleanup)
-        self.batch = pathlib.Path(directory.name, _files.File(1, 1).final_name("s"))
-        self.meter = _directory._Meter(directory.name, "s")
-
-    def oldest(self, step_s):
-        with mock.patch("time.time", return_value=time.time() + step_s):
-            return self.meter.read(is_last=True).oldest
-
-    def test_steps_of_the_clock_do_not_change_the_time_of_a_commit(self):
-        for step_s in (3600, -3600):
-            before = time.monotonic()
-            self.oldest(0)
-            self.batch.touch()
-            committed = self.oldest(step_s)
-            self.assertTrue(before <= committed <= time.monotonic())
-            self.assertEqual(self.oldest(-step_s), committed)
-            self.batch.unlink()
-
-    def test_inherited_batch_has_the_age_of_its_file(self):
-        self.batch.touch()
-        self.assertLess(self.oldest(3600), time.monotonic() - 3500)
-
-
-class Removals(unittest.TestCase):
-    def setUp(self, after=lambda: 0):
-        directory = tempfile.TemporaryDirectory()
-        self.addCleanup(directory.cleanup)
-        with mock.patch("threading.Thread"):  # The test takes the place of the sink.
-            self.reader = batches.BatchReader("node", "s", directory.name, after, 1, 100, None, 1)
-        self.directory = self.reader.shared.directory = _files.Directory(directory.name, "s")
-        self.synced = []  # The names in the directory at each sync.
-        self.directory.sync = lambda: self.synced.append(sorted(os.listdir(directory.name)))
-
-    def process_first_of(self, count):
-        for epoch in range(1, count + 1):
-            pathlib.Path(self.directory.final_path(_files.File(epoch, 1))).touch()
-        self.reader.shared.ready = count
-        self.assertEqual(self.reader.next().number, 1)
-        self.reader.remove_previous()
-
-    def test_removal_is_synced_if_the_next_batch_is_waiting(self):
-        self.process_first_of(2)
-        self.assertEqual(self.synced, [[".s-000000000001-1.0.removed", "s-000000000002-1"]])
-
-    def test_removal_is_synced_if_the_program_may_store_no_number(self):
-        self.setUp(after=0)
-        self.process_first_of(1)
-        self.assertEqual(self.synced, [[".s-000000000001-1.0.removed"]])
-
-    def test_last_removal_is_synced_only_before_the_run_ends(self):
-        marker = ".s-000000000000-1.5" + _files.SINCE
-        self.directory.create_marker(marker)
-        self.process_first_of(1)
-        self.assertEqual(self.synced, [])
-        self.directory.end_run()
-        self.assertEqual(self.synced[0], [marker, ".s-000000000001-1.0.removed"])
+    def test_batch_without_records_has_no_lines(self):
+        for batch in (self.batch([b"a,b"]), Batch.of([], "a,b")):
+            self.assertEqual((list(batch), batch.lines().read(), batch.csv().read()),
+                             ([], b"", b"a,b\n"))
 
 
 class Wakeups(unittest.TestCase):

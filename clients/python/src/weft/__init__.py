@@ -64,10 +64,9 @@ received data. Its next call raises `WeftError`, and you must reopen it.
 import sys as _sys
 
 from ._base import extension as _extension  # noqa: F401  It must precede the extension's users.
-from ._batches import Batches
+from ._batches import Batches, partition_of
 from ._batches.batch import Batch
 from ._client import Changes, Keys, Node, connect
-from ._exactly_once.partition import partition_of
 from ._group import Group, GroupError
 from ._peer_messages import (
            AbsentPeerError,

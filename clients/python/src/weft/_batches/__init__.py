@@ -1,5 +1,6 @@
 """The batches in which a program reads committed records."""
 
 from .batches import Batches
+from .reader import partition_of
 
-__all__ = ["Batches"]
+__all__ = ["Batches", "partition_of"]

@@ -7,23 +7,18 @@ import inspect
 import os
 import sys
 import threading
-import time
 import weakref
-from typing import (
-    Callable,
-    Iterable,
-    Optional,
-    Union,
-)
+from typing import Callable, Iterable, Optional, Union
 
 from .._streams.blocking import deadline_of
-from .._streams.looping import (
-    AioTimeoutError,
-    setter_for_threads,
-    wait_for_event,
-)
+from .._streams.looping import run
 from .batch import Batch
-from .batches import BatchReader
+from .reader import BatchReader
+
+
+async def _result_of(function: Callable[[], object]) -> object:
+    result = function()
+    return await result if inspect.isawaitable(result) else result
 
 
 class Batches:
@@ -37,7 +32,7 @@ class Batches:
                              commit_interval)
         self.timeout = timeout
         self._reader = reader
-        self._finalizer = weakref.finalize(self, reader.close, False)
+        self._finalizer = weakref.finalize(self, reader.close)
         self._calls = 0  # The number of calls that have requested a batch or closed the sink.
         self._in_thread = threading.Lock()
 
@@ -56,35 +51,24 @@ class Batches:
     @property
     def lost(self) -> list[str]:
         """The asyncio version of [`weft.Batches.lost`](#weftbatches)."""
-        return self._reader.shared.lost
+        return self._reader.take_events()
 
     def __aiter__(self) -> Batches:
         self._reader.is_new_loop = True
         return self
 
     async def __anext__(self) -> Batch:
-        self._reader.check()
+        reader = self._reader
+        reader.check()
         deadline = deadline_of(self.timeout)
-        changed = asyncio.Event()
-        self._reader.shared.on_change = setter_for_threads(changed)
-        if (read_after := self._reader.confirming_after()) is not None:
-            after = read_after()
-            self._reader.confirm(await after if inspect.isawaitable(after) else after)
-        await self._run_in_thread(self._reader.remove_previous, is_optional=True)
-        while True:
-            changed.clear()
-            if (read_after := self._reader.pending_after()) is not None:
-                after = read_after()
-                self._reader.resume(await after if inspect.isawaitable(after) else after)
-            batch = self._reader.next()
-            if batch is not None:
-                return batch
-            if self._reader.has_ended:
+        if reader.read_after is not None and reader.current:
+            reader.confirm(await _result_of(reader.read_after))
+        await self._run_in_thread(reader.finish, is_optional=True)
+        while (batch := await run(reader.next(), deadline, reader.timeout_message)) is None:
+            if reader.has_ended or reader.read_after is None:
                 raise StopAsyncIteration
-            left = deadline - time.monotonic()
-            if left <= 0:
-                raise AioTimeoutError(self._reader.timeout_message())
-            await wait_for_event(changed, left)
+            reader.resume(await _result_of(reader.read_after))
+        return batch
 
     async def close(self) -> None:
         """The asyncio version of [`weft.Batches.close`](#weftbatchesclose)."""

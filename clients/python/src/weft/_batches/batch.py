@@ -5,12 +5,15 @@ from __future__ import annotations
 import functools
 import io
 import itertools
+import os
 from codecs import BOM_UTF8
 from typing import Iterable, Iterator, Optional, Union
 
-from .._exactly_once.files import columns_of, read_parts, read_records
+from .. import _native
 from .._protocol import WeftError
 from .rows import Rows, byte_of, without_boms
+
+_File = tuple[bytes, Iterable[list[bytes]]]  # A header, and lists of records that are not empty.
 
 
 class Batch:
@@ -27,13 +30,11 @@ class Batch:
         ending."""
         if isinstance(records, (bytes, str)):
             raise TypeError("records must be a list of records, and not a single record")
-        return MemoryBatch(1, _bytes_of(header), b"".join(
-            len(record).to_bytes(4, "little") + record for record in map(_bytes_of, records)))
+        return MemoryBatch(1, _bytes_of(header), list(map(_bytes_of, records)))
 
     def __iter__(self) -> Iterator[bytes]:
         """Yields the records exactly as they were sent."""
-        for records in self._blocks():
-            yield from records
+        return itertools.chain.from_iterable(self._blocks())
 
     def lines(self) -> io.BytesIO:
         """Returns an in-memory file with one record per line, without the CSV header or leading
@@ -61,23 +62,21 @@ class Batch:
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
         files = self._read_files()
         headers = self._read_headers(files, "csv(header=False)" if header else None)
-        first, blocks = _find_first_line(headers, itertools.chain(*files))
+        first, blocks = _find_first_line(headers, itertools.chain(*(file[1] for file in files)))
         rows = Rows(self.number, first.rstrip(b"\r"), *format_)
         convert = functools.partial(rows.convert, requote=requote or escape is not None)
         blocks = itertools.chain([headers[:1]] if header else [], blocks)
         return _join(map(convert, blocks), b"\r\n" if first.endswith(b"\r") else b"\n")
 
-    def _read_files(self) -> list[Iterator[list[bytes]]]:
-        """Returns the contents of each file, in the form of `read_parts`."""
-        return list(map(read_parts, self._paths))
+    def _read_files(self) -> list[_File]:
+        files = (_native.BatchFile(os.fsencode(path), WeftError) for path in self._paths)
+        return [(file.header(), file) for file in files]
 
-    def _read_headers(self, files: list[Iterator[list[bytes]]],
-                      alternative: Optional[str]) -> list[bytes]:
+    def _read_headers(self, files: list[_File], alternative: Optional[str]) -> list[bytes]:
         """Returns the headers of the files. If there is an `alternative`, which is a call that
         needs no header, it is an error that no file has one."""
         headers = list(filter(None, map(_read_header, files)))
-        if len(headers) > 1 and len({columns_of(found.decode(errors="surrogateescape"))
-                                     for found in headers}) > 1:
+        if not all(_native.headers_equal(headers[0], other) for other in headers[1:]):
             raise WeftError(f"batch {self.number} mixes records from sources with different "
                             "columns; send them to different stages")
         if alternative and not headers:
@@ -86,9 +85,8 @@ class Batch:
         return headers
 
     def _blocks(self) -> Iterator[list[bytes]]:
-        for parts in self._read_files():
-            next(parts)
-            yield from parts
+        for _, blocks in self._read_files():
+            yield from blocks
 
     def _as_lines(self, records: list[bytes]) -> list[bytes]:
         data = b"".join(records)
@@ -116,24 +114,28 @@ class Batch:
 
 
 class MemoryBatch(Batch):
-    """A batch of encoded records (_exactly_once/encoded.py) that has no file."""
+    """A batch that has no file. Its records are a list, or are encoded as in a file."""
 
-    def __init__(self, number: int, header: bytes, records: bytes) -> None:
+    def __init__(self, number: int, header: bytes, records: Union[bytes, list[bytes]]) -> None:
         super().__init__(number, [])
         self._header = header
         self._records = records
 
-    def _read_files(self) -> list[Iterator[list[bytes]]]:
-        records = read_records(io.BytesIO(self._records), f"batch {self.number}")
-        return [itertools.chain([[self._header]], records)]
+    def _read_files(self) -> list[_File]:
+        return [(self._header, self._decode())]
+
+    def _decode(self) -> Iterator[list[bytes]]:
+        records = self._records
+        if records:
+            yield records if isinstance(records, list) else _native.split_records(records)
 
 
 def _bytes_of(record: Union[bytes, str]) -> bytes:
     return record.encode() if isinstance(record, str) else bytes(memoryview(record))
 
 
-def _read_header(parts: Iterator[list[bytes]]) -> bytes:
-    return next(parts)[0].removeprefix(BOM_UTF8)
+def _read_header(file: _File) -> bytes:
+    return file[0].removeprefix(BOM_UTF8)
 
 
 def _find_first_line(headers: list[bytes],

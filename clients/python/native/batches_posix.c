@@ -1,7 +1,0 @@
-#include "clients/python/native/binding_posix.h"
-
-int native_add_batches(PyObject *module)
-{
-    (void)module;
-    return 0;
-}
