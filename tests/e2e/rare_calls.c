@@ -1,5 +1,6 @@
 /* The functions of the C library that no command uses, and calls in the wrong order.
  * libraries/rare_calls_test.py starts two nodes, whose sockets are in $SOCKET_1 and $SOCKET_2. */
+#include <errno.h>
 #include <poll.h>
 #include <stdbool.h>
 #include <sys/socket.h>
@@ -175,6 +176,7 @@ static void call_in_turns(struct weft_group *members[2], int (*call)(struct weft
 static void expect_refusal(const struct weft_group *group, int result, const char *text)
 {
     assert_int_equal(result, WEFT_ERROR);
+    assert_int_equal(errno, EINVAL);
     assert_contains(weft_group_error(group), text);
 }
 
@@ -186,13 +188,13 @@ TEST(calls_in_the_wrong_order_leave_the_group_usable)
 
     call_in_turns(members, weft_group_join);
     assert_int_equal(weft_group_barrier(group, 1), WEFT_AGAIN);
-    expect_refusal(group, weft_group_send_to(group, 1, "x", 1), "while barrier 1 is pending");
-    expect_refusal(group, weft_group_barrier(group, 2), "barrier 1 is still pending");
+    expect_refusal(group, weft_group_send_to(group, 1, "x", 1), "barrier(1) has timed out");
+    expect_refusal(group, weft_group_barrier(group, 2), "barrier(1) has timed out");
     call_in_turns(members, first_barrier);
 
     assert_int_equal(weft_group_finish(group), WEFT_AGAIN);
-    expect_refusal(group, weft_group_send_to(group, 1, "x", 1), "after weft_group_finish");
-    expect_refusal(group, weft_group_barrier(group, 2), "after weft_group_finish");
+    expect_refusal(group, weft_group_send_to(group, 1, "x", 1), "finish() has timed out");
+    expect_refusal(group, weft_group_barrier(group, 2), "finish() has timed out");
     call_in_turns(members, weft_group_finish);
 
     assert_int_equal(weft_group_finish(group), WEFT_OK);
@@ -200,6 +202,39 @@ TEST(calls_in_the_wrong_order_leave_the_group_usable)
     assert_int_equal(weft_group_poll(group).fd, -1);
     weft_group_close(members[0]);
     weft_group_close(members[1]);
+}
+
+static int count_record(void *count, uint32_t from, const struct weft_record *record)
+{
+    (void)from;
+    (void)record;
+    ++*(int *)count;
+    return 0;
+}
+
+static void *lend_memory(void *memory, uint32_t from, size_t size)
+{
+    return from == 0 && size <= sizeof(int) ? memory : NULL;
+}
+
+TEST(member_sends_all_records_or_none_and_receives_into_its_own_memory)
+{
+    int memory = 0;
+    struct weft_group *group = weft_group_open_with(first_node(), "alone", 1,
+            &(struct weft_group_options){count_record, &memory, lend_memory, {"a", 2}});
+    struct weft_record records[] = {{"x", 1}, {"y", 1}};
+
+    expect_refusal(group, weft_group_send_many(group, (uint32_t[]){0, 1}, records, 2), "no rank 1");
+    assert_int_equal(weft_group_send_many(group, (uint32_t[]){0, WEFT_ALL}, records, 2), WEFT_OK);
+    assert_int_equal(weft_group_barrier(group, 1), WEFT_OK);
+    assert_int_equal(memory, 2);
+    assert_int_equal(weft_group_exchange(group, records, records), WEFT_OK);
+    assert_ptr_equal(records[0].data, &memory);
+    assert_int_equal(records[0].data[0], 'x');
+    expect_refusal(group, weft_group_allreduce_with(group, NULL), "needs a shape");
+    assert_false(weft_group_sees_other_launch(group));
+    assert_int_equal(weft_group_finish(group), WEFT_OK);
+    weft_group_close(group);
 }
 
 /* --- requests --- */

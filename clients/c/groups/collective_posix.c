@@ -3,12 +3,14 @@
  * An exchange is one round. An allreduce works through its array in segments, which bounds the
  * memory for the other members' values. Every member reduces a small segment itself, in one round.
  * A large segment takes a reduce-scatter and an allgather, so each member reduces one share. */
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "base/macros.h"
 #include "clients/c/groups/group_posix.h"
 #include "clients/c/groups/reduce.h"
+#include "clients/c/packer.h"
 
 /* These sizes are part of the protocol. */
 enum {
@@ -21,13 +23,13 @@ enum {
 static int check_buffer(struct weft_group *g, uint32_t rank, const struct weft_record *buffer)
 {
     if (buffer->size > WEFT_GROUP_BUFFER_MAX) {
-        return error_set(&g->stream.error, WEFT_ERROR,
+        return group_refuse(g,
                 "the buffer for rank %" PRIu32 " has %zu bytes; a group accepts at most %d", rank,
                 buffer->size, WEFT_GROUP_BUFFER_MAX);
     }
     if (buffer->size > 0 && buffer->data == NULL) {
-        return error_set(&g->stream.error, WEFT_ERROR,
-                "the buffer for rank %" PRIu32 " is NULL, but its size is not 0", rank);
+        return group_refuse(
+                g, "the buffer for rank %" PRIu32 " is NULL, but its size is not 0", rank);
     }
     return WEFT_OK;
 }
@@ -61,8 +63,8 @@ int weft_group_exchange(
         return WEFT_ERROR;
     }
     if (to == NULL || from == NULL) {
-        return error_set(&g->stream.error, WEFT_ERROR,
-                "an exchange needs two arrays with an element for each rank, not NULL");
+        return group_refuse(
+                g, "an exchange needs two arrays with an element for each rank, not NULL");
     }
     for (uint32_t i = 0; i < g->size; i++) {
         if (check_buffer(g, i, &to[i]) != WEFT_OK) {
@@ -101,91 +103,132 @@ static struct range share_of(const struct weft_group *g, struct range segment, u
     return is_small(g, segment) ? segment : (struct range){segment.start + start, end - start};
 }
 
-static int check_share(struct weft_group *g, uint32_t rank, struct range share)
+/* `parts` has the values of each rank for this member's share. */
+static int check_sums(struct weft_group *g, const uint8_t *const *parts, size_t size)
 {
-    if (rank != g->rank && g->incoming[rank].size != share.size) {
-        return group_fail(g, "member %" PRIu32 " has sent a share of the wrong size", rank);
+    long double sum;
+
+    for (size_t at = 0; at < size; at += sizeof(int64_t)) {
+        if (!reduce_sum_fits(parts, g->size, at, &sum)) {
+            (void)group_fail(g,
+                    "the sum %.0Lf does not fit into an int64; add floating-point numbers, or "
+                    "reduce an array whose sums may wrap around",
+                    sum);
+            g->stream.error.system_error = ERANGE;
+            return stream_error(&g->stream.error);
+        }
     }
     return WEFT_OK;
 }
 
-static int reduce_scatter(
-        struct weft_group *g, const uint8_t *values, struct range segment, uint64_t deadline_ms)
+static int reduce_share(struct weft_group *g, const struct weft_reduction *r, struct range own)
 {
-    const struct piece_call *call = &g->collective.call;
-    struct range own = share_of(g, segment, g->rank);
     uint8_t *totals = g->collective.result + own.start;
-    struct bytes to[SHUFFLE_GROUP_SIZE_MAX];
-    int rc;
+    const uint8_t *values = (const uint8_t *)r->values + own.start;
+    const uint8_t *parts[SHUFFLE_GROUP_SIZE_MAX];
 
     for (uint32_t i = 0; i < g->size; i++) {
-        struct range share = share_of(g, segment, i);
+        parts[i] = i == g->rank ? values : g->incoming[i].data;
+        if (i != g->rank && g->incoming[i].size != own.size) {
+            return group_fail(g, "member %" PRIu32 " has sent a share of the wrong size", i);
+        }
+    }
+    if (r->refuses_overflow && r->type == WEFT_INT64 && r->operation == WEFT_SUM &&
+            check_sums(g, parts, own.size) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    if (g->size == 1) {
+        memcpy(totals, values, own.size);
+    }
+    for (uint32_t i = 1; i < g->size; i++) {
+        reduce_pair(totals, i == 1 ? parts[0] : totals, parts[i], own.size, r->type, r->operation);
+    }
+    return WEFT_OK;
+}
 
-        to[i] = bytes_of(values + share.start, share.size);
-    }
-    rc = group_run_round(g, to, deadline_ms);
-    if (rc != WEFT_OK) {
-        return rc;
-    }
+static void clear_incoming(struct weft_group *g)
+{
     for (uint32_t i = 0; i < g->size; i++) {
-        const uint8_t *next = i == g->rank ? values + own.start : g->incoming[i].data;
-
-        if (check_share(g, i, own) != WEFT_OK) {
-            return WEFT_ERROR;
-        }
-        if (i == 0) {
-            memcpy(totals, next, own.size);
-        } else {
-            reduce_into(totals, next, own.size / reduce_value_bytes(call->type), call->type,
-                    call->operation);
-        }
         piece_buffer_clear(&g->incoming[i]);
     }
-    g->collective.has_own_share = true;
-    return WEFT_OK;
 }
 
+static int reduce_scatter(struct weft_group *g, const struct weft_reduction *r,
+        struct range segment, uint64_t deadline_ms)
+{
+    struct bytes to[SHUFFLE_GROUP_SIZE_MAX];
+    int rc;
+
+    for (uint32_t i = 0; i < g->size; i++) {
+        struct range share = share_of(g, segment, i);
+
+        to[i] = bytes_of((const uint8_t *)r->values + share.start, share.size);
+    }
+    rc = group_run_round(g, to, deadline_ms);
+    if (rc == WEFT_OK) {
+        rc = reduce_share(g, r, share_of(g, segment, g->rank));
+    }
+    if (rc == WEFT_OK) {
+        clear_incoming(g);
+        g->collective.has_own_share = true;
+    }
+    return rc;
+}
+
+/* The other members' shares are received directly into the result. */
 static int allgather(struct weft_group *g, struct range segment, uint64_t deadline_ms)
 {
+    const struct group_collective *c = &g->collective;
     struct range own = share_of(g, segment, g->rank);
     struct bytes to[SHUFFLE_GROUP_SIZE_MAX];
     int rc;
 
     for (uint32_t i = 0; i < g->size; i++) {
-        to[i] = bytes_of(g->collective.result + own.start, own.size);
-    }
-    rc = group_run_round(g, to, deadline_ms);
-    if (rc != WEFT_OK) {
-        return rc;
-    }
-    for (uint32_t i = 0; i < g->size; i++) {
         struct range share = share_of(g, segment, i);
 
-        if (check_share(g, i, share) != WEFT_OK) {
-            return WEFT_ERROR;
-        }
-        if (i != g->rank) {
-            memcpy(g->collective.result + share.start, g->incoming[i].data, share.size);
-            piece_buffer_clear(&g->incoming[i]);
+        to[i] = bytes_of(c->result + own.start, own.size);
+        if (i != g->rank && g->phase == GROUP_SENDING) {
+            g->incoming[i] = (struct piece_buffer){.call = c->call,
+                    .data = c->result + share.start,
+                    .total = share.size,
+                    .is_borrowed = true};
         }
     }
-    return WEFT_OK;
+    rc = group_run_round(g, to, deadline_ms);
+    if (rc == WEFT_OK) {
+        clear_incoming(g);
+    }
+    return rc;
 }
 
-/* An empty array has one segment too, because every call is a barrier. */
-static int reduce_segments(struct weft_group *g, void *values, size_t size, uint64_t deadline_ms)
+/* A repeated call may pass another result as long as nothing has been written to it. */
+static int choose_result(struct weft_group *g, const struct weft_reduction *r, size_t size)
 {
     struct group_collective *c = &g->collective;
 
-    if (c->result == NULL) {
-        c->result = group_allocate(g, size);
+    if (c->owns_result) {
+        return WEFT_OK;
     }
-    if (c->result == NULL) {
+    if (c->has_own_share || c->done_bytes > 0) {
+        return c->result == r->result ? WEFT_OK : group_refuse_while_pending(g);
+    }
+    c->owns_result = r->result == r->values;
+    c->result = c->owns_result ? group_allocate(g, size) : r->result;
+    return c->result == NULL ? WEFT_ERROR : WEFT_OK;
+}
+
+/* An empty array has one segment too, because every call is a barrier. */
+static int reduce_segments(
+        struct weft_group *g, const struct weft_reduction *r, size_t size, uint64_t deadline_ms)
+{
+    struct group_collective *c = &g->collective;
+
+    if (choose_result(g, r, size) != WEFT_OK) {
         return WEFT_ERROR;
     }
     do {
         struct range segment = {c->done_bytes, MIN(size - c->done_bytes, SEGMENT_BYTES)};
-        int rc = c->has_own_share ? WEFT_OK : reduce_scatter(g, values, segment, deadline_ms);
+        int rc = c->has_own_share ? WEFT_OK : reduce_scatter(g, r, segment, deadline_ms);
 
         if (rc == WEFT_OK && !is_small(g, segment)) {
             rc = allgather(g, segment, deadline_ms);
@@ -196,43 +239,101 @@ static int reduce_segments(struct weft_group *g, void *values, size_t size, uint
         c->done_bytes += segment.size;
         c->has_own_share = false;
     } while (c->done_bytes < size);
-    memcpy(values, c->result, size);
+    if (c->owns_result) {
+        memcpy(r->result, c->result, size);
+    }
     group_end_collective(g);
     return WEFT_OK;
 }
 
-int weft_group_allreduce(struct weft_group *g, void *values, size_t count, enum weft_type type,
-        enum weft_operation operation)
+/* Returns the number of values, or SIZE_MAX if it is larger. */
+static size_t count_values(const struct weft_reduction *r)
 {
-    const struct piece_call call = {.kind = PIECE_ALLREDUCE,
-            .type = (uint8_t)type,
-            .operation = (uint8_t)operation,
-            .count = (uint32_t)count};
-    size_t width = reduce_value_bytes(type);
+    size_t count = 1;
+
+    for (size_t i = 0; i < r->dimensions; i++) {
+        if (__builtin_mul_overflow(count, r->shape[i], &count)) {
+            count = SIZE_MAX;
+        }
+    }
+    return count;
+}
+
+/* Returns the field `shape` of struct piece_call. */
+static uint32_t hash_shape(const struct weft_reduction *r)
+{
+    uint8_t lengths[WEFT_DIMENSIONS_MAX * sizeof(uint64_t)];
+    struct writer w = writer_of(lengths, sizeof(lengths));
+    uint32_t hash;
+
+    if (r->dimensions < 2) {
+        return 0;
+    }
+    for (size_t i = 0; i < r->dimensions; i++) {
+        writer_u64le(&w, r->shape[i]);
+    }
+    hash = (uint32_t)packer_hash(writer_bytes(&w));
+    return MAX(hash, 1);
+}
+
+static int check_reduction(struct weft_group *g, const struct weft_reduction *r)
+{
+    size_t count;
+
+    if (r == NULL || r->dimensions > WEFT_DIMENSIONS_MAX ||
+            (r->dimensions > 0 && r->shape == NULL)) {
+        return group_refuse(
+                g, "an allreduce needs a shape of at most %d dimensions", WEFT_DIMENSIONS_MAX);
+    }
+    if (!reduce_is_known(r->type, r->operation)) {
+        return group_refuse(g,
+                "an allreduce needs a type such as WEFT_DOUBLE, and then an operation such as "
+                "WEFT_SUM");
+    }
+    count = count_values(r);
+    if (count > WEFT_GROUP_BUFFER_MAX / reduce_value_bytes(r->type)) {
+        return group_refuse(g,
+                "an array of %zu values is too long; a group accepts at most %d bytes", count,
+                WEFT_GROUP_BUFFER_MAX);
+    }
+    if (count > 0 && (r->values == NULL || r->result == NULL)) {
+        return group_refuse(g, "the array is NULL, but its count is not 0");
+    }
+    return WEFT_OK;
+}
+
+int weft_group_allreduce_with(struct weft_group *g, const struct weft_reduction *reduction)
+{
+    struct weft_reduction r;
+    struct piece_call call;
     int64_t nothing = 0; /* It stands in for an empty array, which may be NULL. */
     uint64_t deadline_ms;
     int rc;
 
-    if (group_check_call(g) != WEFT_OK) {
+    if (group_check_call(g) != WEFT_OK || check_reduction(g, reduction) != WEFT_OK) {
         return WEFT_ERROR;
     }
-    if (!reduce_is_known(type, operation)) {
-        return error_set(&g->stream.error, WEFT_ERROR,
-                "an allreduce needs a type such as WEFT_DOUBLE, and then an operation such as "
-                "WEFT_SUM");
-    }
-    if (count > WEFT_GROUP_BUFFER_MAX / width) {
-        return error_set(&g->stream.error, WEFT_ERROR,
-                "an array of %zu values is too long; a group accepts at most %d bytes", count,
-                WEFT_GROUP_BUFFER_MAX);
-    }
-    if (count > 0 && values == NULL) {
-        return error_set(&g->stream.error, WEFT_ERROR, "the array is NULL, but its count is not 0");
+    r = *reduction;
+    call = (struct piece_call){PIECE_ALLREDUCE, (uint8_t)r.type, (uint8_t)r.operation,
+            (uint32_t)count_values(&r), hash_shape(&r)};
+    if (call.count == 0) {
+        r.values = r.result = &nothing;
     }
     deadline_ms = stream_deadline_ms(g->stream.timeout_ms);
     rc = group_begin_collective(g, &call, deadline_ms);
     if (rc != WEFT_OK) {
         return rc;
     }
-    return reduce_segments(g, count > 0 ? values : &nothing, count * width, deadline_ms);
+    return reduce_segments(g, &r, call.count * reduce_value_bytes(r.type), deadline_ms);
+}
+
+int weft_group_allreduce(struct weft_group *g, void *values, size_t count, enum weft_type type,
+        enum weft_operation operation)
+{
+    return weft_group_allreduce_with(g, &(struct weft_reduction){.values = values,
+                                                .result = values,
+                                                .shape = &count,
+                                                .dimensions = 1,
+                                                .type = type,
+                                                .operation = operation});
 }

@@ -24,7 +24,8 @@ enum group_phase {
 /* The progress of a collective call, which continues after WEFT_AGAIN. */
 struct group_collective {
     struct piece_call call; /* Its kind is PIECE_NONE between calls. */
-    uint8_t *result; /* The result of an allreduce, until it is complete. */
+    uint8_t *result; /* The incomplete result of an allreduce. */
+    bool owns_result; /* `result` is temporary, because the program's values will be replaced. */
     size_t done_bytes; /* The size of the complete segments in `result`. */
     bool has_own_share; /* `result` also contains this member's share of the next segment. */
 };
@@ -35,6 +36,8 @@ struct weft_group {
     bool is_delivering; /* The program's function is running. */
     weft_record_function *on_record;
     void *context;
+    weft_allocate_function *allocate; /* It may be NULL. */
+    void *allocate_context;
     uint32_t size;
     uint64_t reciprocal; /* UINT64_MAX / size */
     uint32_t rank;
@@ -56,6 +59,13 @@ struct weft_group {
 
 /* Returns WEFT_OK if the program may make a call that sends or waits. */
 int group_check_call(struct weft_group *g);
+
+/* Rejects a call with EINVAL, which leaves the group usable, and returns WEFT_ERROR. */
+int group_refuse(struct weft_group *g, const char *format, ...)
+        __attribute__((format(printf, 2, 3)));
+
+/* Rejects a call because a different one has returned WEFT_AGAIN. */
+int group_refuse_while_pending(struct weft_group *g);
 
 /* Joins the group if necessary, and then begins the call or checks that it is the pending one. */
 int group_begin_collective(

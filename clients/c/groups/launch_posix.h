@@ -2,6 +2,7 @@
  * time (docs/internals/local.md, "Groups"). */
 #pragma once
 
+#include "base/bytes.h"
 #include "base/error.h"
 
 enum {
@@ -9,4 +10,5 @@ enum {
 };
 
 /* Writes a hash of $WEFT_JOB, or else of the program's arguments, in decimal. */
-int launch_identify(char text[static LAUNCH_TEXT_BYTES], struct error *err);
+/* `arguments` is the field of struct weft_group_options. */
+int launch_identify(struct bytes arguments, char text[static LAUNCH_TEXT_BYTES], struct error *err);

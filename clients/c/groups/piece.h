@@ -44,9 +44,11 @@ struct piece_buffer {
     uint8_t *data;
     size_t size;
     size_t total;
+    bool is_borrowed; /* `data` belongs to the program, or is a part of an allreduce's result. */
 };
 
-void piece_encode(struct writer *w, const struct piece *piece);
+/* Writes the PIECE_HEAD_BYTES that precede the body. */
+void piece_encode_head(struct writer *w, const struct piece *piece);
 
 /* Returns false unless the reader is at a valid piece. The body is borrowed from the input. */
 bool piece_decode(struct reader *r, struct piece *piece);
@@ -63,5 +65,5 @@ void piece_buffer_init(struct piece_buffer *b, const struct piece *first, uint8_
 /* Appends a piece. Returns false if the piece does not continue the buffer. */
 bool piece_buffer_add(struct piece_buffer *b, const struct piece *piece);
 
-/* Frees the bytes, and leaves the buffer ready for the next round. */
+/* Frees the bytes unless they are borrowed, and leaves the buffer ready for the next round. */
 void piece_buffer_clear(struct piece_buffer *b);

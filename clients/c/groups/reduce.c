@@ -1,8 +1,16 @@
 #include "clients/c/groups/reduce.h"
 
 #include <math.h>
+#include <string.h>
 
 #include "base/macros.h"
+
+/* The compiler vectorizes loops over a block, because it has a fixed size and overlaps nothing. */
+union block {
+    int64_t integers[16];
+    float floats[32];
+    double doubles[16];
+};
 
 bool reduce_is_known(enum weft_type type, enum weft_operation operation)
 {
@@ -40,28 +48,74 @@ static inline double combine_reals(double total, double next, enum weft_operatio
     return isunordered(total, next) ? (double)NAN : total;
 }
 
-void reduce_into(void *totals, const void *next, size_t count, enum weft_type type,
-        enum weft_operation operation)
+__attribute__((always_inline)) static inline void combine_blocks(union block *totals,
+        const union block *next, enum weft_type type, enum weft_operation operation)
 {
-    int64_t *integers = totals;
-    float *floats = totals;
-    double *doubles = totals;
-
     switch (type) {
     case WEFT_INT64:
-        for (size_t i = 0; i < count; i++) {
-            integers[i] = combine_integers(integers[i], ((const int64_t *)next)[i], operation);
+        for (size_t i = 0; i < COUNT_OF(next->integers); i++) {
+            totals->integers[i] =
+                    combine_integers(totals->integers[i], next->integers[i], operation);
         }
         break;
     case WEFT_FLOAT:
-        for (size_t i = 0; i < count; i++) {
-            floats[i] = (float)combine_reals(floats[i], ((const float *)next)[i], operation);
+        for (size_t i = 0; i < COUNT_OF(next->floats); i++) {
+            totals->floats[i] = (float)combine_reals(totals->floats[i], next->floats[i], operation);
         }
         break;
     case WEFT_DOUBLE:
-        for (size_t i = 0; i < count; i++) {
-            doubles[i] = combine_reals(doubles[i], ((const double *)next)[i], operation);
+        for (size_t i = 0; i < COUNT_OF(next->doubles); i++) {
+            totals->doubles[i] = combine_reals(totals->doubles[i], next->doubles[i], operation);
         }
         break;
     }
+}
+
+/* Reduces at most one block. Each operation gets its own loops, which then have no branches. */
+__attribute__((always_inline)) static inline void reduce_block(uint8_t *totals,
+        const uint8_t *earlier, const uint8_t *next, size_t size, enum weft_type type,
+        enum weft_operation operation)
+{
+    union block first = {{0}};
+    union block second = {{0}};
+
+    memcpy(&first, earlier, size);
+    memcpy(&second, next, size);
+    if (operation == WEFT_SUM) {
+        combine_blocks(&first, &second, type, WEFT_SUM);
+    } else if (operation == WEFT_MIN) {
+        combine_blocks(&first, &second, type, WEFT_MIN);
+    } else {
+        combine_blocks(&first, &second, type, WEFT_MAX);
+    }
+    memcpy(totals, &first, size);
+}
+
+void reduce_pair(uint8_t *totals, const uint8_t *earlier, const uint8_t *next, size_t size,
+        enum weft_type type, enum weft_operation operation)
+{
+    size_t at = 0;
+
+    for (; size - at >= sizeof(union block); at += sizeof(union block)) {
+        reduce_block(totals + at, earlier + at, next + at, sizeof(union block), type, operation);
+    }
+    reduce_block(totals + at, earlier + at, next + at, size - at, type, operation);
+}
+
+/* The wrapped sum is right if it has wrapped upwards as often as downwards. */
+bool reduce_sum_fits(const uint8_t *const *arrays, size_t count, size_t offset, long double *sum)
+{
+    int64_t total = 0;
+    int wraps = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        int64_t value;
+
+        memcpy(&value, arrays[i] + offset, sizeof(value));
+        if (__builtin_add_overflow(total, value, &total)) {
+            wraps += value > 0 ? 1 : -1;
+        }
+    }
+    *sum = wraps * 0x1p64L + (long double)total;
+    return wraps == 0;
 }
