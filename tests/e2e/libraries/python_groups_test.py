@@ -1,7 +1,9 @@
 """Groups in Python, at real nodes."""
 
+import array
 import concurrent.futures
 import contextlib
+import gc
 import select
 import signal
 import subprocess
@@ -11,7 +13,7 @@ import threading
 import weft
 from support.c_programs import build, build_example
 from support.cluster import ClusterTest, SharedClusterTest
-from support.groups import WAIT_S, joined, opened, together
+from support.groups import WAIT_S, joined, opened, staying_level, together
 
 C_MEMBER = r"""
     #include <stdio.h>
@@ -249,6 +251,31 @@ class Calls(SharedClusterTest):
         threading.Timer(0.05, group.close).start()
         self.assertRaisesRegex(weft.GroupError, "was closed", group.join)
 
+    def test_callback_that_ends_its_group_gets_no_further_record(self):
+        for name, end in ("closed", weft.Group.close), ("aborted", lambda g: g.abort("aborted")):
+            calls = []
+            group = opened(self.nodes[0], f"{name}-inside", 1, lambda *_: calls.append(end(group)))
+            group.send_many([b"x", b"y"], to=0)
+            self.assertRaisesRegex(weft.GroupError, name, group.barrier, 1)
+            self.assertEqual((len(calls), group.rank, group.node(0)), (1, 0, 1))
+
+    def test_exception_in_a_callback_during_a_send_is_the_reason_of_later_calls(self):
+        group = opened(self.nodes[0], "in-send", 1, lambda *_: 1 / 0)
+        with self.assertRaisesRegex(weft.GroupError, "ZeroDivisionError"), group:
+            with self.assertRaises(ZeroDivisionError):
+                for _ in range(3):
+                    group.send_to(0, bytes(60000))
+                group.barrier(1)
+
+    def test_member_that_only_its_callback_refers_to_is_collected(self):
+        cycle = []
+        cycle.append(opened(self.nodes[0], "cycle", 2, cycle.extend))
+        other = opened(self.nodes[1], "cycle", 2)
+        cycle[0].join()
+        del cycle
+        gc.collect()
+        self.assertRaisesRegex(weft.GroupError, "member 0 .* was lost", other.barrier, 1)
+
     def start_member(self, name, size, body):
         program = ("import os, sys, weft\n"
                    f"with weft.connect().group({name!r}, {size}, print) as group:\n{body}")
@@ -287,6 +314,24 @@ class Calls(SharedClusterTest):
         output, errors = program.communicate(timeout=WAIT_S)
         self.assertRegex(output, "^this group belongs to the process .*\n0\n0 b'parent'\n$", errors)
         self.assertEqual(program.returncode, 0)
+
+
+class Resources(SharedClusterTest):
+    def test_memory_and_descriptors_stay_level(self):
+        with opened(self.nodes[0], "level", 1) as group:
+            for turn in staying_level(self, 100):
+                for _ in range(5000):
+                    group.send("record", key=b"key")
+                group.send_many([b"record"] * 5000, key=bytes)
+                group.exchange([bytes(100_000)])
+                group.allreduce(array.array("d", bytes(100_000 + 8 * turn)))
+                self.assertEqual(len(group.received), 10_000)
+                group.received.clear()
+            group.finish()
+        for turn in staying_level(self, 2000):
+            with opened(self.nodes[0], f"reopened-{turn % 100}", 1) as group:
+                group.exchange([bytes(10_000)])
+                group.finish()
 
 
 class Manual(SharedClusterTest):
