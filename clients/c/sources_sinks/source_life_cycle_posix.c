@@ -1,0 +1,176 @@
+/* Opens and closes a source, and awaits the records of a source that was never finished. */
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "clients/c/sources_sinks/source_internal_posix.h"
+#include "clients/c/thread_posix.h"
+
+enum {
+    UNFINISHED_WAIT_MS = 10000, /* How long a source that was not finished awaits its commit. */
+};
+
+/* The flush function of `linger`. */
+static bool flush_lingering(void *owner)
+{
+    struct weft_source *s = owner;
+
+    if (stream_result(&s->stream) == WEFT_OK) {
+        source_close_frame(s);
+        client_flush(&s->stream.client);
+    }
+    return stream_result(&s->stream) != WEFT_OK || client_queued_bytes(&s->stream.client) == 0;
+}
+
+/* True if records are unconfirmed, and the program has no reason to doubt them. */
+static bool is_unconfirmed(const struct weft_source *s)
+{
+    return s->unfinished.await_at_exit != NULL && stream_result(&s->stream) == WEFT_OK &&
+           s->state.input == SOURCE_INPUT_OPEN && s->latest_result != WEFT_AGAIN &&
+           s->state.acked < s->packer.records;
+}
+
+/* The input is not ended, because it may be incomplete. The event function is not called, because
+ * its context may be gone. */
+static void await_unconfirmed(struct weft_source *s)
+{
+    s->stream.on_event = NULL;
+    s->stream.timeout_ms = UNFINISHED_WAIT_MS;
+    s->is_hurried = true;
+    if (source_advance(s) == WEFT_OK && source_wait_for_commit(s) == WEFT_OK) {
+        return;
+    }
+    if (s->state.acked < s->packer.records) {
+        unfinished_note_loss(s->status.stage, s->stream.error.text);
+    }
+}
+
+/* Takes the lock at exit, unless a call may be in progress. A source without a thread has no lock,
+ * so only the thread that has opened it can tell. */
+static bool lock_at_exit(struct weft_source *s)
+{
+    if (!s->linger.is_running) {
+        return s->calls == 0 && pthread_equal(s->opener, pthread_self());
+    }
+    if (!thread_lock_briefly(&s->linger.mutex)) {
+        return false;
+    }
+    if (s->calls > 0) {
+        linger_unlock(&s->linger);
+        return false;
+    }
+    return true;
+}
+
+static void await_at_exit(void *source)
+{
+    struct weft_source *s = source;
+
+    if (s->stream.process != getpid() || !is_unconfirmed(s)) {
+        return;
+    }
+    if (!lock_at_exit(s)) {
+        unfinished_note_loss(s->status.stage, "the program has exited while it used the source");
+        return;
+    }
+    await_unconfirmed(s);
+    linger_unlock(&s->linger);
+}
+
+static struct weft_source *open_source(const char *path, int fd, const char *stage, uint32_t sinks,
+        enum weft_format format, const char *name)
+{
+    struct weft_source *s = calloc(1, sizeof(*s));
+
+    if (s != NULL) {
+        s->linger = (struct linger){.flush = flush_lingering, .owner = s};
+        s->format = format;
+        source_state_init(&s->state, name);
+        source_status_init(&s->status, stage, name);
+        if (fd < 0) {
+            source_status_enable(&s->status, path);
+            s->opener = pthread_self();
+            unfinished_add(&s->unfinished, await_at_exit, s);
+        }
+        stream_open(&s->stream, path, fd, stage,
+                &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SOURCE,
+                        .format = (uint8_t)format,
+                        .want = sinks,
+                        .name = bytes_text(name == NULL ? "" : name)});
+    } else if (fd >= 0) {
+        client_close(&(struct client){.fd = fd});
+    }
+    return s;
+}
+
+struct weft_source *weft_source_open(const char *path, const char *stage, uint32_t sinks)
+{
+    return open_source(path, -1, stage, sinks, WEFT_KEYED, NULL);
+}
+
+struct weft_source *weft_source_open_named(
+        const char *path, const char *stage, uint32_t sinks, const char *name)
+{
+    return open_source(path, -1, stage, sinks, WEFT_KEYED, name);
+}
+
+struct weft_source *weft_source_open_hashed(
+        const char *path, const char *stage, uint32_t sinks, const char *name)
+{
+    return open_source(path, -1, stage, sinks, WEFT_HASHED, name);
+}
+
+struct weft_source *weft_source_open_as(
+        const char *path, const char *stage, uint32_t sinks, enum weft_format format)
+{
+    return open_source(path, -1, stage, sinks, format, NULL);
+}
+
+struct weft_source *weft_source_attach(
+        int fd, const char *stage, uint32_t sinks, enum weft_format format)
+{
+    return open_source(NULL, fd, stage, sinks, format, NULL);
+}
+
+struct weft_source *weft_source_attach_named(
+        int fd, const char *stage, uint32_t sinks, enum weft_format format, const char *name)
+{
+    return open_source(NULL, fd, stage, sinks, format, name);
+}
+
+struct source_status *source_status_of(struct weft_source *s)
+{
+    return s == NULL ? NULL : &s->status;
+}
+
+/* A program that closes a working source has stopped it on purpose. A source that the node has
+ * refused never took part in its stage, so its error is not a fault of the stage. */
+static void report_end(struct weft_source *s)
+{
+    if (s->stream.state != STREAM_FAILED) {
+        source_status_end(&s->status, NULL);
+    } else if (s->state.has_grant || s->packer.records > 0) {
+        source_status_end(&s->status, s->stream.error.text);
+    }
+}
+
+void weft_source_close(struct weft_source *s)
+{
+    if (s != NULL) {
+        bool is_inherited = stream_check_process(&s->stream) != WEFT_OK;
+
+        if (!is_inherited) {
+            unfinished_remove(&s->unfinished);
+            linger_lock(&s->linger);
+            if (s->stream.timeout_ms != 0 && source_state_is_exactly_once(&s->state) &&
+                    is_unconfirmed(s)) {
+                await_unconfirmed(s);
+            }
+            linger_unlock(&s->linger);
+            linger_close(&s->linger);
+            report_end(s);
+        }
+        sharing_close(&s->sharing, is_inherited);
+        stream_disconnect(&s->stream.client, s->stream.process);
+        free(s);
+    }
+}
