@@ -2,8 +2,7 @@
  *
  * A separate thread does this, because the program may be busy elsewhere by then. The thread starts
  * with the first record that is left unsent. The source's functions hold the lock, so the thread
- * runs only between their calls. A source in an event loop has no thread, because the loop sends
- * its records.
+ * runs only between their calls.
  *
  * After a fork, the child has a copy without the thread, and must not use it. */
 #pragma once

@@ -18,12 +18,15 @@ struct weft_source {
     pthread_t opener;
     unsigned calls; /* The program's calls that are in progress. */
     int latest_result; /* The result of the latest call. */
+    unsigned options; /* A set of enum weft_source_option. */
     enum weft_format format;
     struct packer packer;
     struct source_state state;
     bool has_described_commits; /* The reason for the failure says how much is committed. */
     uint32_t own_separator; /* The program has split its input at this separator. */
     bool is_hurried;
+    bool is_abandoned; /* See weft_source_abandon. */
+    bool has_lingered; /* WEFT_SOURCE_BACKGROUND: the thread has sent since source_advance. */
     bool wants_own_marks; /* The event function ignores epochs that commit nothing of the source. */
 };
 

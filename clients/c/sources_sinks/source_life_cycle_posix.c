@@ -17,6 +17,7 @@ static bool flush_lingering(void *owner)
     if (stream_result(&s->stream) == WEFT_OK) {
         source_close_frame(s);
         client_flush(&s->stream.client);
+        s->has_lingered = (s->options & WEFT_SOURCE_BACKGROUND) != 0;
     }
     return stream_result(&s->stream) != WEFT_OK || client_queued_bytes(&s->stream.client) == 0;
 }
@@ -24,9 +25,37 @@ static bool flush_lingering(void *owner)
 /* True if records are unconfirmed, and the program has no reason to doubt them. */
 static bool is_unconfirmed(const struct weft_source *s)
 {
-    return s->unfinished.await_at_exit != NULL && stream_result(&s->stream) == WEFT_OK &&
-           s->state.input == SOURCE_INPUT_OPEN && s->latest_result != WEFT_AGAIN &&
-           s->state.acked < s->packer.records;
+    if (s->unfinished.await_at_exit == NULL || (s->options & WEFT_SOURCE_CONFIRMS) != 0 ||
+            s->state.input != SOURCE_INPUT_OPEN || s->state.acked >= s->packer.records) {
+        return false;
+    }
+    return s->is_abandoned ||
+           (stream_result(&s->stream) == WEFT_OK && s->latest_result != WEFT_AGAIN);
+}
+
+/* Awaits the commit within the source's timeout, without awaiting the commit interval. */
+static int hurry_commit(struct weft_source *s)
+{
+    int rc;
+
+    s->is_hurried = true;
+    (void)source_advance(s);
+    rc = source_wait_for_commit(s);
+    return s->state.acked < s->packer.records ? rc : WEFT_OK;
+}
+
+int weft_source_abandon(struct weft_source *s)
+{
+    int rc;
+
+    if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    linger_lock(&s->linger);
+    s->is_abandoned = true;
+    rc = is_unconfirmed(s) ? hurry_commit(s) : WEFT_OK;
+    linger_unlock(&s->linger);
+    return rc;
 }
 
 /* The input is not ended, because it may be incomplete. The event function is not called, because
@@ -34,12 +63,8 @@ static bool is_unconfirmed(const struct weft_source *s)
 static void await_unconfirmed(struct weft_source *s)
 {
     s->stream.on_event = NULL;
-    s->stream.timeout_ms = UNFINISHED_WAIT_MS;
-    s->is_hurried = true;
-    if (source_advance(s) == WEFT_OK && source_wait_for_commit(s) == WEFT_OK) {
-        return;
-    }
-    if (s->state.acked < s->packer.records) {
+    s->stream.timeout_ms = s->is_abandoned ? 0 : UNFINISHED_WAIT_MS;
+    if (hurry_commit(s) != WEFT_OK) {
         unfinished_note_loss(s->status.stage, s->stream.error.text);
     }
 }
@@ -119,6 +144,17 @@ struct weft_source *weft_source_open_hashed(
     return open_source(path, -1, stage, sinks, WEFT_HASHED, name);
 }
 
+struct weft_source *weft_source_open_with(const char *path, const char *stage, uint32_t sinks,
+        enum weft_format format, const char *name, unsigned options)
+{
+    struct weft_source *s = open_source(path, -1, stage, sinks, format, name);
+
+    if (s != NULL) {
+        s->options = options;
+    }
+    return s;
+}
+
 struct weft_source *weft_source_open_as(
         const char *path, const char *stage, uint32_t sinks, enum weft_format format)
 {
@@ -153,21 +189,50 @@ static void report_end(struct weft_source *s)
     }
 }
 
+void weft_source_stop(struct weft_source *s, const char *error)
+{
+    if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
+        return;
+    }
+    linger_lock(&s->linger);
+    s->is_abandoned = false;
+    if (error != NULL) {
+        source_status_end(&s->status, error);
+    }
+    report_end(s);
+    if (error != NULL && s->stream.state != STREAM_FAILED) {
+        (void)stream_fail(&s->stream, "the source is closed after an error: %s", error);
+    } else if (stream_result(&s->stream) == WEFT_OK) {
+        (void)stream_fail(&s->stream, "the source is closed");
+    }
+    stream_shut_down(&s->stream.client, s->stream.process);
+    linger_unlock(&s->linger);
+}
+
+/* An abandoned source reports no end, so that `weft stages` shows it as crashed. */
+static void end_in_own_process(struct weft_source *s)
+{
+    bool awaits = s->stream.timeout_ms != 0 && source_state_is_exactly_once(&s->state);
+
+    unfinished_remove(&s->unfinished);
+    linger_lock(&s->linger);
+    if ((awaits || s->is_abandoned) && is_unconfirmed(s)) {
+        await_unconfirmed(s);
+    }
+    linger_unlock(&s->linger);
+    linger_close(&s->linger);
+    if (!s->is_abandoned) {
+        report_end(s);
+    }
+}
+
 void weft_source_close(struct weft_source *s)
 {
     if (s != NULL) {
         bool is_inherited = stream_check_process(&s->stream) != WEFT_OK;
 
         if (!is_inherited) {
-            unfinished_remove(&s->unfinished);
-            linger_lock(&s->linger);
-            if (s->stream.timeout_ms != 0 && source_state_is_exactly_once(&s->state) &&
-                    is_unconfirmed(s)) {
-                await_unconfirmed(s);
-            }
-            linger_unlock(&s->linger);
-            linger_close(&s->linger);
-            report_end(s);
+            end_in_own_process(s);
         }
         sharing_close(&s->sharing, is_inherited);
         stream_disconnect(&s->stream.client, s->stream.process);

@@ -145,16 +145,19 @@ static void on_frame(struct weft_source *s, const struct frame *frame)
     }
 }
 
-void source_receive(struct weft_source *s)
+/* Reads once. Returns true if a frame has arrived. */
+static bool receive_frames(struct weft_source *s)
 {
     struct stream *st = &s->stream;
     struct error err;
     struct frame frame;
+    bool has_frame = false;
     int rc = client_receive(&st->client, &err);
 
     while (rc == 0 && stream_result(st) == WEFT_OK &&
             (rc = client_next_frame(&st->client, &frame, &err)) == 1) {
         on_frame(s, &frame);
+        has_frame = true;
         rc = 0;
     }
     if (rc >= 0 && st->client.ended && stream_result(st) == WEFT_OK) {
@@ -162,5 +165,14 @@ void source_receive(struct weft_source *s)
     }
     if (rc < 0) {
         (void)stream_fail(st, "%s", err.text);
+    }
+    return has_frame;
+}
+
+/* The second read notices the end of a connection before the program sends further records. */
+void source_receive(struct weft_source *s)
+{
+    if (receive_frames(s) && stream_result(&s->stream) == WEFT_OK) {
+        (void)receive_frames(s);
     }
 }

@@ -7,6 +7,7 @@
 
 #include "base/list.h"
 #include "clients/c/thread_posix.h"
+#include "clients/c/weft.h"
 
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): the exit has no context. */
 static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
@@ -57,8 +58,7 @@ void unfinished_note_loss(const char *stage, const char *cause)
     }
 }
 
-/* A destructor runs after the program's own exit functions, which may still finish a source. */
-__attribute__((destructor)) static void await_all_at_exit(void)
+int weft_sources_await(void)
 {
     if (thread_lock_briefly(&list_mutex)) {
         for (const struct unfinished *u = list; u != NULL; u = u->next) {
@@ -66,8 +66,17 @@ __attribute__((destructor)) static void await_all_at_exit(void)
         }
         (void)pthread_mutex_unlock(&list_mutex);
     }
-    if (has_loss) {
-        (void)fprintf(stderr, "weft: %s; call weft_source_finish\n", loss.text);
+    if (!has_loss) {
+        return WEFT_OK;
+    }
+    (void)fprintf(stderr, "weft: %s; call weft_source_finish, or close() in Python\n", loss.text);
+    return WEFT_ERROR;
+}
+
+/* A destructor runs after the program's own exit functions, which may still finish a source. */
+__attribute__((destructor)) static void await_all_at_exit(void)
+{
+    if (weft_sources_await() != WEFT_OK) {
         (void)fflush(NULL);
         _exit(1);
     }
