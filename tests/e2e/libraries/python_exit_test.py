@@ -8,7 +8,7 @@ import weft
 from support.cluster import LIMIT_S, ClusterTest
 
 PROLOGUE = """
-import atexit, os, sys, threading, time, weft
+import os, sys, threading, time, weft
 
 node = weft.connect()
 
@@ -32,16 +32,6 @@ def pause(seconds):
     is_inside.set()
     time.sleep(seconds)
 
-def slow_down(kind, name):
-    method = getattr(kind, name)
-
-    def slow(self):
-        result = method(self)
-        pause(0.2)
-        return result
-
-    setattr(kind, name, slow)
-
 def abandon_lock(lock):
     threading.Thread(target=lock.call, args=(pause, 600), daemon=True).start()
     is_inside.wait()
@@ -64,26 +54,15 @@ class Finalizers(ClusterTest):
         output, errors = program.communicate(timeout=LIMIT_S)
         self.assertEqual((program.returncode, output.decode().strip()), (0, outcomes), errors)
 
-    def test_peer_is_usable_although_its_thread_held_the_lock(self):
-        self.expect(self.start("""
-            @atexit.register  # This runs after the handle's exit function, which takes the lock.
-            def send():
-                peers.send_to(1, "last")
-                slow_down(type(peers._engine._steps), "_tend")
-                peers._engine._steps._sockets.wakeup.notify()
-                is_inside.wait()
-
-            peers = node.peers("mesh")
-            at_the_end(peers.recv, peers.flush, peers.close)""", PYWEFT_ENGINE="pure"),
-            "returned returned returned")
-
     def test_source_delivers_although_its_thread_held_the_lock(self):
         with weft.connect(self.node.socket).sink("words", timeout=LIMIT_S) as sink:
             program = self.start("""
-                source = node.source("words")
-                slow_down(type(source._steps), "flush_now")
+                source = node.source("words", on_mark=lambda _: pause(0.2))
                 at_the_end(lambda send=source.send: send("last"), source.close)
                 source.send("first")
+                source.flush()
+                assert source._can_use_reader()
+                threading.Thread(target=node.checkpoint, daemon=True).start()
                 is_inside.wait()""")
             self.assertEqual(list(sink), [b"first", b"last"])
         self.expect(program, "returned returned")

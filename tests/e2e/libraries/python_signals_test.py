@@ -22,7 +22,6 @@ import threading
 import traceback
 import unittest
 import warnings
-from unittest import mock
 
 import weft
 import weft.aio
@@ -82,7 +81,7 @@ class Signal:
     def is_after_delivery(self):
         """True if an iterator has left its `try` block in order to return an item. An exception
         there is the same as one in the program, just before it stores that item."""
-        if not self.place or self.place[0].co_name not in ("__next__", "__anext__", "_next_batch"):
+        if not self.place or self.place[0].co_name not in ("__next__", "__anext__"):
             return False
         code, offset = self.place
         names = (i.opname for i in dis.get_instructions(code) if i.offset >= offset)
@@ -240,8 +239,7 @@ class Sweep(unittest.TestCase):
         chance, survey, arrived = seeded(), Signal(), 0
         self.tell(story(client.Node(self.path, WAIT_S), survey, *arguments), client)
         places = [place for place in survey.counts if chance.random() < share
-                  or place[0].co_filename.endswith(("aio.py", "_client.py"))
-                  or place[0].co_name == "take_rest"]
+                  or place[0].co_filename.endswith(("aio.py", "_client.py"))]
         places = dict.fromkeys((code, equivalent_offsets(code)[offset]) for code, offset in places)
         for code, offset in places:
             count = survey.counts[code, offset]
@@ -350,11 +348,11 @@ class InterruptedSource(Sweep):
         self.sweep(self.use_in_handler, weft, False, share=0.2)
 
     async def repeat_send_many(self, node, interruption, kind):
-        source, expected = await self.open(node), [b"%d" % n for n in range(5)]
+        source, expected = await self.open(node), [b"%d" % n * 140_000 for n in range(5)]
         records, interruption.handler = kind(expected), ctrl_c
         await call(source.send, b"first")
         try:
-            with interruption, mock.patch("weft._streams.steps.SLICE_RECORDS", 2):
+            with interruption:
                 await call(source.send_many, records)
         except KeyboardInterrupt:
             try:
@@ -367,7 +365,7 @@ class InterruptedSource(Sweep):
         await call(source.close)
         received = self.seen().records
         if not interruption.is_storing_item:
-            self.assertEqual(received, [b"first", *expected])
+            self.assertTrue(received == [b"first", *expected])
 
     def test_repeated_send_many_leaves_no_duplicate_and_no_gap(self):
         for client, kind in itertools.product((weft, weft.aio), (list, iter)):
@@ -384,7 +382,7 @@ class InterruptedSource(Sweep):
             source.close()
             self.assertEqual(marks, [weft.Mark(7, 7, 0)])
         except weft.StreamError as error:
-            self.assertRegex(str(error), "interrupted by KeyboardInterrupt|Interrupt, which interr")
+            self.assertRegex(str(error), "interrupted by KeyboardInterrupt")
         self.assertIn(self.seen().records, ([], [b"one"]))
 
     def test_callback_is_called_once_or_the_source_fails(self):
@@ -430,7 +428,7 @@ class InterruptedSink(Sweep):
 
     def test_sink_resumes_after_an_exception_or_names_it(self):
         self.sweep(self.raise_and_resume, weft, False, alarm)
-        self.sweep(self.raise_and_resume, weft, True, ctrl_c, share=0)
+        self.sweep(self.raise_and_resume, weft, True, ctrl_c, share=0.5)
         for in_lists in (False, True):
             self.sweep(self.raise_and_resume, weft.aio, in_lists, ctrl_c, share=0.1)
 

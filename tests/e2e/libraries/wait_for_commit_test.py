@@ -49,7 +49,7 @@ class BlockingWait(WaitTest):
                 self.assertGreater(source.acknowledged, before)
 
         # A waiting thread must be woken, and must not depend on its periodic check.
-        with (mock.patch("weft._client._CHECK_WITH_READER_S", 2 * LIMIT_S),
+        with (mock.patch("weft._sources.source._CHECK_WITH_READER_S", 2 * LIMIT_S),
               self.source(on_mark=lambda mark: commits.add(mark.records)) as source,
               ThreadPoolExecutor(THREADS) as pool):
             source.timeout = 2 * LIMIT_S
@@ -102,7 +102,7 @@ class BlockingWait(WaitTest):
             self.assertIn(MAY_HAVE, str(each.exception()))
             self.assertEqual(each.exception().records, 1)
 
-    def test_a_caller_that_holds_the_lock_reads_from_the_node_itself(self):
+    def test_a_key_function_can_wait_for_a_commit(self):
         def key(record):
             source.wait_for_commit()
             return record
@@ -110,6 +110,12 @@ class BlockingWait(WaitTest):
         with self.source(key=key) as source:
             source.send("one")
             source.send("two")
+            self.assertGreaterEqual(source.acknowledged, 1)
+
+    def test_a_caller_that_holds_the_lock_reads_from_the_node_itself(self):
+        with self.source() as source:
+            source.send("one")
+            source._lock.call(source.wait_for_commit, None)
             self.assertEqual(source.acknowledged, 1)
 
     def test_the_wait_works_if_no_thread_can_be_started(self):

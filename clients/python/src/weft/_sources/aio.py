@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import math
 import os
 import time
@@ -10,18 +11,16 @@ from types import TracebackType
 from typing import (
     Any,
     AsyncIterable,
+    AsyncIterator,
     Callable,
     Iterable,
     Optional,
-    Sequence,
     Union,
 )
 
 from .._protocol import KeyOf, Mark, Outcome, Record, WeftError
-from .._protocol.streams import SourceStream
-from .._streams import steps as _steps
 from .._streams.blocking import deadline_of
-from .._streams.link import BoundToProcess
+from .._streams.connection import Steps
 from .._streams.looping import (
     AioSendTimeoutError,
     AioTimeoutError,
@@ -29,21 +28,28 @@ from .._streams.looping import (
     setter_for_threads,
     wait_for_event,
 )
-from .._streams.steps import Steps
+from .._streams.processes import BoundToProcess
 from .producer import Call, SenderPerProcess
+from .steps import ENDED, FAILED, SourceSteps
 from .unclosed import Unclosed
 from .unfinished import Unfinished
 
 
-async def _read(steps: _steps.SourceSteps) -> None:
+def _until_closed(steps: SourceSteps) -> Steps[None]:
+    while steps.link is not None and not steps.link.is_closed:
+        steps.advance(is_quiet=True)
+        if steps.has(ENDED | FAILED):
+            return
+        yield steps.link
+
+
+async def _read(steps: SourceSteps) -> None:
     """Handles marks and failures while the program does something else."""
     try:
-        await run(steps.read(), math.inf, str)
+        await run(_until_closed(steps), math.inf, str)
     except Exception as error:  # It comes from a signal handler.
-        steps.stream.interrupt(error)
-        steps.close()
-    finally:
-        steps.wake_commit_waiters()
+        steps.interrupt(error)
+        steps.advance(is_quiet=True)
 
 
 class Producer:
@@ -83,61 +89,52 @@ class Source(BoundToProcess):
                  on_mark: Optional[Callable[[Mark], None]],
                  on_outcome: Optional[Callable[[Outcome], None]], name: Optional[str],
                  to: Union[int, str, None], timeout: Optional[float]) -> None:
-        stream = SourceStream(stage, key, sinks, on_mark, on_outcome, name, to)
         self.timeout: Optional[float] = None
         self._attach_timeout = timeout
-        self._stream = stream
-        self._steps = _steps.SourceSteps(path, stream)
-        self._unclosed = Unclosed(self._steps)
-        self._unfinished = Unfinished()
+        self._steps = SourceSteps(path, stage, key, sinks, on_mark, on_outcome, name, to)
+        self._unfinished = Unfinished(self._steps)
         self._reading: Optional[asyncio.Task[None]] = None
-        self._is_flushing = False
+        self._unclosed = Unclosed(self._steps)
 
-    def _check_attached(self, attribute: str) -> None:
-        if self._reading is None:
+    def _resumption(self, attribute: str) -> tuple[int, bytes, int]:
+        if self._steps.resumption is None:
             raise WeftError(f"`{attribute}` is not known before the source is attached: use "
                             "`async with`")
+        return self._steps.resumption
 
     @property
     def committed(self) -> int:
         """The asyncio version of [`weft.Source.committed`](#weftsource). Use it inside
         `async with`."""
-        self._check_attached("committed")
-        return self._stream.committed
+        return self._resumption("committed")[0]
 
     @property
     def position(self) -> Optional[bytes]:
         """The asyncio version of [`weft.Source.position`](#weftsource). Use it inside
         `async with`."""
-        self._check_attached("position")
-        return self._stream.position
+        return self._resumption("position")[1] or None
 
     @property
     def skip(self) -> int:
         """The asyncio version of [`weft.Source.skip`](#weftsource). Use it inside
         `async with`."""
-        self._check_attached("skip")
-        return self._stream.skip
+        return self._resumption("skip")[2]
 
     @property
     def sent(self) -> int:
         """The asyncio version of [`weft.Source.sent`](#weftsource)."""
-        return self._stream.count
+        return self._steps.native.sent
 
     @property
     def acknowledged(self) -> int:
         """The asyncio version of [`weft.Source.acknowledged`](#weftsource)."""
-        return self._stream.acknowledged()
-
-    def _timeout_message(self) -> str:
-        return f"timed out: {self._steps.waits_for}"
+        return self._steps.native.acknowledged
 
     def _deadline(self, timeout: Optional[float]) -> float:
         return deadline_of(self.timeout if timeout is None else timeout)
 
-    async def _do(self, steps: Optional[Steps[None]], deadline: float) -> None:
-        if steps is not None:
-            await run(steps, deadline, self._timeout_message)
+    async def _do(self, steps: Steps[None], deadline: float) -> None:
+        await run(steps, deadline, self._steps.timeout_message)
 
     async def _attach(self, deadline: float = math.inf) -> None:
         if self._reading is None:
@@ -147,47 +144,36 @@ class Source(BoundToProcess):
 
     async def send(self, record: Record, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Source.send`](#weftsourcesend)."""
-        await self._prepare(self._deadline(timeout))
-        self._add(record)
+        steps = self._steps
+        if not steps.native.send(record, steps.key):
+            await self._prepare(self._deadline(timeout))
+            steps.add(record)
 
     async def send_many(self, records: Union[Iterable[Record], AsyncIterable[Record]],
                         timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Source.send_many`](#weftsourcesend_many). It also accepts
         an asynchronous iterable."""
-        if isinstance(records, (list, tuple)):
-            await self._send_list(records, self._deadline(timeout))
-        else:
-            await self._send_each(records, self._deadline(timeout))
-
-    async def _send_list(self, records: Sequence[Record], deadline: float) -> None:
-        counts: list[int] = []  # The sum is the number of accepted records.
-        try:
-            self._unfinished.resume_list(records, counts)
-            for part in _steps.split_records(records, sum(counts)):
+        deadline = self._deadline(timeout)
+        if isinstance(records, AsyncIterable):
+            await self._send_each(records.__aiter__(), deadline)
+            return
+        with contextlib.closing(self._unfinished.send(records)) as pauses:
+            for _ in pauses:
                 await self._prepare(deadline)
-                self._add_many(part, counts)
-        except BaseException:
-            self._unfinished.remember_list(records, sum(counts))
-            raise
 
-    async def _send_each(self, records: Union[Iterable[Record], AsyncIterable[Record]],
-                         deadline: float) -> None:
-        iterator: Any = records.__aiter__() if isinstance(records, AsyncIterable) else iter(records)
+    async def _send_each(self, iterator: AsyncIterator[Record], deadline: float) -> None:
         self._unfinished.check_iterator(iterator)
+        steps = self._steps
         record: Any = None  # The record that has been taken and not yet accepted.
         try:
-            # Wait for room before taking a record, so that a timeout cannot lose it.
+            # Wait for room only before taking a record, so that a timeout cannot lose it.
             await self._prepare(deadline)
-            if isinstance(records, AsyncIterable):
-                async for record in iterator:
-                    self._add(record)
+            async for record in iterator:
+                if not steps.native.send(record, steps.key):
+                    steps.add(record)
                     record = None
                     await self._prepare(deadline)
-            else:
-                for record in iterator:
-                    self._add(record)
-                    record = None
-                    await self._prepare(deadline)
+                record = None
         except BaseException as error:
             if record is not None:
                 self._unfinished.remember_iterator(iterator, error)
@@ -196,37 +182,12 @@ class Source(BoundToProcess):
     def set_position(self, position: bytes) -> None:
         """The asyncio version of [`weft.Source.set_position`](#weftsourceset_position). It is not a
         coroutine."""
-        self._steps.check()
-        if self._stream.set_position(position) and not self._is_flushing:
-            self._flush_soon()
+        self._steps.set_position(position)
 
     async def _prepare(self, deadline: float) -> None:
-        if not self._stream.is_collecting:
-            await self._attach(deadline)
-            await asyncio.sleep(0)  # Let other tasks run after each frame.
-            await self._do(self._steps.prepare(), deadline)
-
-    def _add(self, record: Record) -> None:
-        if not self._is_flushing:
-            self._flush_soon()
-        self._stream.add(record)
-        if self._stream.output:
-            self._steps.send_frames()
-
-    def _add_many(self, records: Sequence[Record], counts: list[int]) -> None:
-        if not self._is_flushing:
-            self._flush_soon()
-        self._stream.add_many(records, counts)
-        if self._stream.output:
-            self._steps.send_frames()
-
-    def _flush_soon(self) -> None:
-        asyncio.get_running_loop().call_later(_steps.LINGER_S, self._flush_now)
-        self._is_flushing = True
-
-    def _flush_now(self) -> None:
-        self._is_flushing = False
-        self._steps.flush_now()
+        await self._attach(deadline)
+        await asyncio.sleep(0)  # A task that never has to wait still lets the others run.
+        await self._do(self._steps.prepare(), deadline)
 
     async def flush(self, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Source.flush`](#weftsourceflush)."""
@@ -237,22 +198,21 @@ class Source(BoundToProcess):
     async def wait_for_commit(self, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Source.wait_for_commit`](#weftsourcewait_for_commit). It
         needs no thread."""
-        deadline, count = self._deadline(timeout), self._stream.count
+        deadline, count = self._deadline(timeout), self._steps.native.sent
         await self._attach(deadline)
         await asyncio.sleep(0)  # Let the records of other tasks share the frame.
+        self._steps.check_process()
         changed = asyncio.Event()
 
         def notify() -> None:
-            if self._stream.acknowledged() >= count or not self._steps.link:
+            if self._steps.native.acknowledged >= count or self._steps.has(FAILED):
                 changed.set()
 
         # Only the reading task waits for the link, or each frame would wake every waiting task.
         try:
             self._steps.commit_waiters.add(notify)
             while not self._steps.is_committed(count):
-                if self._stream.sent < count:
-                    self._steps.flush_now()
-                self._steps.receive_now()
+                self._steps.advance(is_quiet=True)
                 if self._steps.is_committed(count):
                     return
                 left = deadline - time.monotonic()
@@ -267,8 +227,8 @@ class Source(BoundToProcess):
 
     async def close(self, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Source.close`](#weftsourceclose)."""
-        if self._reading is None and self._steps.is_open:
-            self._steps.close()  # An earlier attempt to attach was abandoned.
+        if self._reading is None and self._steps.link is not None:
+            self._steps.abort()  # An earlier attempt to attach was abandoned.
         else:
             deadline = self._deadline(timeout)
             await self._attach(deadline)
@@ -297,4 +257,3 @@ class Source(BoundToProcess):
     def __del__(self) -> None:
         if hasattr(self, "_unclosed"):  # __init__ may have been interrupted.
             self._unclosed.drop()
-            self._steps.close()  # Otherwise the reading task would keep running.

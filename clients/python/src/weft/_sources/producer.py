@@ -27,10 +27,11 @@ from typing import Callable, Iterator, Optional, Union
 from .._base.arguments import to_bytes
 from .._base.threads import Wakeup, start_daemon
 from .._protocol import NoNodeError, Record, SendTimeoutError, StreamError, WeftError
-from .._protocol.streams import SourceStream
 from .._streams.blocking import check_can_poll, deadline_of
-from .._streams.link import left_to_parent, socket_path
-from .._streams.steps import QUEUE_BYTES, SourceSteps, Steps, Waitable
+from .._streams.connection import Steps, Waitable
+from .._streams.processes import left_to_parent
+from .._streams.requests import socket_path
+from .steps import ENDED, FAILED, NODE_STOPPING, REFUSED, STARTED, SourceSteps
 
 _RECONNECT_S = 0.05  # The pause after a connection has failed.
 _EXIT_S = 5.0  # How long an exiting program waits for its producers to end their input.
@@ -83,7 +84,7 @@ class Sender:
         self._is_closed = False
         self._queued: OrderedDict[Call, bool] = OrderedDict()
         self._written: deque[Call] = deque()
-        self._stream = self._new_stream()
+        self._source = self._new_source("")
         self._failure = ""  # Why the last connection failed, until another one is made.
         self._running = threading.Lock()  # The thread that takes it serves the queue.
         self._thread: Optional[threading.Thread] = None
@@ -91,8 +92,8 @@ class Sender:
         self._wakeup: tuple[socket.socket, ...] = ()
         _senders.add(self)
 
-    def _new_stream(self) -> SourceStream:
-        return SourceStream(self._stage, lambda _: self._key, 1, None, None)
+    def _new_source(self, path: str) -> SourceSteps:
+        return SourceSteps(path, self._stage, lambda _: self._key, is_producer=True)
 
     def replace_in_child(self) -> Sender:
         """Returns a new sender for a forked child, which must not send the records of its parent.
@@ -124,12 +125,12 @@ class Sender:
     def conclude(self, call: Call, timeout_error: type[Exception]) -> None:
         """Ends a call that has stopped waiting. Raises an error unless its record is committed."""
         if self.withdraw(call):
-            reason = ("the node is shutting down" if self._stream.is_node_stopping else
-                      self._stream.waits_for)
+            reason = ("the node is shutting down" if self._source.has(NODE_STOPPING) else
+                      self._source.native.waits_for())
             text = f"timed out: {self._failure or reason}; the record was not sent"
             raise _outcome(timeout_error(text), may_be_committed=False)
         if not call.is_done:
-            text = (f"timed out: {self._stream.waits_for}; the record was sent, and may still be "
+            text = (f"{self._source.timeout_message()}; the record was sent, and may still be "
                     "committed")
             raise _outcome(timeout_error(text), may_be_committed=True)
         if call.error is not None:
@@ -146,7 +147,7 @@ class Sender:
         if self._thread is not None:
             self._thread.join(min(seconds, threading.TIMEOUT_MAX))
             if self._thread.is_alive():
-                raise timeout_error(f"timed out: {self._stream.waits_for}")
+                raise timeout_error(self._source.timeout_message())
 
     def _wake(self) -> None:
         for end in self._wakeup[1:]:
@@ -183,7 +184,7 @@ class Sender:
                     self._wait(None)
             except Exception as error:
                 self._failure = str(error) or type(error).__name__
-                is_refused = self._stream.is_refused and not self._stream.is_node_stopping
+                is_refused = self._source.has(REFUSED) and not self._source.has(NODE_STOPPING)
                 if is_refused or not isinstance(error, (NoNodeError, StreamError)):
                     self._refuse_queued(self._failure)
                 time.sleep(_RECONNECT_S)
@@ -204,13 +205,12 @@ class Sender:
 
     def _use_connection(self) -> None:
         """Runs one source from its start to its end, and finishes each call that it has taken."""
-        stream = self._stream = self._new_stream()
-        source = SourceSteps(socket_path(self._path), stream)
+        source = self._source = self._new_source(socket_path(self._path))
         try:
             for link in self._serve(source):
                 self._failure = ""
                 self._confirm()
-                if self._is_closed and not stream.is_attached:
+                if self._is_closed and not source.has(STARTED):
                     break
                 if link is None:
                     time.sleep(_RECONNECT_S)
@@ -218,42 +218,41 @@ class Sender:
                     self._wait(link)
         finally:
             self._confirm()
+            reason = source.native.error() if source.has(FAILED) else "the connection failed"
             while self._written:
-                error = StreamError(f"{stream.reason or 'the connection failed'}; the record may "
-                                    "have been committed, and is not sent again", 0)
+                error = StreamError(f"{reason}; the record may have been committed, and is not "
+                                    "sent again", 0)
                 self._written.popleft().finish(_outcome(error, may_be_committed=True))
             source.abort()
 
     def _serve(self, source: SourceSteps) -> Steps[None]:
-        stream = source.stream
-        yield from source.attach()
-        stream.check_exactly_once()
+        yield from source.begin()
+        source.check_exactly_once()
         while True:
             # Reading comes first, so that no record is written to a node that is known to be gone.
-            source.receive_now()
-            link = yield from source.open()
-            if self._is_closed or stream.is_node_stopping:
+            source.advance()
+            source.check()
+            if self._is_closed or source.has(NODE_STOPPING):
                 break
-            while (len(stream.output) < QUEUE_BYTES and not link.is_send_closed
-                   and (call := next(self._take_queued(), None))):
+            sent = source.native.sent
+            while source.native.renew_room() and (call := next(self._take_queued(), None)):
                 self._write(call)
-            source.flush_now()
             self._confirm()
-            if stream.output or not self._queued:
-                yield link
+            if source.native.sent == sent:
+                yield source.link
         if self._is_closed:
             yield from source.finish()
         # Only the program ends its input, so a job must not take a stopping node for that end.
-        while self._written and not stream.is_over:
-            source.flush_now()
-            yield link
-            source.receive_now()
+        self._confirm()
+        while self._written and not source.has(ENDED | FAILED):
+            yield source.link
+            source.advance()
             self._confirm()
 
     def _write(self, call: Call) -> None:
         self._key = call.key
         try:
-            self._stream.add(call.record)
+            self._source.add(call.record)
         except ValueError as error:
             call.finish(_outcome(error, may_be_committed=False))
         else:
@@ -261,7 +260,7 @@ class Sender:
             self._written.append(call)
 
     def _confirm(self) -> None:
-        uncommitted = self._stream.count - self._stream.acknowledged()
+        uncommitted = self._source.native.sent - self._source.native.acknowledged
         while len(self._written) > uncommitted:
             self._written.popleft().finish()
 

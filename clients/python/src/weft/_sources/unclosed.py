@@ -1,4 +1,5 @@
-"""Awaits the records of a source that the program drops, or leaves open at exit.
+"""Awaits the records of a source that the program drops, or leaves open at exit. If they remain
+unconfirmed, the C library makes the process exit with 1 after Python has finished.
 
 The source is not finished, because nothing tells `sys.exit(1)` from success. It also stays usable,
 because a later exit function or a `__del__` method may still close it."""
@@ -6,71 +7,52 @@ because a later exit function or a `__del__` method may still close it."""
 from __future__ import annotations
 
 import atexit
-import contextlib
-import logging
 import os
 import sys
 import threading
 import time
 import weakref
-from typing import Optional
 
-from .._base import exit_code
-from .._base.threads import Lock, Locked
-from .._protocol.streams import SourceStream
-from .._streams.link import left_to_parent
-from .._streams.steps import LINGER_S, SourceSteps
+from .. import _native
+from .._streams.processes import left_to_parent
+from .steps import SourceSteps
 
 WAIT_S = 10.0
+_PAUSE_S = 0.002
 
 
 class Unclosed:
-    """`lock` protects the source's steps, if threads share them."""
-
-    def __init__(self, steps: SourceSteps, lock: Optional[Lock] = None) -> None:
+    def __init__(self, steps: SourceSteps) -> None:
         self._steps = steps
-        self._lock = lock
-        self._awaited = 0  # The number of records that have been awaited.
+        self._awaited = -1  # The number of records that have been awaited.
         _sources.add(self)
         _watch_child_process()
 
-    def await_records(self, deadline: float) -> str:
-        """Returns the message about a loss, or "" if there is none."""
+    def await_records(self, deadline: float) -> bool:
+        """Returns False if further records may be lost. It polls, because another thread or an
+        event loop may be reading the connection."""
         left_to_parent.detect_fork()
-        steps, count = self._steps, self._steps.stream.count
-        if not steps.is_unconfirmed() or count == self._awaited:
-            return ""
-        self._awaited = count
-        if _is_crashing() or not (cause := self._wait(count, deadline)):
-            return ""
-        message = (f"a source of stage {steps.stream.stage} was never closed, and its last records "
-                   f"may be lost: {cause}; call close(), or use a `with` block")
-        exit_code.losses[steps.identity] = f"weft: {message}\n"
-        return message
+        link, native = self._steps.link, self._steps.native
+        if link is None or link.is_closed or native.sent == self._awaited:
+            return True
+        self._awaited = native.sent
+        while ((result := native.abandon()) == _native.AGAIN and time.monotonic() < deadline
+               and not _is_crashing()):
+            time.sleep(_PAUSE_S)
+        self._steps.note_reentry()
+        return result == _native.OK
 
     def drop(self) -> None:
         """Called when the program discards the source."""
-        message = self.await_records(time.monotonic() + WAIT_S)
-        if message and not sys.is_finalizing():
-            logging.getLogger("weft").error("%s", message)
+        steps = self._steps
+        if not self.await_records(time.monotonic() + WAIT_S) and not sys.is_finalizing():
+            import logging  # noqa: PLC0415
 
-    def _wait(self, count: int, deadline: float) -> str:
-        """Returns why the records are not committed, or "" if they are. It polls, because another
-        thread or an event loop may be reading the connection."""
-        steps, stream, lock = self._steps, self._steps.stream, self._lock or Lock()
-        while True:
-            # The error means that Python has stopped a thread, or that an event loop is closed.
-            with contextlib.suppress(Locked, RuntimeError):
-                lock.call(SourceStream.hurry_commit, stream, deadline=0)
-                lock.call(SourceSteps.flush_now, steps, deadline=0)
-                lock.call(SourceSteps.receive_now, steps, deadline=0)
-            if stream.acknowledged() >= count:
-                return ""
-            if not stream.is_exactly_once:
-                return "at-most-once sinks confirm records only at the end of the input"
-            if stream.reason or time.monotonic() >= deadline:
-                return f"{stream.reason or steps.waits_for}; {stream.describe_commits(count)}"
-            time.sleep(LINGER_S)
+            logging.getLogger("weft").error(
+                "a source of stage %s was never closed, and its last records may be lost: %s; call "
+                "close(), or use a `with` block", steps.stage, steps.native.error())
+        if steps.link is not None:
+            steps.link.close()
 
 
 def _is_crashing() -> bool:
@@ -105,4 +87,9 @@ def _end_child_process() -> None:
     others = set(threading.enumerate()) - {threading.current_thread()}
     if not isinstance(sys.exc_info()[1], Exception) and all(other.daemon for other in others):
         _await_all()
-        exit_code.exit_if_lost()
+        if _native.Source.await_all() != _native.OK:
+            try:
+                sys.stdout.flush()
+                sys.stderr.flush()
+            finally:
+                os._exit(1)
