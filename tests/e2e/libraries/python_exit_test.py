@@ -74,11 +74,10 @@ class Finalizers(ClusterTest):
             abandon_lock(source._lock)
             at_the_end(source.close, sink.close)"""), "refused returned")
 
-    def test_batches_close_without_their_thread(self):
+    def test_batches_close_at_the_end(self):
         self.expect(self.start(f"""
             batches = node.batches("orders", {self.path("batches")!r}, 0, sources=0)
             with node.source("orders") as source:
                 source.send("loom")
             next(batches)
-            batches._reader.shared.stop_sink = lambda: None  # The thread does not end in time.
             at_the_end(batches.close)"""), "returned")

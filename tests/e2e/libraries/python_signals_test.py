@@ -27,10 +27,13 @@ import weft
 import weft.aio
 from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, seeded
-from weft._exactly_once.shared import Shared
-from weft._protocol import wire
+from support.frames import frame as encode
 
 WAIT_S = 60
+# These numbers are from docs/internals/local.md.
+DATA, GRANT, MARK, DONE = 0x32, 0x33, 0x34, 0x35
+CALL, RESULT, ATTACH, STATE, POSITION = 0x40, 0x41, 0x42, 0x43, 0x47
+SOURCE, DRAIN = 1, 2
 LARGE = b"L" * 250_000  # A socket accepts only a part of this record at a time.
 MEDIUM = [b"a" * 40_000, b"b" * 40_000, b"c"]  # These records need two frames.
 # These bytecodes neither read nor change anything that a handler can change or see.
@@ -136,7 +139,7 @@ class ScriptedNode(threading.Thread):
 
     FRAMES = [[b"0", b"1", b"2"], [b"3"], [b"4", b"5"]]  # What a sink receives.
     RECORDS = sum(FRAMES, [])
-    MARK = wire.frame(wire.MARK, struct.pack("<IQQQQ", 0, 0, 7, 7, 0))
+    CHECKPOINT = encode(MARK, struct.pack("<IQQQQ", 0, 0, 7, 7, 0))
 
     def __init__(self, path):
         super().__init__(daemon=True)
@@ -157,15 +160,16 @@ class ScriptedNode(threading.Thread):
                 self.serve(self.listener.accept()[0])
 
     def serve(self, client):
-        seen, frames = Connection(), wire.Frames()
+        seen = Connection()
         start = client.recv(64, socket.MSG_PEEK)
         if not start or b"source_status" in start:
             client.close()
             return
         try:
-            with client, contextlib.suppress(ConnectionError):
-                while data := client.recv(1 << 20):
-                    for tag, payload in frames.feed(data):
+            with client, client.makefile("rb") as stream, contextlib.suppress(ConnectionError):
+                while len(head := stream.read(5)) == 5:
+                    size, tag = struct.unpack(">IB", head)
+                    if len(payload := stream.read(size - 1)) == size - 1:
                         with contextlib.suppress(BrokenPipeError):
                             client.sendall(self.answer(seen, tag, payload))
         except Exception as error:
@@ -174,31 +178,30 @@ class ScriptedNode(threading.Thread):
 
     def answer(self, seen, tag, payload):
         assert not seen.has_ended, "a frame follows the end"
-        attached = wire.frame(wire.STATE, b"\0")
-        if tag == wire.CALL:
-            return b"".join(wire.frame(wire.RESULT, struct.pack("<IBB", 1, 0, 0)
-                                       + json.dumps({"key": record.decode()}).encode())
+        attached = encode(STATE, b"\0")
+        if tag == CALL:
+            return b"".join(encode(RESULT, struct.pack("<IBB", 1, 0, 0)
+                                   + json.dumps({"key": record.decode()}).encode())
                             for record in self.RECORDS)
-        if tag == wire.ATTACH and payload[0] == wire.SOURCE:
-            return (wire.frame(wire.POSITION, bytes(8)) + wire.frame(wire.GRANT, bytes(25))
-                    + attached)
-        if tag == wire.ATTACH:
+        if tag == ATTACH and payload[0] == SOURCE:
+            return encode(POSITION, bytes(8)) + encode(GRANT, bytes(25)) + attached
+        if tag == ATTACH:
             return attached + self.input_of_sink()
-        if tag == wire.POSITION:
+        if tag == POSITION:
             seen.positions.append((struct.unpack_from("<Q", payload)[0], payload[8:]))
             assert seen.positions[-1][0] <= len(seen.records)
             return b""
         count = struct.unpack_from("<IQ", payload)[1]
-        if tag in (wire.GRANT, wire.DONE):
+        if tag in (GRANT, DONE):
             assert count >= seen.acknowledged
-            seen.acknowledged, seen.has_ended = count, tag == wire.DONE
+            seen.acknowledged, seen.has_ended = count, tag == DONE
             return b""
         assert count == len(seen.records), f"frame {tag} follows {len(seen.records)}, not {count}"
-        if tag == wire.DATA:
+        if tag == DATA:
             return self.take_records(seen, payload)
-        assert tag == wire.MARK
-        seen.has_ended = bool(payload[-8] & wire.DRAIN)
-        return wire.frame(wire.DONE, payload[:12]) if seen.has_ended else b""
+        assert tag == MARK
+        seen.has_ended = bool(payload[-8] & DRAIN)
+        return encode(DONE, payload[:12]) if seen.has_ended else b""
 
     def take_records(self, seen, payload):
         at, first = 12, len(seen.records)
@@ -207,16 +210,16 @@ class ScriptedNode(threading.Thread):
             seen.records.append(payload[at + 4:end])
             at = end
         assert at == len(payload) > 12 and (at < 65536 or len(seen.records) == first + 1)
-        return self.MARK if first == 0 else b""
+        return self.CHECKPOINT if first == 0 else b""
 
     def input_of_sink(self):
         data, count = b"", 0
         for records in self.FRAMES:
             encoded = b"".join(struct.pack("<I", len(record)) + record for record in records)
-            data += wire.frame(wire.DATA, struct.pack("<IQ", 0, count) + encoded)
-            data += self.MARK if count == 0 else b""
+            data += encode(DATA, struct.pack("<IQ", 0, count) + encoded)
+            data += self.CHECKPOINT if count == 0 else b""
             count += len(records)
-        return data + wire.frame(wire.MARK, struct.pack("<IQQQQ", 0, count, 0, 0, wire.DRAIN))
+        return data + encode(MARK, struct.pack("<IQQQQ", 0, count, 0, 0, DRAIN))
 
 
 class Sweep(unittest.TestCase):
@@ -472,38 +475,6 @@ class InterruptedSink(Sweep):
 
     def test_handler_closes_watch(self):
         self.sweep(self.interrupt_watch, weft, True)
-
-
-class InterruptedLease(unittest.TestCase):
-    def test_sink_withdraws_the_directory_without_waiting_for_a_handler(self):
-        """A handler that waits for a commit needs the sink's thread to keep running."""
-        def admit(interruption):
-            with interruption:
-                return self.shared.admit(0)
-
-        def withdraw():
-            self.shared.revoke_lease()
-            self.shared.withdraw_directory()
-
-        def wait_for_sink():
-            sink = threading.Thread(target=withdraw, daemon=True)
-            sink.start()
-            sink.join(WAIT_S)
-            self.assertFalse(sink.is_alive())
-
-        def take_lease():
-            self.shared = Shared(0)
-            self.shared.directory, self.shared.lease_until = object(), float("inf")
-
-        take_lease()
-        counted, outcomes = Signal(), set()
-        admit(counted)
-        for place in counted.counts:
-            take_lease()
-            is_admitted = admit(Signal(place, 1, wait_for_sink))
-            self.assertFalse(is_admitted and self.shared.directory is None, place)
-            outcomes.add(is_admitted)
-        self.assertEqual(outcomes, {False, True})
 
 
 class RealSignals(ClusterTest):

@@ -5,9 +5,7 @@ A handler runs between any two bytecodes of the main thread. It would deadlock o
 
 from __future__ import annotations
 
-import _thread
 import atexit
-import collections
 import contextlib
 import math
 import os
@@ -18,7 +16,7 @@ import sys
 import threading
 import time
 import weakref
-from typing import Any, Callable, Optional, TypeVar, cast
+from typing import Any, Callable, TypeVar, cast
 
 _Argument = TypeVar("_Argument")
 _Result = TypeVar("_Result")
@@ -29,55 +27,6 @@ def start_daemon(function: Callable[..., None], *arguments: object) -> None:
     if sys.is_finalizing():  # Before Python 3.12, start() would wait forever.
         raise RuntimeError("cannot start a thread, because the program is exiting")
     threading.Thread(target=function, args=arguments, name="weft", daemon=True).start()
-
-
-def overlap(first: Callable[[], None], second: Callable[[], None]) -> None:
-    """Runs two blocking calls at the same time, and returns or raises when both have ended."""
-    errors: queue.SimpleQueue[Optional[BaseException]] = queue.SimpleQueue()
-
-    def run_first() -> None:
-        try:
-            first()
-            errors.put(None)
-        except BaseException as failure:
-            errors.put(failure)
-
-    try:
-        _thread.start_new_thread(run_first, ())  # A `Thread` would wait until it has started.
-    except RuntimeError:
-        run_first()
-    try:
-        second()
-    finally:
-        error = errors.get()
-    if error is not None:
-        raise error
-
-
-class OverlapIfSlow:
-    """Runs a recurring pair of blocking calls, which overlap only while the first call is slow.
-    Starting a thread and passing the interpreter's lock to it costs more than a quick call."""
-
-    QUICK_S = 0.001
-    SLOW_S = 0.005  # A single call of this length makes the next pair overlap.
-
-    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
-        self._clock = clock
-        # The shortest of these times is the most accurate, because each may include waits for the
-        # interpreter's lock or for a processor.
-        self._recent_s = collections.deque([math.inf], maxlen=16)
-
-    def run(self, first: Callable[[], None], second: Callable[[], None]) -> None:
-        def time_first() -> None:
-            began = self._clock()
-            first()
-            self._recent_s.append(self._clock() - began)
-
-        if min(self._recent_s) < self.QUICK_S and self._recent_s[-1] < self.SLOW_S:
-            time_first()
-            second()
-        else:
-            overlap(time_first, second)
 
 
 class Wakeup:

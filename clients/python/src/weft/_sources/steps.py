@@ -181,7 +181,8 @@ class SourceSteps:
 
     def abort(self, error: Optional[BaseException] = None) -> None:
         """Closes the connection on purpose, which fails the source unless it has ended. `error` has
-        left the source's block. SystemExit, KeyboardInterrupt and a cancellation are clean stops."""
+        left the source's block. SystemExit, KeyboardInterrupt and a cancellation are clean
+        stops."""
         has_crashed = isinstance(error, Exception) and not self.has(ENDED)
         self.native.stop(_describe(error) if error is not None and has_crashed else None)
         (self.link or self.native).close()

@@ -61,7 +61,8 @@ class Unfinished:
 
     def _resume_list(self, records: Sequence[Record], accepted: list[int]) -> None:
         """If the records equal an unfinished list, stores the number of its accepted records in
-        `accepted`. A program may instead pass only the rest of that list, which also finishes it."""
+        `accepted`. A program may instead pass only the rest of that list, which also finishes
+        it."""
         fingerprint = None
         for known in list(self._lists):
             if len(records) not in (known.length, known.length - known.accepted):
