@@ -13,9 +13,9 @@ LOST = (r"so the cluster has lost its commit history, or the database belongs to
 RESTORED = r"has lost batches of stage \w+, because it was restored .* run (SELECT weft_resume.*)$"
 # The node's log would forget an epoch only after 512 aborted cuts, so its answer is replaced.
 FORGETFUL = """
-from weft._exactly_once.committing import CommittingSink
-ask = CommittingSink._ask
-CommittingSink._ask = lambda *values: {**ask(*values), "outcome": "unknown"}
+outcome = weft.postgres._sink.InboxSink._outcome
+weft.postgres._sink.InboxSink._outcome = (
+    lambda *values: "unknown" if outcome(*values) == "unknown" else "forgotten")
 """
 
 

@@ -3,9 +3,9 @@
 import pathlib
 import shutil
 
-from support import ROOT
+from support import PYTHON_LIBRARY
 
-PACKAGE = pathlib.Path(ROOT, "clients/python/src/weft")
+PACKAGE = pathlib.Path(PYTHON_LIBRARY, "weft")
 
 
 class Mutation:
@@ -63,14 +63,14 @@ MUTATIONS = {
             {INSERT}""")),
     "aborted_row_is_moved_to_the_next_cut": Mutation(
         ["kill_worker_in_cut"],
-        ("_inbox.py", KEEP_ABORTED, "return"),
+        ("_inbox.py", KEEP_ABORTED, "return False"),
         ("_inbox.py", "self._end_part()\n        if self._full:", """self._end_part()
         if self._run("UPDATE weft_batches b SET epoch = v.epoch, cut = v.cut, attachment = -abs("
                      "b.attachment) FROM (VALUES (%s, %s, %s, %s)) v (stage, epoch, cut, own) "
                      "WHERE abs(b.attachment) = own "
                      "AND b.cut NOT IN (SELECT cut FROM weft_commits) RETURNING 1",
-                     mark.epoch, str(mark.checkpoint), self.attachment):
-            self._marked = _Marked(mark.epoch, mark.checkpoint, self.attachment, [])
+                     epoch, str(cut), self.attachment):
+            self._marked = _Marked(epoch, cut, self.attachment, [])
         if self._full:""")),
     "aborted_records_are_not_inserted_again": Mutation(
         ["kill_worker_in_cut"], ("_inbox.py", KEEP_ABORTED, "pass")),

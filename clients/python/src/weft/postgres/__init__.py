@@ -13,11 +13,9 @@ except ImportError as error:
     raise ImportError("weft.postgres needs psycopg 3; install it with "
                       "`pip install 'psycopg[binary]'`") from error
 
-from .._base.arguments import INTERVAL_S, MAX_BYTES, check_number, interval_ms_of
+from .._base.arguments import INTERVAL_S, MAX_BYTES, check_number, check_text, interval_ms_of
 from .._client import Node, connect
-from .._exactly_once.committing import Options
 from .._protocol import KeyOf
-from .._protocol.streams import SinkStream
 from . import _failed, _inspection
 from ._database import Address, Database
 from ._pace import RECORDS_MAX
@@ -93,8 +91,8 @@ def process(stage: str, database: Address, function: Function, *,
                   batch_timeout or math.inf, kinds, on_error == "retry")
     max_bytes = check_number("max_bytes", max_bytes, 1)
     interval_ms, target = interval_ms_of(commit_interval), Database(database)
-    options = Options((node or connect()).path, stage, 0, interval_ms)
-    Worker(options, target, rules, max_bytes, stop or threading.Event(), read_key, threads).run()
+    Worker((node or connect()).path, stage, interval_ms, target, rules, max_bytes,
+           stop or threading.Event(), read_key, threads).run()
 
 
 def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None:
@@ -121,6 +119,7 @@ def retry_failed(stage: str, database: Address, function: Function) -> int:
 
 
 def _check(stage: str, function: Function) -> None:
-    SinkStream(stage, 0, None, None)  # This only validates the name.
+    if not 0 < len(check_text(stage).encode()) < 256:
+        raise ValueError("invalid stage name")
     if not callable(function):
         raise TypeError(f"function is {function!r}, and must be callable")

@@ -14,16 +14,15 @@ import math
 import time
 from typing import Optional
 
-from .._exactly_once.encoded import decode
-from .._exactly_once.reporter import Reporter
+from .._native import skip_records, split_records
 from .._protocol import WeftError
-from .._protocol.wire import LENGTH
 from . import _deaths, _failed
 from ._claim import Claim, Claims, Found, Place
 from ._database import Session, has_state
-from ._inbox import Inbox, Part
+from ._inbox import LENGTH, Inbox, Part
 from ._pace import SLACK, Pace, Success
 from ._progress import estimate_records
+from ._reporter import Reporter
 from ._transaction import BadBatch, Failure, Rules, Temporary, TimeLimit, Transaction
 
 TIME_LIMIT_S = 300.0  # A record is bad once it has run into time limits for this long.
@@ -209,7 +208,7 @@ class Calls:
             raise _failed.too_many(self._stage, self._rules, suspects.errors[-1], suspects.cause)
 
     def _set_aside(self, transaction: Transaction, claim: Claim, suspects: _Suspects) -> None:
-        records = decode(claim.records[claim.place.offset:suspects.end])[0]
+        records = split_records(claim.records[claim.place.offset:suspects.end])
         for record, error in zip(records, suspects.errors):
             self._session.fetch("INSERT INTO weft_failed (stage, epoch, header, record, error) "
                                 "VALUES (%s, %s, %b, %b, %s)",
@@ -220,4 +219,4 @@ class Calls:
 
 
 def _count(records: bytes) -> int:
-    return len(decode(records)[0])
+    return skip_records(records, 0, len(records), len(records))[1]

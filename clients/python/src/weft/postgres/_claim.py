@@ -8,7 +8,7 @@ import enum
 import math
 from typing import NamedTuple, Optional
 
-from .._protocol.wire import LENGTH
+from .._native import skip_records
 from ._database import Session, fetch_all
 from ._transaction import begin, literals
 
@@ -44,15 +44,7 @@ class Claim(NamedTuple):
     def skip(self, offset: int, limit: int, size: float = math.inf) -> int:
         """Returns the offset after `limit` further records, or after the record that reaches
         `size` bytes, whichever comes first."""
-        if len(self.records) - offset <= min(LENGTH.size * limit, size):
-            return len(self.records)
-        records, unpack = self.records, LENGTH.unpack_from  # This loop can run a million times.
-        end = int(min(len(records), offset + size))
-        for _ in range(limit):
-            if offset >= end:
-                break
-            offset += 4 + unpack(records, offset)[0]
-        return offset
+        return skip_records(self.records, offset, limit, int(min(len(self.records), size)))[0]
 
     def ends_at(self, offset: int) -> bool:
         """Returns True if the batch has no record after this offset."""

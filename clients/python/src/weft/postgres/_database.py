@@ -19,9 +19,9 @@ import psycopg
 from psycopg import conninfo, errors, pq
 from psycopg.rows import tuple_row
 
-from .._exactly_once.reporter import text_of
+from .._batches.crashes import text_of
 from .._protocol import WeftError
-from .._streams.link import left_to_parent
+from .._streams.processes import left_to_parent
 
 if TYPE_CHECKING:
     from typing_extensions import TypeAlias

@@ -14,9 +14,9 @@ from typing import Iterator
 
 import psycopg
 
-from .._exactly_once.reporter import Reporter
 from ._claim import Place
 from ._database import Database, Session
+from ._reporter import Reporter
 from ._trouble import Fault, Trouble
 
 DEATHS_MIN = 2  # One death may have had any cause.

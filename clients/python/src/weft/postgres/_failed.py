@@ -10,10 +10,9 @@ from typing import Optional
 import psycopg
 
 from .._protocol import WeftError
-from .._protocol.wire import LENGTH
 from . import _transaction
 from ._database import Database, Session, causes, fetch, has_state
-from ._inbox import Part
+from ._inbox import LENGTH, Part
 from ._transaction import (
     BadBatch,
     Failure,

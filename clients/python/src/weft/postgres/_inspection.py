@@ -11,12 +11,11 @@ from typing import Any, Callable, Iterator, NamedTuple, Optional
 import psycopg
 from psycopg.rows import tuple_row
 
-from .._exactly_once.committing import poll_pause
-from .._exactly_once.encoded import decode
+from .._native import split_records
 from .._protocol import WeftError
 from ._database import Address, Database, Session
 from ._inbox import stopped_error
-from ._progress import Countdown
+from ._progress import Countdown, poll_pause
 
 GRACE_S = 2.0  # The database may take this long to answer the last question before a timeout.
 
@@ -129,7 +128,7 @@ def waiting(stage: str, address: Address) -> Iterator[Record]:
                 next_part, next_byte = progress
             if part >= next_part:
                 rest = records[next_byte if part == next_part else 0:]
-                yield from (Record(header, record) for record in decode(rest)[0])
+                yield from (Record(header, record) for record in split_records(rest))
 
 
 def failed(stage: str, address: Address) -> Iterator[Record]:

@@ -19,11 +19,10 @@ from typing import Any, Callable, Optional
 import psycopg
 
 from .._protocol import WeftError
-from .._protocol.wire import LENGTH
 from . import _calls, _failed, _moves, _transaction
 from ._children import call_in_parent
 from ._database import Database, Session, is_temporary
-from ._inbox import Part
+from ._inbox import LENGTH, Part
 from ._lock_waits import LockWaits
 from ._pool import Pool
 from ._record_key import KeyReader

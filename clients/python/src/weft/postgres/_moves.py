@@ -14,7 +14,7 @@ import math
 import time
 from typing import Callable, Optional, Sequence, Union
 
-from .._exactly_once.encoded import decode
+from .._native import split_records
 from ._calls import Result
 from ._claim import Claim, Claims, Found
 from ._database import Session, fetch_all, has_temporary_state, involves
@@ -133,7 +133,7 @@ class Moves:
     def _move(self, claim: Claim, statements: list[str], deadline: float) -> bool:
         """Appends the statements for one batch. Returns True if they consume all of it."""
         place, names = claim.place, []
-        records = decode(claim.records[place.offset:claim.skip(place.offset, RECORDS_MAX)])[0]
+        records = split_records(claim.records[place.offset:claim.skip(place.offset, RECORDS_MAX)])
         for record in records:
             names.append(self._name_of(claim.header, record))
             if time.monotonic() >= deadline:
@@ -180,7 +180,7 @@ class Moves:
         began, own = time.monotonic(), set(names)
         rows = fetch_all(self._session.connection, _OTHER_BATCHES,
                          (self._stage, *claim.place[:3]), True)
-        for header, record in ((row[0], each) for row in rows for each in decode(row[1])[0]):
+        for header, record in ((row[0], each) for row in rows for each in split_records(row[1])):
             name = _try_reading(self._read_key, self._rules, header, record)
             if isinstance(name, bytes) and name in own:
                 raise Misuse(

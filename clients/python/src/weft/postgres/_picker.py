@@ -14,7 +14,6 @@ from typing import Any, Callable, Optional
 import psycopg
 
 from .._base.threads import Wakeup
-from .._exactly_once.reporter import Reporter
 from .._protocol import WeftError
 from . import _failed, _transaction
 from ._database import Session, is_temporary
@@ -24,6 +23,7 @@ from ._pace import KeyPace
 from ._pick_policy import POLL_MAX_S, Phase, Picked, PickPolicy
 from ._pool import Pool
 from ._record_key import KeyReader, show_key
+from ._reporter import Reporter
 from ._transaction import BEGIN, BadBatch, Failure, Misuse, Rules
 from ._trouble import Fault, Trouble
 
@@ -185,12 +185,12 @@ class Picker:
     def _yield_connections(self) -> None:
         """Disconnects the free threads while the sink has no connection. The sources wait for the
         sink, so it has the first right to one."""
-        if self._inbox.backlog(is_last=False) is None:
+        if self._inbox.backlog is None:
             for caller in self._free:
                 caller.disconnect()
 
     def _is_storing_well(self, now: float) -> bool:
-        return (self._inbox.backlog(is_last=False) is not None
+        return (self._inbox.backlog is not None
                 and now < (self._inbox.session.busy_since or now) + STORING_S)
 
     # --- picking ---

@@ -10,7 +10,7 @@ import datetime
 import time
 from typing import Callable, Optional, Sequence
 
-from .._exactly_once.encoded import decode
+from .._native import skip_records
 from ._database import Session
 
 SAMPLE_BYTES = 8192
@@ -25,13 +25,18 @@ SAMPLE = f"""
           ORDER BY epoch LIMIT 16) b"""
 
 
+def poll_pause(waited_s: float) -> float:
+    """Returns the pause before the next look at the progress of other workers. The pauses grow, so
+    that a long wait costs little."""
+    return min(0.002 + waited_s / 16, 0.1)
+
+
 def estimate_records(size: int, samples: Optional[Sequence[bytes]]) -> int:
     """Returns the number of records in `size` bytes. Each sample begins with an encoded record."""
     records = sampled = 0
     for sample in samples or ():
-        whole, used = decode(sample[:SAMPLE_BYTES])
-        records += len(whole) or 1
-        sampled += used or 4 + int.from_bytes(sample[:4], "little")
+        end, count = skip_records(sample, 0, SAMPLE_BYTES, SAMPLE_BYTES)
+        records, sampled = records + count, sampled + end
     return max(round(size * records / sampled), 1) if sampled else 0
 
 

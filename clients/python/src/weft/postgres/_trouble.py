@@ -9,7 +9,7 @@ import random
 import time
 from typing import Optional
 
-from .._exactly_once.reporter import Reporter
+from ._reporter import Reporter
 
 FIRST_PAUSE_S = 0.1
 PAUSE_MAX_S = 2.0

@@ -11,8 +11,8 @@ import time
 from typing import Callable, Optional
 
 from .._base.threads import Wakeup
-from .._exactly_once.reporter import Reporter
 from ._inbox import Inbox
+from ._reporter import Reporter
 from ._trouble import Fault, Trouble
 
 TICK_S = 0.2

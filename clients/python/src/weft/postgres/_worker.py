@@ -3,8 +3,7 @@
     the program           Worker ─► Calls ─► Claims ──────────┐
                              ▲ new commits                    ▼
     the sink's thread     InboxSink ─► Inbox ─────────────► the tables (schema/)
-    the reporter's thread Reporter
-    the watchdog's thread Watchdog
+    the watchdog's thread Watchdog ─► Reporter ─► the reporting thread of the C library
 
 With `key`, Moves takes the place of Calls, and a Picker hands the queued keys to Caller threads.
 
@@ -30,12 +29,10 @@ from typing import Any, Iterator, Optional, Union
 
 import psycopg
 
+from .. import _native
 from .._base.threads import Wakeup
-from .._exactly_once.committing import Options, poll_pause
-from .._exactly_once.reporter import Reporter
-from .._exactly_once.shared import Shared
 from .._protocol import WeftError
-from .._streams.link import left_to_parent
+from .._streams.processes import left_to_parent
 from . import _failed, _transaction
 from ._calls import Calls, Result
 from ._children import call_in_parent
@@ -45,8 +42,9 @@ from ._inbox import Inbox, stopped_error
 from ._interrupts import HUNG, Interrupts
 from ._moves import Moves
 from ._picker import Picker
-from ._progress import Rate
+from ._progress import Rate, poll_pause
 from ._record_key import KeyReader, show_key
+from ._reporter import Reporter
 from ._sink import InboxSink
 from ._transaction import Failure, Rules, Temporary
 from ._trouble import Fault, Trouble
@@ -67,9 +65,10 @@ class _Interrupted(KeyboardInterrupt):
 
 
 class Worker:
-    def __init__(self, options: Options, database: Database, rules: Rules, max_bytes: int,
-                 stop: threading.Event, read_key: Optional[KeyReader], threads: int) -> None:
-        self._stage = options.stage
+    def __init__(self, path: str, stage: str, interval_ms: int, database: Database, rules: Rules,
+                 max_bytes: int, stop: threading.Event, read_key: Optional[KeyReader],
+                 threads: int) -> None:
+        self._stage = stage
         self._database = database
         self._is_retrying = rules.is_retrying
         self._stop = stop
@@ -78,41 +77,36 @@ class Worker:
         rules = rules._replace(function=self._interrupts.function)
         self._session = Session(database, _transaction.configure)
         # The wait for other workers does not count towards the batch_timeout.
-        self._inbox = inbox = Inbox(database, options.stage, max_bytes,
+        self._inbox = inbox = Inbox(database, stage, max_bytes,
                                     rules.timeout_s + 2 * rules.patience_s)
-        self._reporter = Reporter(options.path, options.stage, self._subject, inbox.backlog,
-                                  self._progress)
+        storage = _native.Storage(os.fsencode(path), stage, interval_ms)
+        self._reporter = Reporter(storage, inbox, self._progress)
         self._stored, self._processed = Rate(), Rate()
-        self._trouble = Trouble(self._reporter, "processing", options.stage)
-        self._queue_trouble = Trouble(self._reporter, "queueing", options.stage)
-        self._hang_trouble = Trouble(self._reporter, "hanging", options.stage)
+        self._trouble = Trouble(self._reporter, "processing", stage)
+        self._queue_trouble = Trouble(self._reporter, "queueing", stage)
+        self._hang_trouble = Trouble(self._reporter, "hanging", stage)
         self._changed = Wakeup()
         self._picker: Optional[Picker] = None
         self._calls: Union[Calls, Moves]
         if read_key is None:
-            self._calls = Calls(self._session, options.stage, inbox, rules, self._reporter)
+            self._calls = Calls(self._session, stage, inbox, rules, self._reporter)
         else:
-            self._picker = Picker(options.stage, inbox, self._reporter, rules, read_key, threads,
+            self._picker = Picker(stage, inbox, self._reporter, rules, read_key, threads,
                                   self._begin_stopping)
-            self._calls = Moves(self._session, options.stage, inbox, read_key, rules,
+            self._calls = Moves(self._session, stage, inbox, read_key, rules,
                                 self._picker.on_move)
-        self._shared = Shared(0)
-        self._shared.on_change = self._changed.notify
-        sink = InboxSink(options, inbox, self._shared, self._reporter)
-        self._sink_thread = threading.Thread(target=sink.run, name="weft-batches", daemon=True)
-        self._watchdog = Watchdog(options.stage, self._reporter, inbox, self._on_tick)
+        self._sink = InboxSink(path, stage, storage, inbox, self._reporter, self._changed.notify)
+        self._sink_thread = threading.Thread(target=self._sink.run, name="weft-batches",
+                                             daemon=True)
+        self._watchdog = Watchdog(stage, self._reporter, inbox, self._on_tick)
         self._is_stopping = False
         self._signals: list[int] = []
         self._is_aborting = False  # A signal has arrived while the worker was stopping.
         self._is_calling = False
         left_to_parent.add(self)
 
-    def _subject(self) -> dict[str, Any]:
-        return {"kind": "postgres", "directory": self._database.name, "worker": self._inbox.worker,
-                "destination": self._inbox.destination}
-
     def _progress(self, stored: int) -> dict[str, Any]:
-        """Returns the fields of the worker's report. The reporter's thread calls it."""
+        """Returns the fields of the worker's report."""
         inbox, picker = self._inbox, self._picker
         counter = self._calls if isinstance(self._calls, Calls) else picker
         assert counter is not None
@@ -121,7 +115,7 @@ class Worker:
             "processed_per_minute": self._processed.per_minute(counter.processed),
             **(picker.count_threads() if picker else {})}
         queues, batched = inbox.queues, inbox.batched_records
-        if inbox.backlog(is_last=False) is not None and batched is not None:
+        if inbox.backlog is not None and batched is not None:
             fields.update(waiting_records=batched + queues.records, estimated_records=batched,
                           delay_ms=int(1000 * max(inbox.survey.age_s, queues.delay_s or 0, 0)),
                           failing_keys=queues.failing)
@@ -135,6 +129,7 @@ class Worker:
         has_failed = False
         with self._handling_signals(), self._interrupts.enabled():
             try:
+                self._reporter.update()
                 self._sink_thread.start()
                 self._watchdog.start()
                 with self._picking():
@@ -187,13 +182,13 @@ class Worker:
 
     def _close(self) -> None:
         self._session.close()
-        self._shared.stop_sink()
+        self._sink.stop()
         self._watchdog.stop()
         if self._sink_thread.is_alive():
             self._sink_thread.join(SINK_STOP_S)
             self._inbox.session.abort()
             self._sink_thread.join(SINK_STOP_S)
-        if not self._sink_thread.is_alive() and self._inbox.backlog(is_last=True) is not None:
+        if not self._sink_thread.is_alive() and self._inbox.backlog is not None:
             thread = threading.Thread(target=self._inbox.measure_last, daemon=True)
             thread.start()
             thread.join(LEAVE_S)
@@ -246,6 +241,7 @@ class Worker:
                 self._inbox.survey.batches or queues.age_s > NO_KEY_S):
             problem = _NO_KEY
         self._queue_trouble.show(Fault.STATED, problem)
+        self._reporter.update()
 
     # --- the loop ---
 
@@ -254,8 +250,8 @@ class Worker:
         searched = -1  # The value of `inbox.sightings` when a search last found nothing to do.
         progress_at = time.monotonic()
         while not self._is_stopping and not self._stop.is_set():
-            if self._shared.result is not None:
-                return self._finish_backlog()
+            if self._sink.error is not None:
+                return self._finish_backlog(self._sink.error)
             sightings = inbox.sightings
             if inbox.latest[1] <= inbox.reached and sightings == searched:
                 self._changed.wait()
@@ -274,16 +270,15 @@ class Worker:
     def _last_known_epoch(self) -> int:
         return max(self._inbox.survey.epoch or 0, self._inbox.latest[1])
 
-    def _finish_backlog(self) -> None:
+    def _finish_backlog(self, error: BaseException) -> None:
         """Processes the batches that were known to be committed when the sink failed, and then
         raises the sink's error. Later batches are the business of other workers."""
-        error = self._shared.result.error if self._shared.result is not None else None
         last = self._last_known_epoch()
         while last and not self._is_stopping and self._try_next(last) in _BUSY:
             pass
         if last and self._picker is not None:
             self._finish_calls(self._picker, last)
-        raise error or WeftError("the worker's sink has stopped")
+        raise error
 
     def _try_next(self, last_epoch: float) -> Union[Found, Result]:
         """Like `_process_next`, but after an error that it survives, it returns FAILED."""
