@@ -147,7 +147,7 @@ class Source(BoundToProcess):
         steps = self._steps
         if not steps.native.send(record, steps.key):
             await self._prepare(self._deadline(timeout))
-            steps.add(record)
+            steps.add(record, steps.key)
 
     async def send_many(self, records: Union[Iterable[Record], AsyncIterable[Record]],
                         timeout: Optional[float] = None) -> None:
@@ -170,7 +170,7 @@ class Source(BoundToProcess):
             await self._prepare(deadline)
             async for record in iterator:
                 if not steps.native.send(record, steps.key):
-                    steps.add(record)
+                    steps.add(record, steps.key)
                     record = None
                     await self._prepare(deadline)
                 record = None

@@ -13,7 +13,6 @@ one record for each waiting call, and the node's flow control bounds the written
 from __future__ import annotations
 
 import atexit
-import codecs
 import contextlib
 import os
 import select
@@ -51,15 +50,16 @@ class Call:
         try:
             check_can_poll()
             self.record = to_bytes(record)
-            # The default is the key that the node gives to the records of a source without keys.
-            self.key = (self.record.removeprefix(codecs.BOM_UTF8).removesuffix(b"\r")
-                        if key is None else to_bytes(key, "a key"))
+            self.key = None if key is None else to_bytes(key, "a key")
         except (TypeError, ValueError, WeftError) as error:
             _outcome(error, may_be_committed=False)
             raise
         self.is_done = False
         self.error: Optional[Exception] = None
         self._notify = notify
+
+    def key_of(self, _: bytes) -> bytes:
+        return self.key or b""
 
     def finish(self, error: Optional[Exception] = None) -> None:
         self.error = error
@@ -80,7 +80,6 @@ class Sender:
     def __init__(self, stage: str, path: Union[str, os.PathLike[str], None]) -> None:
         self._stage = stage
         self._path = path
-        self._key = b""  # The key of the record that is being added to the stream.
         self._is_closed = False
         self._queued: OrderedDict[Call, bool] = OrderedDict()
         self._written: deque[Call] = deque()
@@ -93,7 +92,7 @@ class Sender:
         _senders.add(self)
 
     def _new_source(self, path: str) -> SourceSteps:
-        return SourceSteps(path, self._stage, lambda _: self._key, is_producer=True)
+        return SourceSteps(path, self._stage, None, is_producer=True)
 
     def replace_in_child(self) -> Sender:
         """Returns a new sender for a forked child, which must not send the records of its parent.
@@ -235,8 +234,8 @@ class Sender:
             if self._is_closed or source.has(NODE_STOPPING):
                 break
             sent = source.native.sent
-            while source.native.renew_room() and (call := next(self._take_queued(), None)):
-                self._write(call)
+            if source.native.renew_room():
+                self._write_queued()
             self._confirm()
             if source.native.sent == sent:
                 yield source.link
@@ -249,15 +248,17 @@ class Sender:
             source.advance()
             self._confirm()
 
-    def _write(self, call: Call) -> None:
-        self._key = call.key
-        try:
-            self._source.add(call.record)
-        except ValueError as error:
-            call.finish(_outcome(error, may_be_committed=False))
-        else:
+    def _write_queued(self) -> None:
+        for call in self._take_queued():
+            try:
+                self._source.add(call.record, None if call.key is None else call.key_of)
+            except ValueError as error:
+                call.finish(_outcome(error, may_be_committed=False))
+                continue
             call.record = call.key = b""
             self._written.append(call)
+            if not self._source.native.has_room():
+                return
 
     def _confirm(self) -> None:
         uncommitted = self._source.native.sent - self._source.native.acknowledged

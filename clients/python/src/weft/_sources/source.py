@@ -99,7 +99,7 @@ class Source(BoundToProcess):
         would [split it](files.md#separators), even at a trailing line feed."""
         if not self._native.send(record, self._key):
             self._do(self._steps.prepare(), self._deadline(timeout))
-            self._steps.add(record)
+            self._steps.add(record, self._key)
 
     def send_many(self, records: Iterable[Record], timeout: Optional[float] = None) -> None:
         """Sends the records of an iterable. A list is several times faster than an iterator. After

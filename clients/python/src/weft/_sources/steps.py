@@ -55,7 +55,7 @@ class SourceSteps:
         self._name = "" if name is None else check_text(name)
         self._path, self.stage, self.key, self._sinks = path, stage, key, sinks
         self._on_mark, self._on_outcome, self._is_producer = on_mark, on_outcome, is_producer
-        self._format = _WHOLE if key is None else _HASHED
+        self._format = _WHOLE if key is None and not is_producer else _HASHED
         self.native = _native.Source()
         self.link: Optional[Connection[_native.Source]] = None
         # The values of `committed`, `position` and `skip`, once the source has begun.
@@ -117,9 +117,9 @@ class SourceSteps:
 
     # --- calls that do not wait ---
 
-    def add(self, record: Record) -> None:
+    def add(self, record: Record, key: Optional[KeyOf]) -> None:
         """Adds the record, even if there is no room."""
-        if not self.native.send_slice((record,), self.key, 0, [0]):
+        if not self.native.send_slice((record,), key, 0, [0]):
             self.refuse()
 
     def refuse(self) -> None:

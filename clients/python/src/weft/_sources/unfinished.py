@@ -86,7 +86,7 @@ class Unfinished:
         try:
             for record in iterator:
                 if not send(record, key):
-                    self._steps.add(record)
+                    self._steps.add(record, key)
                     record = None
                     yield
                 record = None
