@@ -7,6 +7,7 @@ because a later exit function or a `__del__` method may still close it."""
 from __future__ import annotations
 
 import atexit
+import contextlib
 import os
 import sys
 import threading
@@ -52,7 +53,8 @@ class Unclosed:
                 "a source of stage %s was never closed, and its last records may be lost: %s; call "
                 "close(), or use a `with` block", steps.stage, steps.native.error())
         if steps.link is not None:
-            steps.link.close()
+            with contextlib.suppress(RuntimeError):  # A task waits in an event loop that is closed.
+                steps.link.close()
 
 
 def _is_crashing() -> bool:
