@@ -51,7 +51,8 @@ def _array_of_number(number: Any) -> array.array[Any]:
 
 def array_to_reduce(values: Any) -> tuple[Any, int]:
     """Returns `values`, or a new array if it is a single number, and the type of the items."""
-    numpy = sys.modules.get("numpy")  # A program that has such an array has imported it.
+    # A program that has one of NumPy's values has imported it.
+    numpy = None if type(values) in (int, float) else sys.modules.get("numpy")
     if numpy and isinstance(values, numpy.bool_):
         values = bool(values)
     if numpy and isinstance(values, (numpy.floating, numpy.int64)):
