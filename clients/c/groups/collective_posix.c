@@ -3,6 +3,7 @@
  * An exchange is one round. An allreduce works through its array in segments, which bounds the
  * memory for the other members' values. Every member reduces a small segment itself, in one round.
  * A large segment takes a reduce-scatter and an allgather, so each member reduces one share. */
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -97,9 +98,12 @@ static bool is_small(const struct weft_group *g, struct range segment)
 static struct range share_of(const struct weft_group *g, struct range segment, uint32_t rank)
 {
     size_t width = reduce_value_bytes(g->collective.call.type);
-    size_t start = segment.size / width * rank / g->size * width;
-    size_t end = segment.size / width * (rank + 1) / g->size * width;
+    size_t start;
+    size_t end;
 
+    assert(g->size > 0);
+    start = segment.size / width * rank / g->size * width;
+    end = segment.size / width * (rank + 1) / g->size * width;
     return is_small(g, segment) ? segment : (struct range){segment.start + start, end - start};
 }
 

@@ -106,6 +106,9 @@ static PyObject *group_new(PyTypeObject *type, PyObject *arguments, PyObject *ke
                 &launch_bytes, &functions[0], &functions[1], &functions[2], &functions[3])) {
         return NULL;
     }
+    if (size > WEFT_GROUP_SIZE_MAX) {
+        return PyErr_Format(PyExc_ValueError, "a group cannot have %u members", size);
+    }
     g = (struct native_group *)PyType_GenericAlloc(type, 0);
     if (g == NULL) {
         return NULL;
