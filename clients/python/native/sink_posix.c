@@ -221,7 +221,8 @@ static PyObject *sink_close(PyObject *self, PyObject *nothing)
 static bool fill(struct native_sink_iterator *it)
 {
     PyObject *sink = PyObject_CallMethod((PyObject *)it, "_fill", NULL);
-    bool is_filled = sink != NULL && PyType_GetSlot(Py_TYPE(sink), Py_tp_iternext) == sink_next;
+    bool is_filled = sink != NULL && sink != Py_None &&
+                     PyType_GetSlot(Py_TYPE(sink), Py_tp_iternext) == sink_next;
 
     if (is_filled && it->sink == NULL) {
         it->sink = sink;
