@@ -159,6 +159,7 @@ class UnclosedSources(ClusterTest):
         for code, exit_code in (
                 ("source = opened(); late = source.close", 0),
                 ("owner = Owner(); owner.source = opened()", 0),
+                ("source = opened(); owner = Owner(); owner.source = source", 0),
                 ("source = opened()\nif os.fork(): assert os.wait()[1] == 0; source.close()", 0),
                 ("try:\n    with opened(): raise KeyError\nexcept KeyError: pass", 0),
                 ("source = opened(); raise KeyboardInterrupt", -signal.SIGINT)):

@@ -256,4 +256,4 @@ class Source(BoundToProcess):
 
     def __del__(self) -> None:
         if hasattr(self, "_unclosed"):  # __init__ may have been interrupted.
-            self._unclosed.drop()
+            self._unclosed.drop(self._reading is not None)

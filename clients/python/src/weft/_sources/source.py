@@ -182,7 +182,7 @@ class Source(BoundToProcess):
 
     def __del__(self) -> None:
         if hasattr(self, "_unclosed"):  # __init__ may have failed.
-            self._unclosed.drop()
+            self._unclosed.drop(self._first_wait.locked())
 
 
 def _read_until_closed(steps: SourceSteps, lock: Lock) -> None:

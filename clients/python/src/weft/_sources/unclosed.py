@@ -43,8 +43,9 @@ class Unclosed:
         self._steps.note_reentry()
         return result == _native.OK
 
-    def drop(self) -> None:
-        """Called when the program discards the source."""
+    def drop(self, has_reader: bool) -> None:
+        """Called when the program discards the source. The connection is closed when it is freed,
+        unless a reading thread or task would keep it alive."""
         steps = self._steps
         if not self.await_records(time.monotonic() + WAIT_S) and not sys.is_finalizing():
             import logging  # noqa: PLC0415
@@ -52,7 +53,7 @@ class Unclosed:
             logging.getLogger("weft").error(
                 "a source of stage %s was never closed, and its last records may be lost: %s; call "
                 "close(), or use a `with` block", steps.stage, steps.native.error())
-        if steps.link is not None:
+        if has_reader and steps.link is not None and not sys.is_finalizing():
             with contextlib.suppress(RuntimeError):  # A task waits in an event loop that is closed.
                 steps.link.close()
 
