@@ -150,6 +150,8 @@ class Flow(Shared, Tasks):
 
         async def stall():
             time.sleep(0.2)
+            await asyncio.sleep(0)
+            time.sleep(1.1)  # The sends are overdue by now.
 
         async def send_without_waiting():
             for _ in range(50):

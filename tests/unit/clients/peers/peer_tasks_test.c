@@ -246,6 +246,34 @@ TASKS_TEST(send_times_out_only_after_the_task_before_it_has_had_its_turn)
     assert_int_equal(send_record(1, 2), WEFT_OK);
 }
 
+TASKS_TEST(send_does_not_time_out_while_a_slow_loop_moves_its_line)
+{
+    fill_line(3);
+    node.connections[2].is_full = false;
+    assert_int_equal(count_woken(), 1);
+    timeout_ms = 0;
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(send_record(3, 2), WEFT_PENDING);
+        node.now_ms += 5000;
+        assert_int_equal(send_record(i, 2), WEFT_OK);
+    }
+    assert_int_equal(send_record(3, 2), WEFT_OK);
+}
+
+TASKS_TEST(overdue_send_sleeps_until_its_line_is_blocked)
+{
+    fill_line(2);
+    peer_task_cancel(&tasks[0]);
+    assert_int_equal(count_woken(), 1);
+    timeout_ms = 0;
+    assert_int_equal(send_record(2, 2), WEFT_PENDING);
+    node.now_ms += 500;
+    assert_int_equal(count_woken(), 0);
+    assert_int_equal(send_record(1, 2), WEFT_PENDING);
+    assert_int_equal(count_woken(), 1);
+    assert_int_equal(send_record(2, 2), WEFT_AGAIN);
+}
+
 TASKS_TEST(failure_of_the_handle_ends_every_pending_call)
 {
     fill_line(2);
