@@ -18,8 +18,8 @@ from .._peer_messages import (
     to_u64,
 )
 from .._protocol import WeftError
-from .aio_extension import AioExtensionEngine, Limit
-from .extension import check_options
+from .tasks import AioExtensionEngine, Limit
+from .handle import check_options
 
 
 class Peers:

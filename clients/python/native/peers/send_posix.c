@@ -1,9 +1,9 @@
 /* Sending records and barriers, and flushing them. */
-#include "clients/python/native/methods_posix.h"
+#include "clients/python/native/peers/methods_posix.h"
 
 #include "base/macros.h"
-#include "clients/python/native/call_posix.h"
-#include "clients/python/native/values_posix.h"
+#include "clients/python/native/peers/call_posix.h"
+#include "clients/python/native/peers/values_posix.h"
 
 static bool append(struct native_handle *h, uint64_t node, struct bytes record)
 {

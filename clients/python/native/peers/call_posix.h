@@ -2,7 +2,7 @@
  * sleeps, it runs signal handlers, and serves the other handles of its thread. */
 #pragma once
 
-#include "clients/python/native/handle_posix.h"
+#include "clients/python/native/peers/handle_posix.h"
 
 /* A call is on the heap, because Python ends a daemon thread without letting it clean up. */
 struct native_call {

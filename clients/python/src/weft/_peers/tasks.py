@@ -29,7 +29,7 @@ from .._streams.blocking import deadline_of
 from .._streams.link import is_accepting
 from .._streams.looping import await_restart, wait_for_event
 from .._streams.steps import PAUSE_S
-from .extension import BUSY, CLOSED, RECORD_BYTES, ExtensionHandle
+from .handle import BUSY, CLOSED, RECORD_BYTES, ExtensionHandle
 from .siblings import Sibling, owner_for_task
 
 TURN_S = 0.002

@@ -1,5 +1,5 @@
 /* The types Handle and Task. */
-#include "clients/python/native/methods_posix.h"
+#include "clients/python/native/peers/methods_posix.h"
 
 #include "base/macros.h"
 #include "clients/python/native/binding_posix.h"

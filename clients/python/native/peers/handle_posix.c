@@ -1,4 +1,4 @@
-#include "clients/python/native/handle_posix.h"
+#include "clients/python/native/peers/handle_posix.h"
 
 int native_lock(struct native_handle *h)
 {

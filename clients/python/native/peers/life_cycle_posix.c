@@ -1,9 +1,9 @@
 /* Opening a handle, asking for its state, and the ways in which it ends. */
-#include "clients/python/native/methods_posix.h"
+#include "clients/python/native/peers/methods_posix.h"
 
 #include "base/macros.h"
-#include "clients/python/native/call_posix.h"
-#include "clients/python/native/values_posix.h"
+#include "clients/python/native/peers/call_posix.h"
+#include "clients/python/native/peers/values_posix.h"
 
 PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
 {

@@ -2,7 +2,7 @@
  * that take the handle or a part of it need the lock. A result of NULL comes with an exception. */
 #pragma once
 
-#include "clients/python/native/handle_posix.h"
+#include "clients/python/native/peers/handle_posix.h"
 
 /* Stores the names of the kinds of messages in `h->kinds`. Returns false if there is no memory. */
 bool native_name_kinds(struct native_handle *h);

@@ -1,5 +1,5 @@
 /* The owner of a key, for the arguments that programs usually pass. */
-#include "clients/python/native/methods_posix.h"
+#include "clients/python/native/peers/methods_posix.h"
 
 #include "clients/python/native/binding_posix.h"
 

@@ -4,11 +4,11 @@
  * Python supplies a list, to which the ids of the ready tasks are appended. A receive appends no
  * ids, so that no other code runs while it returns a message. Those tasks are woken later, through
  * the handle's descriptor. */
-#include "clients/python/native/methods_posix.h"
+#include "clients/python/native/peers/methods_posix.h"
 
 #include "base/macros.h"
-#include "clients/python/native/call_posix.h"
-#include "clients/python/native/values_posix.h"
+#include "clients/python/native/peers/call_posix.h"
+#include "clients/python/native/peers/values_posix.h"
 
 /* A task that could not be woken would wait for ever, so the handle then fails. */
 static void take_ready_tasks(const struct native_handle *h, PyObject *woken)

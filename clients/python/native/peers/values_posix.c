@@ -1,4 +1,4 @@
-#include "clients/python/native/values_posix.h"
+#include "clients/python/native/peers/values_posix.h"
 
 #include "base/macros.h"
 

@@ -2,7 +2,7 @@
  * them. */
 #pragma once
 
-#include "clients/python/native/handle_posix.h"
+#include "clients/python/native/peers/handle_posix.h"
 
 /* life_cycle_posix.c */
 PyObject *native_open(PyTypeObject *type, PyObject *arguments, PyObject *keywords);

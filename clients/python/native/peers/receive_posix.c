@@ -1,9 +1,9 @@
 /* Receiving messages. */
-#include "clients/python/native/methods_posix.h"
+#include "clients/python/native/peers/methods_posix.h"
 
 #include "api/client_posix.h"
-#include "clients/python/native/call_posix.h"
-#include "clients/python/native/values_posix.h"
+#include "clients/python/native/peers/call_posix.h"
+#include "clients/python/native/peers/values_posix.h"
 
 /* Takes the lock, or raises an exception and returns false. */
 static bool begin_receive(struct native_handle *h)

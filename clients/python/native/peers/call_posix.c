@@ -1,4 +1,4 @@
-#include "clients/python/native/call_posix.h"
+#include "clients/python/native/peers/call_posix.h"
 
 #include "api/client_posix.h"
 #include "base/list.h"
