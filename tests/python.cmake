@@ -36,7 +36,7 @@ if(TARGET weft)
         endforeach()
         add_executable(peers_c tests.c)
         set(sources "")
-        foreach(name calls limits options tasks)
+        foreach(name bindings calls limits options tasks)
             string(APPEND sources "TEST_SOURCE(${name})\n")
             target_sources(peers_c PRIVATE e2e/peers/c/${name}.c)
             set_source_files_properties(e2e/peers/c/${name}.c PROPERTIES

@@ -58,11 +58,8 @@ struct peer_handle {
 void peer_handle_init(
         struct peer_handle *h, const struct peer_io *io, const char *stage, unsigned options);
 
-/* Declares that the program is failing, so that its end is not reported as planned. */
-void peer_handle_note_crash(struct peer_handle *h);
-
-/* Makes the close break the streams to this peer, even if it follows a flush. */
-void peer_handle_note_abort(struct peer_handle *h);
+/* Applies a set of enum weft_ending to the coming close or exit. */
+void peer_handle_note_ending(struct peer_handle *h, unsigned ending);
 
 /* Writes the handle's last frames. A forked child must not call this. */
 void peer_handle_prepare_close(struct peer_handle *h);
@@ -147,13 +144,8 @@ int peer_handle_explain_empty(struct peer_handle *h, struct error *err);
 /* Removes up to `capacity` messages, and returns their number. */
 size_t peer_handle_drain(struct peer_handle *h, struct weft_message *messages, size_t capacity);
 
-/* For a caller that copies its messages, and so has no capacity. After peer_handle_catch_up(), it
- * calls this until the result is false. `previous` is the message before, or NULL at first. */
-bool peer_handle_drain_next(
-        struct peer_handle *h, const struct weft_message *previous, struct weft_message *message);
-
-/* Ends the validity of the returned messages before the next receive, which frees their memory. */
-void peer_handle_release_messages(struct peer_handle *h);
+/* Passes all messages that have arrived to the function, and returns their number. */
+size_t peer_handle_drain_all(struct peer_handle *h, weft_message_function *take, void *context);
 
 /* True if an event loop should make a receive call even if no socket is ready. */
 bool peer_handle_is_readable(const struct peer_handle *h);

@@ -16,6 +16,7 @@ enum peer_failure {
     PEER_NODE_DOWN = -3,
     PEER_LOSS = -4,
     PEER_NO_MEMORY = -5,
+    PEER_INTERRUPTED = -6,
 };
 
 #define PEER_NO_MEMORY_TEXT "out of memory"

@@ -69,11 +69,6 @@ static inline void *native_get_slot(PyTypeObject *type, int slot)
 }
 #define PyType_GetSlot native_get_slot
 
-/* Python 3.9 lacks these two functions. */
-int PyGC_Disable(void) __attribute__((weak));
-int PyGC_Enable(void) __attribute__((weak));
-#define PyGC_Disable() (PyGC_Disable == NULL ? 0 : PyGC_Disable())
-
 /* These objects are immortal since Python 3.12, whose macros return them without a new reference.
  * Earlier releases would lose a reference in each call, and abort when none is left. */
 #undef Py_RETURN_NONE

@@ -9,7 +9,7 @@ import pathlib
 import sys
 
 import weft
-from support import ROOT
+from support import PYTHON_LIBRARY, ROOT
 from support.cluster import LIMIT_S, ClusterTest
 from support.machine import needs
 from support.pages import saved_file
@@ -117,7 +117,7 @@ class ArrowRecipes(ClusterTest):
         folder = pathlib.Path(self.path("totals.py", code)).parent
         node = self.cluster.node(1).start()
         environment = {"WEFT_NODE_SOCKET": node.socket, "WEFT_GROUP_SIZE": "1",
-                       "PYTHONPATH": f"{ROOT}/clients/python/src:{ROOT}/build/readers"}
+                       "PYTHONPATH": f"{PYTHON_LIBRARY}:{ROOT}/build/readers"}
         (folder / "1.csv").write_text("customer,cents\n007,1\n")
         for text, exit_code, output in [("cents,day,customer\n2,1,007\n", 0, "007 3\n"),
                                         ("customer,price\n007,2\n", 1, "Column 'cents'")]:

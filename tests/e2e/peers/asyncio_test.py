@@ -13,6 +13,7 @@ import sys
 import threading
 import time
 import warnings
+import weakref
 from unittest import mock
 
 import weft
@@ -22,6 +23,7 @@ from support.cluster import LIMIT_S, ClusterTest
 from support.machine import needs
 from support.peers import Handles
 from support.programs import FAST, Shared
+from weft._peers import tasks as task_calls
 
 RECORD, RECORDS = bytes(30_000), 600  # These are 18 MB, which is far more than all buffers hold.
 
@@ -382,8 +384,8 @@ class Calls(Shared, Tasks):
             yield from ()
             return next(answers, False)
 
-        with (mock.patch("weft._streams.steps._is_stopping", is_stopping),
-              mock.patch.dict("weft._streams.steps._restart_waits", {self.nodes[0].socket: 10})):
+        with (mock.patch("weft._streams.requests._is_stopping", is_stopping),
+              mock.patch.dict("weft._streams.requests._restart_waits", {self.nodes[0].socket: 10})):
             peers = self.handle(self.nodes[0])
             sends = asyncio.gather(*(peers.send_to(1, str(number)) for number in range(20)))
             await asyncio.sleep(0)
@@ -452,6 +454,74 @@ class Calls(Shared, Tasks):
             del peers
             gc.collect()
         self.assertIn("ended without a flush", str(warned[0].message))
+
+    def test_handle_does_not_keep_closed_loops(self):
+        peers = weft.aio.Node(self.nodes[0].socket, LIMIT_S).peers(self.stage(), LIMIT_S)
+        loops = weakref.WeakSet()
+
+        async def ask():
+            loops.add(asyncio.get_running_loop())
+            await asyncio.gather(peers.recv(), peers.send_to(1, "question"))
+
+        for _ in range(50):
+            asyncio.run(ask())
+        gc.collect()
+        self.assertLessEqual(len(loops), 2)
+        asyncio.run(peers.close())
+
+    @story
+    async def test_exception_of_a_signal_handler_loses_no_waking(self):
+        one, two = await self.mesh(2)
+        count, resolve, calls = await fill_stream(one, 2), task_calls._resolve, itertools.count()
+
+        class Interrupt(Exception):
+            pass
+
+        def interrupt_every_other_call(waiter):
+            if next(calls) % 2 == 0:
+                raise Interrupt
+            resolve(waiter)
+
+        async def send():
+            with contextlib.suppress(Interrupt):
+                await one.send_to(2, "x")
+
+        asyncio.get_running_loop().set_exception_handler(lambda *_: None)
+        sends = asyncio.gather(*(send() for _ in range(100)))
+        await asyncio.sleep(0)
+        with mock.patch.object(task_calls, "_resolve", interrupt_every_other_call):
+            await asyncio.gather(sends, receive(two, count))
+        self.assertGreater(next(calls), 100)
+        await asyncio.gather(one.flush(), receive(two, 1))
+
+    @story
+    async def test_only_the_first_waiting_task_serves_another_handle(self):
+        (one, _), (idle,) = await self.mesh(2), await self.mesh(1, ".idle")
+        await asyncio.create_task(idle.drain())
+        await fill_stream(one, 2)
+        sends = [asyncio.create_task(one.send_to(2, RECORD)) for _ in range(1000)]
+        await asyncio.sleep(0.3)
+        with mock.patch.object(task_calls, "_resolve", wraps=task_calls._resolve) as resolve:
+            await asyncio.sleep(0.5)
+        self.assertLess(resolve.call_count, 500)
+        for send in sends:
+            send.cancel()
+        await asyncio.wait(sends)
+
+    @story
+    async def test_task_is_not_told_of_a_loss_that_was_reported_before_it_began_to_send(self):
+        one, two = await self.mesh(2)
+
+        async def lose():
+            await one.send_to(2, "unread")
+            await two.close()
+            with self.assertRaises(weft.LostMessagesError):
+                await one.flush()
+
+        await one.flush()
+        await asyncio.create_task(lose())
+        await one.send_to(1, "x")
+        await one.flush()
 
     @story
     async def test_forked_child_is_refused_and_keeps_no_connection(self):

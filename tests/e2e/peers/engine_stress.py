@@ -3,6 +3,7 @@
 usage: engine_stress.py FUNCTION [COUNT]
 """
 
+import asyncio
 import contextlib
 import gc
 import itertools
@@ -17,6 +18,7 @@ import time
 import warnings
 
 import weft
+import weft.aio
 
 warnings.simplefilter("ignore")
 node, stages = weft.connect(), (f"stress.{os.getpid()}.{n}" for n in itertools.count())
@@ -43,13 +45,14 @@ def receive_all(peers, alarms, drains):
     while True:
         messages = None
         try:
-            alarms.is_armed = True
-            messages = peers.drain() if drains else [peers.recv(0)]
-            alarms.is_armed = False
+            try:
+                alarms.is_armed = True
+                messages = peers.drain() if drains else [peers.recv(0)]
+            finally:
+                alarms.is_armed = False
         except KeyboardInterrupt:
             pass
         except TimeoutError:
-            alarms.is_armed = False
             return received
         if messages == []:
             return received
@@ -156,6 +159,27 @@ def leaks(count):
         use_and_misuse(peers, record, count // 100)
         growth = [now - then for now, then in zip(usage(), before)]
     assert max(map(abs, growth)) < 300, growth
+
+
+def reopens(count):
+    """Opens that many handles of each kind, all from one thread and one task."""
+    async def reopen(times):
+        for _ in range(times):
+            with node.peers(stage, 30) as peers:
+                peers.send_to(1, "x")
+                peers.recv()
+            async with weft.aio.Node(node.path, 30).peers(stage, 30) as peers:
+                await peers.send_to(1, "x")
+                await peers.recv()
+        return descriptors(), sys.getallocatedblocks(), resource.getrusage(0).ru_maxrss // 8
+
+    async def main():
+        before = await reopen(50)
+        return [now - then for now, then in zip(await reopen(count), before)]
+
+    stage = next(stages)
+    growth = asyncio.run(main())
+    assert growth[0] == 0 and max(growth) < 150 + count // 20, growth
 
 
 globals()[sys.argv[1]](int(sys.argv[2]))

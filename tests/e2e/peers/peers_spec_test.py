@@ -17,6 +17,9 @@ class Files(SharedClusterTest):
 
 
 class PeersInC(Files):
+    def test_bindings(self):
+        self.run_file("bindings")
+
     def test_calls(self):
         self.run_file("calls")
 

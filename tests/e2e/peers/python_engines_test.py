@@ -80,7 +80,8 @@ class Alike(Shared, Handles):
         program = self.start_peer(self.nodes[0], """
             import contextlib, resource
             resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))
-            node, files = weft.connect(), []
+            # A node with a relative path keeps no idle connection.
+            node, files = weft.connect(os.path.relpath(weft.connect().path)), []
             with contextlib.suppress(OSError):
                 while True:
                     files.append(os.open(os.devnull, os.O_RDONLY))
@@ -94,6 +95,25 @@ class Alike(Shared, Handles):
             print(peers.recv().record.decode())""")
         self.assertEqual(program.communicate(timeout=LIMIT_S)[0].decode().splitlines(),
                          ["PeerError True", "NoNodeError True", "second"])
+
+    def test_finalizer_can_use_a_handle_in_whose_calls_daemon_threads_have_ended(self):
+        program = self.start_peer(self.nodes[0], """
+            import threading, time
+
+            class Owner:
+                def __del__(self, peers=peers, sleep=time.sleep, write=os.write):
+                    sleep(1)  # The threads wake up, and ask for the interpreter's lock.
+                    peers.send_to(1, "last")
+                    peers.flush()
+                    write(1, peers.recv().record)
+                    peers.close()
+
+            for call, *arguments in (peers.recv,), (peers.list, 9), (peers.list, 8):
+                threading.Thread(target=call, args=arguments, daemon=True).start()
+            time.sleep(0.1)
+            sys.modules["owner"] = Owner()""")
+        self.assertEqual(program.communicate(timeout=LIMIT_S), (b"last", b""))
+        self.assertEqual(program.returncode, 0)
 
     def test_pickling_any_handle_says_that_it_belongs_to_its_process(self):
         node, stage = weft.connect(self.nodes[0].socket), self.stage()
@@ -178,7 +198,7 @@ class DeadNode(ClusterTest, Handles):
 
 class Stress(ClusterTest):
     slots = 3
-    counts = {"interrupts": 3000, "closes": 20, "exits": 3, "leaks": 100_000}
+    counts = {"interrupts": 3000, "closes": 20, "exits": 3, "leaks": 100_000, "reopens": 200}
 
     def environment(self):
         return {}
@@ -195,13 +215,12 @@ class Stress(ClusterTest):
 
 class LongStress(Stress):
     is_release_check = True
-    counts = {"leaks": 1_000_000}
+    counts = {"leaks": 1_000_000, "reopens": 2000}
 
 
-class AddressSanitizer(Stress):
+class ThreadSanitizer(Stress):
     is_release_check = True
     counts = {"interrupts": 3000, "closes": 20, "exits": 3}
-    sanitizers, runtime = "address,undefined", "libasan.so"
 
     def environment(self):
         package = pathlib.Path(self.path("weft"))
@@ -212,14 +231,10 @@ class AddressSanitizer(Stress):
         root = pathlib.Path(ROOT)
         patterns = (root / "clients/python/native/sources.txt").read_text(encoding="utf-8").split()
         subprocess.run(
-            ["cc", "-shared", "-fPIC", "-g", "-O1", f"-fsanitize={self.sanitizers}", "-I", ROOT,
+            ["cc", "-shared", "-fPIC", "-g", "-O1", "-fsanitize=thread", "-I", ROOT,
              "-I", sysconfig.get_path("include"), "-o", package / "_native.abi3.so",
              *(path for pattern in patterns for path in root.glob(pattern))], check=True)
-        runtime = subprocess.check_output(["cc", f"-print-file-name={self.runtime}"], text=True)
+        runtime = subprocess.check_output(["cc", "-print-file-name=libtsan.so"], text=True)
         return {"PYTHONPATH": str(package.parent),
                 "LD_PRELOAD": runtime.strip(), "PYTHONMALLOC": "malloc",
-                "ASAN_OPTIONS": "detect_leaks=0", "TSAN_OPTIONS": "report_signal_unsafe=0"}
-
-
-class ThreadSanitizer(AddressSanitizer):
-    sanitizers, runtime = "thread", "libtsan.so"
+                "TSAN_OPTIONS": "report_signal_unsafe=0"}

@@ -160,7 +160,7 @@ class Sharing(Shared, Handles):
             received, is_sent = [], False
             with contextlib.suppress(KeyboardInterrupt):
                 sys.settrace(interrupt_once)
-                peers.send_to(1, record)
+                peers.send_to(*((1, record) if number % 2 else ("1", memoryview(record))))
                 is_sent = True
                 received.append(peers.recv())
                 flush(peers)

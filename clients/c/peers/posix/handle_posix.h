@@ -14,6 +14,8 @@
 #include "clients/c/peers/posix/siblings_posix.h"
 #include "clients/c/sharing_posix.h"
 
+#define HANDLE_CLOSED_TEXT "the handle has been closed"
+
 /* What the program holds: the handle itself, or one of its tasks (task_posix.h). */
 struct weft_peers {
     struct handle *handle;
@@ -26,7 +28,8 @@ struct handle {
     struct weft_peers front;
     /* Counts the program's open objects. A closed handle is freed together with its last task. */
     atomic_size_t users;
-    bool is_closed;
+    atomic_bool is_closing; /* A thread has begun to shut the handle down. */
+    bool is_closed; /* The core and the descriptors must no longer be used. */
     /* Points to a flag that the kernel clears in a forked child (MADV_WIPEONFORK), or is NULL if
      * that is not supported. Reading the flag is much cheaper than calling getpid(). */
     bool *is_own_process;
@@ -34,9 +37,14 @@ struct handle {
     struct sharing sharing;
     struct sibling sibling;
     struct peer_thread spare_caller; /* Stands in for a thread's entry after memory has run out. */
-    /* The latest thread to receive, or 0, and its CPU-time clock, which ends with the thread. */
-    uintptr_t receiving_thread;
-    clockid_t receiving_clock;
+    bool flushes_lines; /* The handle has the option WEFT_PEERS_FLUSH_WAITING. */
+    struct ring waiting_calls; /* The threads' calls that have had to wait, and have not ended. */
+    size_t sleeping_calls; /* Those of them that use the descriptors without the lock. */
+    pthread_cond_t sleep_ended;
+    weft_sleep_function *on_sleep;
+    void *sleep_context;
+    weft_failure_function *on_failure;
+    void *failure_context;
     uint64_t announced_changes;
     struct peer_epoll sockets;
 
@@ -52,20 +60,24 @@ struct handle {
     struct background background;
 };
 
-struct sleeper {
-    struct sharing *sharing;
-    bool is_sleeping;
-    pthread_cond_t *condition; /* The condition on which a queued call sleeps, or NULL. */
-};
-
 static inline uintptr_t handle_thread(void)
 {
     return (uintptr_t)pthread_self();
 }
 
-/* Returns NULL if there is no memory. Any other failure leaves a failed handle. `process` is the
- * number by which the node recognizes this process. */
-struct handle *handle_open(const char *path, const char *stage, unsigned options, uint64_t process);
+static inline clockid_t handle_thread_clock(void)
+{
+    clockid_t clock = CLOCK_MONOTONIC;
+
+    (void)pthread_getcpuclockid(pthread_self(), &clock);
+    return clock;
+}
+
+/* Returns NULL if there is no memory. Any other failure leaves a failed handle. */
+struct handle *handle_open(const char *path, const char *stage, unsigned options);
+
+/* These two implement weft_peers_shut_down and weft_peers_close. They need no lock. */
+void handle_shut_down(struct handle *h, unsigned ending);
 void handle_close(struct handle *h);
 
 /* Subtracts one of the `users`, and frees the handle after the last. */
@@ -83,10 +95,8 @@ struct weft_poll handle_poll(struct handle *h);
 
 /* Returns the same descriptor, for tasks. Serves the sockets and timers, and so makes the tasks
  * ready that should repeat their calls. The caller then takes those tasks, because any that are
- * ready when the lock is released make the descriptor readable again.
- *
- * Each socket is read only once, unless the event loop may be edge-triggered. */
-struct weft_poll handle_serve(struct handle *h, bool may_be_edge_triggered);
+ * ready when the lock is released make the descriptor readable again. */
+struct weft_poll handle_serve(struct handle *h);
 
 /* Clears `retry_ms` if it has passed, because the event loop is now retrying its calls. */
 void handle_acknowledge_timer(struct handle *h);
@@ -94,25 +104,9 @@ void handle_acknowledge_timer(struct handle *h);
 /* Returns the calling thread's entry (threads_posix.h). Without memory for it, the handle fails. */
 struct peer_thread *handle_caller(struct handle *h);
 
-/* Works like peer_handle_begin_receive for the calling thread, whose id is `thread`. */
-static inline void handle_begin_receive(struct handle *h, uintptr_t thread)
-{
-    bool has_clock = pthread_getcpuclockid(pthread_self(), &h->receiving_clock) == 0;
-
-    h->receiving_thread = has_clock ? thread : 0;
-    peer_handle_begin_receive(&h->core, thread);
-}
-
 /* Runs a call with the handle's timeout. The lock is released while the call sleeps. If the result
  * is not WEFT_OK, the reason is stored in `front.error`. */
 int handle_run(struct handle *h, struct peer_call *call);
-
-/* The steps of handle_run, for a caller that has work to do between them. It sets the call's thread
- * and timeout, and may release the lock between a sleep and the retry. A sleep ends by `until_ms`,
- * and then serves the sockets. */
-int handle_begin(struct handle *h, struct peer_call *call, struct sleeper *sleeper);
-void handle_sleep(struct handle *h, const struct peer_call *call, uint64_t until_ms);
-int handle_retry(struct handle *h, struct peer_call *call);
 
 /* Works like peer_task_run. */
 int handle_run_task(
@@ -121,7 +115,3 @@ int handle_run_task(
 /* Serves the other handles of the thread or task whose call is blocked (siblings_posix.h). Returns
  * when to do so again. Each thread or task has a `due_ms` of its own, which begins as 0. */
 uint64_t handle_visit_siblings(struct handle *h, const struct peer_call *call, uint64_t *due_ms);
-
-/* Closes a forked child's copies of the descriptors. It frees nothing, because another thread of
- * the parent may have been changing the handle. */
-void handle_abandon(struct handle *h);

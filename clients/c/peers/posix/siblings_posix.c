@@ -91,20 +91,38 @@ void siblings_remove(struct sibling *s)
     (void)pthread_mutex_unlock(&list_mutex);
 }
 
+bool siblings_has_owner_ended(const struct sibling *s)
+{
+    struct timespec used;
+
+    return s->has_owner_ended || clock_gettime(s->owner_clock, &used) != 0;
+}
+
 /* True if the thread of `call` should serve `other` while it is blocked on `s`. A handle of the
- * same stage is a separate peer, whose back-pressure on `s` must remain. Only a flush by that
- * handle's own thread serves it, because that would otherwise wait for ever. A flush with a short
- * timeout is a way to ask whether the peer has read, and serves nothing. */
+ * same stage is a separate peer, whose back-pressure on `s` must remain. Only a flush serves it,
+ * because that would otherwise wait for ever. A flush with a short timeout is a way to ask whether
+ * the peer has read, and serves nothing. A queued task serves only its own handles, so that
+ * thousands of tasks can wait cheaply. */
 static bool must_visit(
         const struct sibling *s, const struct sibling *other, const struct peer_call *call)
 {
-    if (strcmp(s->stage, other->stage) != 0) {
-        bool may_have_moved = call->is_task ? !call->is_queued : other->owner == s->opener;
+    bool is_same_stage = strcmp(s->stage, other->stage) == 0;
+    bool is_long_flush = call->kind == PEER_CALL_FLUSH && !call->is_hasty &&
+                         (call->timeout_ms < 0 || call->timeout_ms > SHORT_FLUSH_MS);
 
-        return other->owner == call->thread || (!other->is_read && may_have_moved);
+    if (other == s || (is_same_stage && !is_long_flush)) {
+        return false;
     }
-    return other != s && other->owner == call->thread && call->kind == PEER_CALL_FLUSH &&
-           (call->timeout_ms < 0 || call->timeout_ms > SHORT_FLUSH_MS);
+    if (other->owner == call->thread) {
+        return true;
+    }
+    if (call->is_task && call->is_queued) {
+        return false;
+    }
+    if (!is_same_stage && !other->is_read && (call->is_task || other->owner == s->opener)) {
+        return true;
+    }
+    return siblings_has_owner_ended(other);
 }
 
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call, uint64_t *due_ms,

@@ -7,10 +7,14 @@
  * serves the handles that A still owns, provided that they have never been read.
  *
  * A task counts as a thread. Handles are opened by threads and not by tasks, so a task that is
- * first in line serves all handles that have never been read. */
+ * first in line serves all handles that have never been read.
+ *
+ * Any blocked call also serves the handles whose owner has ended. That is common in asyncio, where
+ * wait_for() and gather() run each call in a short-lived task. */
 #pragma once
 
 #include <stdatomic.h>
+#include <time.h>
 
 #include "clients/c/peers/peer_calls.h"
 
@@ -24,6 +28,9 @@ struct sibling {
     const char *stage;
     uintptr_t opener;
     atomic_uintptr_t owner;
+    /* A clock that ends with the owner. It is the CPU-time clock of a thread. */
+    _Atomic clockid_t owner_clock;
+    atomic_bool has_owner_ended;
     atomic_bool is_read; /* The owner has received from the handle. */
 };
 
@@ -42,15 +49,21 @@ void siblings_remove(struct sibling *s);
 
 /* Updates the handle's owner for a call by `thread`. The caller holds the handle's lock. This runs
  * for every message. */
-static inline void siblings_note_call(struct sibling *s, uintptr_t thread, bool is_receive)
+static inline void siblings_note_call(
+        struct sibling *s, uintptr_t thread, clockid_t clock, bool is_receive)
 {
     if (is_receive) {
         atomic_store_explicit(&s->is_read, true, memory_order_relaxed);
     }
     if (is_receive || !s->is_read) {
         atomic_store_explicit(&s->owner, thread, memory_order_relaxed);
+        atomic_store_explicit(&s->owner_clock, clock, memory_order_relaxed);
+        atomic_store_explicit(&s->has_owner_ended, false, memory_order_relaxed);
     }
 }
+
+/* This may take a system call. */
+bool siblings_has_owner_ended(const struct sibling *s);
 
 /* Calls `visit` for this thread's other handles, at most once per PEER_VISIT_MS. Handles in the
  * same stage as `s` are skipped, unless the call is a flush with a long timeout. Returns when the

@@ -14,25 +14,36 @@ struct task *task_open(struct handle *h, weft_wake_function *wake, void *context
     t->front = (struct weft_peers){.handle = h, .task = t, .timeout_ms = -1};
     t->wake = wake;
     t->context = context;
+    t->options = 0;
     t->visit_ms = 0;
     t->has_received = false;
-    if (!h->is_closed && handle_lock(h)) {
+    if (handle_lock(h)) {
         peer_handle_note_sender(&h->core, &t->core.caller);
         (void)handle_unlock(h, WEFT_OK);
     }
     return t;
 }
 
+static void end_task(struct task *t)
+{
+    struct handle *h = t->front.handle;
+
+    peer_task_cancel(&t->core);
+    if (h->sibling.owner == t->core.id && (t->has_received || !h->sibling.is_read)) {
+        h->sibling.has_owner_ended = true;
+        peer_handle_end_receiver(&h->core, t->core.id);
+    }
+    task_wake_others(t);
+}
+
 void task_close(struct task *t)
 {
     struct handle *h = t->front.handle;
 
-    if (!h->is_closed && handle_lock(h)) {
-        peer_task_cancel(&t->core);
-        if (t->has_received) {
-            peer_handle_end_receiver(&h->core, t->core.id);
+    if (handle_lock(h)) {
+        if (!h->is_closed) {
+            end_task(t);
         }
-        task_wake_others(h);
         (void)handle_unlock(h, WEFT_OK);
     }
     peer_task_close(&t->core);
@@ -46,7 +57,12 @@ int task_run(struct task *t, struct peer_call *request)
     int rc;
 
     request->timeout_ms = t->front.timeout_ms;
-    siblings_note_call(&h->sibling, t->core.id, false);
+    request->is_hasty = (t->options & WEFT_TASK_HASTY) != 0;
+    siblings_note_call(&h->sibling, t->core.id, CLOCK_MONOTONIC, false);
+    if ((t->options & WEFT_TASK_DEFER) != 0 && request->kind == PEER_CALL_SEND &&
+            !peer_task_is_pending(&t->core)) {
+        return peer_task_enqueue(&t->core, request, &t->front.error);
+    }
     rc = handle_run_task(h, &t->core, request, &t->front.error);
     if (rc == WEFT_PENDING) {
         peer_task_wake_by(&t->core, handle_visit_siblings(h, &t->core.call, &t->visit_ms));

@@ -12,6 +12,7 @@ struct task {
     struct weft_peers front;
     weft_wake_function *wake;
     void *context;
+    unsigned options;
     bool has_received;
     uint64_t visit_ms; /* When a blocked call may next serve the task's other handles. */
 };
@@ -27,8 +28,13 @@ int task_run(struct task *t, struct peer_call *request);
 void task_wake_all(struct handle *h);
 
 /* The same, but with a quick check first, because it ends every call of a task. */
-static inline void task_wake_others(struct handle *h)
+static inline void task_wake_others(const struct task *t)
 {
+    struct handle *h = t->front.handle;
+
+    if ((t->options & WEFT_TASK_QUIET) != 0) {
+        return;
+    }
     if (h->announced_changes != peer_handle_changes(&h->core) || !ring_is_empty(&h->tasks.ready)) {
         task_wake_all(h);
     }

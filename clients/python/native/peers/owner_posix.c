@@ -1,11 +1,20 @@
-/* The owner of a key, for the arguments that programs usually pass. */
-#include "clients/python/native/peers/methods_posix.h"
-
-#include "clients/python/native/binding_posix.h"
+/* The ids of nodes and the owner of a key, for the arguments that programs usually pass. */
+#include "clients/python/native/peers/peers_posix.h"
 
 enum {
     CHUNK_NODES = 64,
 };
+
+uint64_t peers_node_id(PyObject *node)
+{
+    uint64_t id = PyLong_CheckExact(node) ? PyLong_AsUnsignedLongLong(node) : 0;
+
+    if (id == UINT64_MAX && PyErr_Occurred() != NULL) {
+        PyErr_Clear();
+        return 0;
+    }
+    return id;
+}
 
 /* Returns 0 if the list or tuple is empty, or contains anything but valid ids. The owner among some
  * nodes competes with the next ones, so any number of nodes needs no allocation. */
@@ -21,7 +30,7 @@ static uint64_t find_owner(PyObject *nodes, const char *key, size_t size)
             ids[0] = weft_peers_owner(ids, count, key, size);
             count = 1;
         }
-        ids[count] = native_node_id(is_list ? PyList_GetItem(nodes, i) : PyTuple_GetItem(nodes, i));
+        ids[count] = peers_node_id(is_list ? PyList_GetItem(nodes, i) : PyTuple_GetItem(nodes, i));
         if (ids[count++] == 0) {
             return 0;
         }
@@ -29,7 +38,7 @@ static uint64_t find_owner(PyObject *nodes, const char *key, size_t size)
     return count == 0 ? 0 : weft_peers_owner(ids, count, key, size);
 }
 
-PyObject *native_owner(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+PyObject *peers_owner(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
 {
     const char *key;
     Py_ssize_t size;

@@ -1,76 +1,288 @@
-/* The types Handle and Task. */
-#include "clients/python/native/peers/methods_posix.h"
+/* The type Peers: its life cycle, and the calls that never wait. */
+#include "clients/python/native/peers/peers_posix.h"
+
+#include <pthread.h>
+#include <unistd.h>
 
 #include "base/macros.h"
-#include "clients/python/native/binding_posix.h"
 
 #pragma GCC diagnostic ignored "-Wpedantic" /* Python's slots store functions as `void *`. */
 
+/* --- the library's callbacks --- */
+
+static void sleep_for_ever(void *nothing)
+{
+    (void)nothing;
+    for (;;) {
+        (void)pause();
+    }
+}
+
+/* At exit, Python ends a daemon thread that asks for the GIL. The handle still points to the call
+ * on that thread's stack, so the thread must hang instead, as it does since Python 3.14. */
+static int sleep_without_gil(void *nothing, void (*sleep)(void *), void *call)
+{
+    PyThreadState *thread = PyEval_SaveThread();
+
+    sleep(call);
+    pthread_cleanup_push(sleep_for_ever, nothing);
+    PyEval_RestoreThread(thread);
+    pthread_cleanup_pop(0);
+    return PyErr_CheckSignals();
+}
+
+static void note_woken(void *task)
+{
+    const struct peers *p = task;
+
+    p->handle->has_woken = true;
+    (void)PyList_Append(p->handle->woken, p->id);
+}
+
+/* --- life cycle --- */
+
+static PyObject *open_handle(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
+{
+    static const char *const names[] = {[WEFT_MESSAGE_RECORD] = "record",
+            [WEFT_MESSAGE_BARRIER] = "barrier",
+            [WEFT_MESSAGE_LOST] = "lost",
+            [WEFT_MESSAGE_RESET] = "reset",
+            [WEFT_MESSAGE_JOINED] = "joined",
+            [WEFT_MESSAGE_LEFT] = "left"};
+    PyObject *message_type, *barrier_type, *explain, *wake;
+    const char *path, *stage;
+    unsigned options;
+    struct peers *p;
+
+    (void)keywords;
+    if (!PyArg_ParseTuple(arguments, "ysIO!O!OO", &path, &stage, &options, &PyType_Type,
+                &message_type, &PyType_Type, &barrier_type, &explain, &wake)) {
+        return NULL;
+    }
+    p = (struct peers *)PyType_GenericAlloc(type, 0);
+    if (p == NULL) {
+        return NULL;
+    }
+    p->handle = p;
+    p->guard = (PyObject *)p;
+    p->process = getpid();
+    p->timeout_ms = -1;
+    p->message_type = Py_NewRef(message_type);
+    p->barrier_type = Py_NewRef(barrier_type);
+    p->explain = Py_NewRef(explain);
+    p->wake = Py_NewRef(wake);
+    p->woken = PyList_New(0);
+    for (size_t kind = WEFT_MESSAGE_RECORD; kind < COUNT_OF(names); kind++) {
+        p->kinds[kind] = PyUnicode_InternFromString(names[kind]);
+    }
+    if (PyErr_Occurred() == NULL) {
+        p->c = weft_peers_open_with(path, stage, options | WEFT_PEERS_FLUSH_WAITING);
+    }
+    if (p->c == NULL) {
+        Py_DECREF((PyObject *)p);
+        return PyErr_NoMemory();
+    }
+    weft_peers_on_sleep(p->c, sleep_without_gil, NULL);
+    weft_peers_on_failure(p->c, peers_add_failure, &p->failures);
+    return (PyObject *)p;
+}
+
+static PyObject *open_task(struct peers *handle, PyObject *id)
+{
+    struct peers *p = (struct peers *)PyType_GenericAlloc(Py_TYPE((PyObject *)handle), 0);
+
+    if (p == NULL) {
+        return NULL;
+    }
+    p->handle = (struct peers *)Py_NewRef((PyObject *)handle);
+    p->timeout_ms = -1;
+    p->id = Py_NewRef(id);
+    p->c = weft_peers_open_task(handle->c, note_woken, p);
+    if (p->c == NULL) {
+        Py_DECREF((PyObject *)p);
+        return PyErr_NoMemory();
+    }
+    weft_peers_set_task_owner(p->c, (uintptr_t)peers_node_id(id));
+    return (PyObject *)p;
+}
+
+static void end_task(struct peers *p)
+{
+    NATIVE_EXCLUSIVE(p->handle->guard);
+
+    peers_set_options(p, WEFT_TASK_QUIET);
+    weft_peers_close(p->c);
+    p->c = NULL;
+}
+
+/* A handle is freed only with its object, because other threads may be in its calls. */
+static void shut_down(struct peers *handle, unsigned ending)
+{
+    /* Python may have handed the lock to a waiting thread, which a forked child does not have. */
+    if (handle->process != getpid()) {
+        handle->guard = handle->woken;
+    }
+    NATIVE_EXCLUSIVE(handle->guard);
+
+    handle->is_shut_down = true;
+    weft_peers_shut_down(handle->c, ending);
+}
+
+static PyObject *close_peers(struct peers *p, PyObject *arguments)
+{
+    unsigned ending = 0;
+
+    if (!PyArg_ParseTuple(arguments, "|I", &ending)) {
+        return NULL;
+    }
+    if (p != p->handle) {
+        end_task(p);
+    } else {
+        shut_down(p, ending);
+    }
+    Py_RETURN_NONE;
+}
+
+/* A handle that is still open when Python exits must not look as if it had been closed on purpose.
+ * If the program drops an open handle while it is running, handle.py closes it. */
+static void free_peers(struct peers *p)
+{
+    PyObject *references[] = {
+            p->id, p->woken, p->wake, p->explain, p->message_type, p->barrier_type};
+
+    if (p != p->handle) {
+        end_task(p);
+        Py_DECREF((PyObject *)p->handle);
+    } else if (p->is_shut_down) {
+        weft_peers_close(p->c);
+    }
+    for (size_t i = 0; i < COUNT_OF(references); i++) {
+        Py_XDECREF(references[i]);
+    }
+    for (size_t i = 0; i < COUNT_OF(p->kinds); i++) {
+        Py_XDECREF(p->kinds[i]);
+    }
+    native_free_instance((PyObject *)p);
+}
+
+/* --- the calls of a handle that never wait --- */
+
+static PyObject *get_status(struct peers *p, PyObject *nothing)
+{
+    NATIVE_EXCLUSIVE(p->handle->guard);
+    struct weft_peers_status s;
+
+    (void)nothing;
+    if (weft_peers_get_status(p->c, &s) != WEFT_OK) {
+        return PyTuple_New(0);
+    }
+    return Py_BuildValue("iiiyKK", true, s.is_leaving, s.is_node_stopping, s.failure,
+            (unsigned long long)s.records, (unsigned long long)s.id);
+}
+
+static PyObject *has_unsent(struct peers *p, PyObject *nothing)
+{
+    NATIVE_EXCLUSIVE(p->handle->guard);
+    struct weft_peers_status s;
+
+    (void)nothing;
+    return PyBool_FromLong(weft_peers_get_status(p->c, &s) == WEFT_OK && s.has_unsent);
+}
+
+static PyObject *list_unflushed(struct peers *p, PyObject *nothing)
+{
+    NATIVE_EXCLUSIVE(p->handle->guard);
+    struct peers_items items = {.items = NULL};
+
+    (void)nothing;
+    weft_peers_list_unflushed(p->c, peers_add_failure, &items);
+    return peers_to_list(p->handle, peers_failure, items);
+}
+
+static PyObject *serve(struct peers *p, PyObject *nothing)
+{
+    NATIVE_EXCLUSIVE(p->handle->guard);
+    int fd = weft_peers_serve(p->c).fd;
+
+    (void)nothing;
+    if (PyErr_Occurred() != NULL || !peers_wake_tasks(p->handle)) {
+        return NULL;
+    }
+    return PyLong_FromLong(fd);
+}
+
+static PyObject *resume(struct peers *p, PyObject *node)
+{
+    NATIVE_EXCLUSIVE(p->handle->guard);
+
+    weft_peers_resume(p->c, peers_node_id(node));
+    Py_RETURN_NONE;
+}
+
+static PyObject *prepare_exit(struct peers *p, PyObject *ending)
+{
+    NATIVE_EXCLUSIVE(p->handle->guard);
+
+    weft_peers_prepare_exit(p->c, (unsigned)peers_node_id(ending));
+    Py_RETURN_NONE;
+}
+
+static PyObject *call_quietly(struct peers *p, void (*call)(struct weft_peers *))
+{
+    NATIVE_EXCLUSIVE(p->handle->guard);
+
+    peers_set_options(p, WEFT_TASK_QUIET);
+    call(p->c);
+    Py_RETURN_NONE;
+}
+
+/* The handle is attached, so this does not wait. The next receive reports any failure. */
+static void leave_if_possible(struct weft_peers *peers)
+{
+    (void)weft_peers_leave(peers);
+}
+
+#define QUIET_METHOD(name, call)                                                                   \
+    static PyObject *name(struct peers *p, PyObject *nothing)                                      \
+    {                                                                                              \
+        (void)nothing;                                                                             \
+        return call_quietly(p, call);                                                              \
+    }
+
+QUIET_METHOD(leave, leave_if_possible)
+QUIET_METHOD(push, weft_peers_push)
+QUIET_METHOD(cancel, weft_peers_cancel)
+QUIET_METHOD(forget_losses, weft_peers_forget_losses)
+
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): Python takes no const tables. */
-static PyMethodDef handle_methods[] = {
-        {"list", native_list, METH_VARARGS, NULL},
-        {"status", native_status, METH_NOARGS, NULL},
-        {"leave", native_leave, METH_NOARGS, NULL},
-        {"prepare_exit", native_prepare_exit, METH_VARARGS, NULL},
-        {"close", native_close, METH_VARARGS, NULL},
-        {"append", NATIVE_FAST(native_try_append), NULL},
-        {"send", native_send, METH_VARARGS, NULL},
-        {"fan_out", native_fan_out, METH_VARARGS, NULL},
-        {"flush", native_flush, METH_O, NULL},
-        {"forget_sends", native_forget_sends, METH_NOARGS, NULL},
-        {"unflushed", native_unflushed, METH_NOARGS, NULL},
-        {"resume", native_resume, METH_O, NULL},
-        {"visit", native_visit, METH_VARARGS, NULL},
-        {"serve", native_serve, METH_O, NULL},
-        {"push", native_push, METH_NOARGS, NULL},
+static PyMethodDef methods[] = {
+        {"open_task", (PyCFunction)open_task, METH_O, NULL},
+        {"close", (PyCFunction)close_peers, METH_VARARGS, NULL},
+        {"status", (PyCFunction)get_status, METH_NOARGS, NULL},
+        {"has_unsent", (PyCFunction)has_unsent, METH_NOARGS, NULL},
+        {"unflushed", (PyCFunction)list_unflushed, METH_NOARGS, NULL},
+        {"serve", (PyCFunction)serve, METH_NOARGS, NULL},
+        {"resume", (PyCFunction)resume, METH_O, NULL},
+        {"prepare_exit", (PyCFunction)prepare_exit, METH_O, NULL},
+        {"leave", (PyCFunction)leave, METH_NOARGS, NULL},
+        {"push", (PyCFunction)push, METH_NOARGS, NULL},
+        {"cancel", (PyCFunction)cancel, METH_NOARGS, NULL},
+        {"forget_losses", (PyCFunction)forget_losses, METH_NOARGS, NULL},
+        {"list", (PyCFunction)peers_list, METH_VARARGS, NULL},
+        {"try_send", NATIVE_FAST(peers_try_send), NULL},
+        {"send", (PyCFunction)peers_send, METH_VARARGS, NULL},
+        {"fan_out", (PyCFunction)peers_fan_out, METH_VARARGS, NULL},
+        {"flush", (PyCFunction)peers_flush, METH_O, NULL},
         {NULL, NULL, 0, NULL},
 };
-
-static PyType_Slot handle_slots[] = {
-        {Py_tp_new, native_open},
-        {Py_tp_dealloc, native_free},
-        {Py_tp_methods, handle_methods},
-        {Py_mp_subscript, native_receive},
-        {Py_tp_iter, native_drain},
-        {0, NULL},
-};
-
-static PyType_Spec handle_spec = {
-        .name = "weft._native.Handle",
-        .basicsize = sizeof(struct native_handle),
+static PyType_Slot slots[] = {{Py_tp_new, open_handle}, {Py_tp_dealloc, free_peers},
+        {Py_tp_methods, methods}, {Py_mp_subscript, peers_receive}, {Py_tp_iter, peers_drain},
+        {0, NULL}};
+static PyType_Spec spec = {.name = "weft._native.Peers",
+        .basicsize = sizeof(struct peers),
         .flags = Py_TPFLAGS_DEFAULT,
-        .slots = handle_slots,
-};
-
-static PyMethodDef task_methods[] = {
-        {"end_receiving", native_task_end_receiving, METH_NOARGS, NULL},
-        {"cancel", native_task_cancel, METH_NOARGS, NULL},
-        {"list", native_task_list, METH_VARARGS, NULL},
-        {"append", NATIVE_FAST(native_task_append), NULL},
-        {"send", native_task_send, METH_VARARGS, NULL},
-        {"fan_out", native_task_fan_out, METH_VARARGS, NULL},
-        {"flush", native_task_flush, METH_O, NULL},
-        {NULL, NULL, 0, NULL},
-};
-
-static PyType_Slot task_slots[] = {
-        {Py_tp_new, native_task_open},
-        {Py_tp_dealloc, native_task_free},
-        {Py_tp_methods, task_methods},
-        {Py_mp_subscript, native_task_receive},
-        {Py_tp_iter, native_task_drain},
-        {0, NULL},
-};
-
-static PyType_Spec task_spec = {
-        .name = "weft._native.Task",
-        .basicsize = sizeof(struct native_task),
-        .flags = Py_TPFLAGS_DEFAULT,
-        .slots = task_slots,
-};
-
-static PyMethodDef functions[] = {
-        {"owner", NATIVE_FAST(native_owner), NULL}, {NULL, NULL, 0, NULL}};
+        .slots = slots};
+static PyMethodDef functions[] = {{"owner", NATIVE_FAST(peers_owner), NULL}, {NULL, NULL, 0, NULL}};
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
 
 int native_add_peers(PyObject *module)
@@ -79,18 +291,14 @@ int native_add_peers(PyObject *module)
         const char *name;
         long value;
     } constants[] = {{"ALIGN", WEFT_PEERS_ALIGN}, {"WATCH", WEFT_PEERS_WATCH},
-            {"PACE", WEFT_PEERS_PACE}, {"ABSENT", PEER_ABSENT}, {"INVALID", PEER_INVALID},
-            {"NODE_DOWN", PEER_NODE_DOWN}, {"LOSS", PEER_LOSS}, {"CLOSED", NATIVE_CLOSED},
-            {"INHERITED", NATIVE_INHERITED}};
+            {"PACE", WEFT_PEERS_PACE}, {"PUSHED", WEFT_PEERS_PUSHED}, {"HASTY", WEFT_TASK_HASTY},
+            {"DEFER", WEFT_TASK_DEFER}, {"ENDING_CRASH", WEFT_ENDING_CRASH},
+            {"ENDING_ABORT", WEFT_ENDING_ABORT}};
 
     for (size_t i = 0; i < COUNT_OF(constants); i++) {
         if (PyModule_AddIntConstant(module, constants[i].name, constants[i].value) != 0) {
             return -1;
         }
     }
-    if (PyModule_AddFunctions(module, functions) != 0 ||
-            native_add_type(module, &handle_spec) != 0) {
-        return -1;
-    }
-    return native_add_type(module, &task_spec);
+    return PyModule_AddFunctions(module, functions) == 0 ? native_add_type(module, &spec) : -1;
 }

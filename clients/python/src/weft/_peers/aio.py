@@ -6,6 +6,7 @@ import asyncio
 import builtins
 from typing import Iterable, Optional, SupportsIndex, Union
 
+from .._native import HASTY
 from .._native import owner as quick_owner
 from .._peer_messages import (
     EndOfMessagesError,
@@ -18,8 +19,7 @@ from .._peer_messages import (
     to_u64,
 )
 from .._protocol import WeftError
-from .tasks import AioExtensionEngine, Limit
-from .handle import check_options
+from .tasks import Limit, TaskHandle
 
 
 class Peers:
@@ -29,25 +29,24 @@ class Peers:
 
     def __init__(self, path: str, stage: str, align: bool, watch: bool, pace: bool,
                  timeout: Optional[float], open_timeout: float) -> None:
-        options = check_options(stage, align, watch, pace)
         self.timeout = timeout
         self._open_timeout = open_timeout
-        self._engine = AioExtensionEngine(self, path, stage, options)
+        self._handle = TaskHandle(self, path, stage, align, watch, pace)
 
     def _limit(self, timeout: Optional[float]) -> Limit:
-        return (self.timeout, True) if timeout is None else (timeout, False)
+        return (self.timeout, HASTY) if timeout is None else (timeout, 0)
 
     @property
     def id(self) -> int:
         """The asyncio version of [`weft.Peers.id`](#weftpeers). Use it inside `async with`."""
-        if node := self._engine.id:
+        if node := self._handle.id:
             return node
         raise WeftError("`id` is not known before the handle is attached: use `async with`")
 
     async def list(self, wait: SupportsIndex = 0,
                    timeout: Optional[float] = None) -> builtins.list[int]:
         """The asyncio version of [`weft.Peers.list`](#weftpeerslist)."""
-        return await self._engine.list(to_u64("wait", wait), self._limit(timeout))
+        return await self._handle.list(to_u64("wait", wait), self._limit(timeout))
 
     @staticmethod
     def owner(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
@@ -56,42 +55,43 @@ class Peers:
 
     async def send_to(self, node: NodeId, record: object, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Peers.send_to`](#weftpeerssend_to)."""
-        if not self._engine.append(node, record):
-            await self._engine.send(node_id(node), record, self._limit(timeout))
+        limit = (self.timeout, HASTY) if timeout is None else (timeout, 0)
+        if not self._handle.try_send(node, record, limit):
+            await self._handle.send(node_id(node), record, limit)
 
     async def fan_out_barrier(self, nodes: Iterable[NodeId], checkpoint: SupportsIndex,
                               epoch: SupportsIndex = 0, flags: SupportsIndex = 0,
                               timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Peers.fan_out_barrier`](#weftpeersfan_out_barrier)."""
         barrier = to_barrier(checkpoint, epoch, flags)
-        await self._engine.fan_out(node_ids(nodes), barrier, self._limit(timeout))
+        await self._handle.fan_out(node_ids(nodes), barrier, self._limit(timeout))
 
     async def recv(self, timeout: Optional[float] = None) -> Message:
         """The asyncio version of [`weft.Peers.recv`](#weftpeersrecv)."""
-        return await self._engine.recv(self._limit(timeout))
+        return await self._handle.recv(self._limit(timeout))
 
     async def drain(self) -> builtins.list[Message]:
         """The asyncio version of [`weft.Peers.drain`](#weftpeersdrain)."""
         await asyncio.sleep(0)  # A loop that only drains must let other tasks run.
-        return [*self._engine.drain()]
+        return [*self._handle.drain()]
 
     async def resume(self, node: Optional[NodeId] = None) -> None:
         """The asyncio version of [`weft.Peers.resume`](#weftpeersresume)."""
-        self._engine.resume(0 if node is None else node_id(node, 0))
+        self._handle.resume(0 if node is None else node_id(node, 0))
 
     async def leave(self) -> None:
         """The asyncio version of [`weft.Peers.leave`](#weftpeersleave)."""
-        if not self._engine.is_closed:
-            await self._engine.attach(self._limit(None))
-            self._engine.leave()
+        if not self._handle.is_closed:
+            await self._handle.attach(self._limit(None))
+            self._handle.leave()
 
     async def flush(self, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Peers.flush`](#weftpeersflush)."""
-        await self._engine.flush(self._limit(timeout))
+        await self._handle.flush(self._limit(timeout))
 
     async def close(self) -> None:
         """The asyncio version of [`weft.Peers.close`](#weftpeersclose)."""
-        self._engine.close()
+        self._handle.close()
 
     def __aiter__(self) -> Peers:
         return self
@@ -100,23 +100,23 @@ class Peers:
         try:
             return await self.recv()
         except WeftError as error:
-            if self._engine.is_closed or isinstance(error, EndOfMessagesError):
+            if self._handle.is_closed or isinstance(error, EndOfMessagesError):
                 raise StopAsyncIteration from None
             raise
 
     async def __aenter__(self) -> Peers:
         try:
-            await self._engine.attach(self._limit(self._open_timeout))
+            await self._handle.attach(self._limit(self._open_timeout))
         except BaseException:
-            self._engine.close()
+            self._handle.close()
             raise
         return self
 
     async def __aexit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
         try:
             if error is not None:
-                self._engine.abort(error)
-            elif self._engine.prepare_last_flush():
+                self._handle.abort(error)
+            elif self._handle.prepare_last_flush():
                 await self.flush()
         finally:
-            self._engine.close()
+            self._handle.close()
