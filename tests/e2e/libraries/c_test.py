@@ -272,8 +272,7 @@ class Header(unittest.TestCase):
     def test_library_exports_what_the_header_describes(self):
         text = subprocess.run(["cc", "-E", "-P", HEADER], check=True, capture_output=True,
                               text=True).stdout
-        function_types = {"weft_event_function", "weft_after_function", "weft_record_function",
-                          "weft_wake_function"}
+        function_types = set(re.findall(r"typedef [\w *]*\b(weft_\w+)\(", text))
         described = set(re.findall(r"\b(weft_\w+)\(", text)) - function_types
         listed = subprocess.run(["nm", "--dynamic", "--defined-only", "--format=posix",
                                  os.path.join(BUILD, "libweft.so")],
