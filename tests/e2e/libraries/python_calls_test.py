@@ -106,7 +106,7 @@ class PythonCalls(ClusterTest):
         async def story():
             node = await weft.aio.connect(self.node.path)
             async with node.batches("s", self.path("batches"), 0, sources=0) as batches:
-                remove = batches._reader.remove_previous
+                remove = batches._reader.finish
 
                 def remove_slowly():
                     if has_begun.is_set():
@@ -119,14 +119,14 @@ class PythonCalls(ClusterTest):
                 await asyncio.to_thread(send, "one")
                 self.assertEqual(list(await batches.__anext__()), [b"one"])
                 await asyncio.to_thread(send, "two")
-                batches._reader.remove_previous = remove_slowly
+                batches._reader.finish = remove_slowly
                 cancelled = asyncio.create_task(batches.__anext__())
                 await asyncio.to_thread(has_begun.wait, WAIT_S)
                 cancelled.cancel()
                 second = asyncio.create_task(batches.__anext__())
                 await asyncio.wait([second], timeout=0.2)  # It must not overtake the removal.
                 may_finish.set()
-                self.assertEqual((list(await second), overlaps), ([b"two"], [False]))
+                self.assertEqual((list(await second), set(overlaps)), ([b"two"], {False}))
                 await asyncio.to_thread(send, "three")
                 self.assertEqual(list(await batches.__anext__()), [b"three"])
 

@@ -9,7 +9,7 @@ SOURCE = pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"
 # A part is a package or a module directly in `weft`. The lowest comes first.
 ORDER = ["_native", "_base", "_protocol", "_streams", "_peer_messages", "_peers", "_group",
          "_sources", "_sinks",
-         "_exactly_once", "_batches", "_client", "aio", "postgres", "sqlalchemy", "django",
+         "_batches", "_client", "aio", "postgres", "sqlalchemy", "django",
          "__init__"]
 
 
@@ -45,7 +45,7 @@ class Packages(unittest.TestCase):
         for text in ("from .._peers.flow import Plan", "from .. import _peers", "import weft",
                      "from weft import Node", "def late(): import weft.aio"):
             with self.subTest(text):
-                self.assertEqual(len(upward_imports("weft._streams.link", text)), 1)
+                self.assertEqual(len(upward_imports("weft._streams.requests", text)), 1)
 
 
 if __name__ == "__main__":

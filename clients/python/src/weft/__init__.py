@@ -104,7 +104,7 @@ __all__ = ["AbsentPeerError", "Barrier", "Batch", "Batches", "Changes", "EndOfMe
            "connect", "partition_of"]
 
 # Pickles from releases up to 0.15 look for public names in these modules.
-for _old in ("_committing", "_exactly_once.partition", "_partition", "_producer",
+for _old in ("_committing", "_exactly_once", "_exactly_once.partition", "_partition", "_producer",
              "_streams.producer"):
     _sys.modules.setdefault(f"{__name__}.{_old}", _sys.modules[__name__])
 _sys.modules[f"{__name__}._batch"] = _sys.modules[f"{__name__}._batches.batch"]

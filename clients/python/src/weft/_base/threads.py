@@ -10,8 +10,6 @@ import contextlib
 import math
 import os
 import queue
-import select
-import socket
 import sys
 import threading
 import time
@@ -56,28 +54,6 @@ class Wakeup:
             with contextlib.suppress(queue.Empty):
                 return self._queue.get(timeout=min(seconds, self.SLEEP_MAX_S))
             seconds -= time.monotonic() - began
-
-
-class PollWakeup:
-    """Lets any thread end another thread's `poll`, which must include this object."""
-
-    def __init__(self) -> None:
-        self._reader, self._writer = socket.socketpair()
-        for end in self._reader, self._writer:
-            end.setblocking(False)
-            weakref.finalize(self, end.close).atexit = False
-
-    def fileno(self) -> int:
-        return self._reader.fileno()
-
-    def notify(self) -> None:
-        with contextlib.suppress(BlockingIOError):
-            self._writer.send(b"!", socket.MSG_NOSIGNAL)
-
-    def wait(self, poll: select.poll, seconds: float) -> None:
-        timeout_ms = None if seconds == math.inf else math.ceil(max(seconds, 0) * 1000)
-        if self.fileno() in dict(poll.poll(timeout_ms)):
-            self._reader.recv(4096)
 
 
 class Lock:

@@ -27,7 +27,8 @@ from .._peer_messages import (
     PeerError,
 )
 from .._protocol import SendTimeoutError, StreamError, WeftError
-from .._streams.link import BoundToProcess, is_accepting, left_to_parent
+from .._streams.processes import BoundToProcess, left_to_parent
+from .._streams.requests import is_accepting
 
 RECORD_BYTES = 16 << 20  # The size of the longest record.
 BUSY = "timed out: the local node is not accepting connections"

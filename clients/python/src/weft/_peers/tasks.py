@@ -26,9 +26,9 @@ from .._base.buffers import view_of
 from .._peer_messages import Barrier, Message
 from .._protocol import WeftError
 from .._streams.blocking import deadline_of
-from .._streams.link import is_accepting
+from .._streams.connection import PAUSE_S
 from .._streams.looping import await_restart, wait_for_event
-from .._streams.steps import PAUSE_S
+from .._streams.requests import is_accepting
 from .handle import BUSY, CLOSED, RECORD_BYTES, Handle
 
 TURN_S = 0.002

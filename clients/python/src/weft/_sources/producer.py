@@ -21,13 +21,13 @@ import threading
 import time
 import weakref
 from collections import OrderedDict, deque
-from typing import Callable, Iterator, Optional, Union
+from typing import Any, Callable, Iterator, Optional, Union
 
 from .._base.arguments import to_bytes
 from .._base.threads import Wakeup, start_daemon
 from .._protocol import NoNodeError, Record, SendTimeoutError, StreamError, WeftError
 from .._streams.blocking import check_can_poll, deadline_of
-from .._streams.connection import Steps, Waitable
+from .._streams.connection import Connection, Steps
 from .._streams.processes import left_to_parent
 from .._streams.requests import socket_path
 from .steps import ENDED, FAILED, NODE_STOPPING, REFUSED, STARTED, SourceSteps
@@ -192,7 +192,7 @@ class Sender:
             # KeyError if it returned.
             Wakeup().wait()
 
-    def _wait(self, link: Optional[Waitable]) -> None:
+    def _wait(self, link: Optional[Connection[Any]]) -> None:
         """Waits until a caller wakes the thread, or the link is ready."""
         poll = select.poll()
         poll.register(self._wakeup[0], select.POLLIN)

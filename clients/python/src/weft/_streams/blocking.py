@@ -1,15 +1,15 @@
-"""Runs the generators of steps.py in the calling thread, which blocks whenever they wait."""
+"""Runs the steps of connection.py in the calling thread, which blocks whenever they wait."""
 
 from __future__ import annotations
 
 import math
 import select
 import time
-from typing import Callable, Optional, TypeVar
+from typing import Any, Callable, Optional, TypeVar
 
 from .._protocol import WeftError
-from . import steps as _steps
-from .steps import Steps, Waitable
+from .connection import PAUSE_S, Connection, Steps
+from .requests import STILL_STOPPING, wait_for_restart
 
 _Result = TypeVar("_Result")
 
@@ -45,10 +45,10 @@ def run(steps: Steps[_Result], deadline: float, message: Callable[[], str]) -> _
 
 
 def await_restart(path: str, deadline: float) -> None:
-    run(_steps.wait_for_restart(path), deadline, lambda: _steps.STILL_STOPPING)
+    run(wait_for_restart(path), deadline, lambda: STILL_STOPPING)
 
 
-def wait_for_input(link: Waitable) -> None:
+def wait_for_input(link: Connection[Any]) -> None:
     """Waits until the link has input or is closed. Another thread may use the link meanwhile."""
 
     def waiter() -> None:
@@ -64,9 +64,9 @@ def wait_for_input(link: Waitable) -> None:
         link.stop_waiting(waiter)
 
 
-def _wait(link: Optional[Waitable], seconds: float) -> bool:
+def _wait(link: Optional[Connection[Any]], seconds: float) -> bool:
     if link is None:
-        time.sleep(min(seconds, _steps.PAUSE_S))
+        time.sleep(min(seconds, PAUSE_S))
         return True
 
     def waiter() -> None:

@@ -1,4 +1,8 @@
-"""An object of the C library, for whose descriptor threads and tasks wait."""
+"""An object of the C library, for whose descriptor threads and tasks wait.
+
+The blocking client and the asyncio client share their operations, which are generators of *steps*.
+Such a generator yields a connection whenever it has to wait for one, or None to pause briefly. A
+client may abandon it at any yield, as after a timeout, and the next call resumes the operation."""
 
 from __future__ import annotations
 
@@ -6,7 +10,6 @@ import errno
 import os
 import select
 from typing import (
-    TYPE_CHECKING,
     Any,
     Callable,
     Generator,
@@ -14,15 +17,13 @@ from typing import (
     Optional,
     Protocol,
     TypeVar,
-    Union,
 )
 
 from .. import _native
 from .._protocol import NoNodeError, WeftError
 from .processes import left_to_parent
 
-if TYPE_CHECKING:
-    from .link import Link
+PAUSE_S = 0.02  # The length of the pause when steps yield None.
 
 
 class Native(Protocol):
@@ -100,5 +101,4 @@ class Connection(Generic[_Native]):
 
 
 _Result = TypeVar("_Result")
-Waitable = Union["Link", Connection[Any]]
-Steps = Generator[Optional[Waitable], None, _Result]
+Steps = Generator[Optional[Connection[Any]], None, _Result]

@@ -1,4 +1,4 @@
-"""Runs the generators of steps.py in an asyncio task, which lets others run whenever they wait."""
+"""Runs the steps of connection.py in an asyncio task, which lets others run whenever they wait."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import contextlib
 import math
 import sys
 import time
-from typing import Callable, TypeVar
+from typing import Any, Callable, TypeVar
 
 from .._protocol import SendTimeoutError
-from . import steps as _steps
-from .steps import Steps, Waitable
+from .connection import PAUSE_S, Connection, Steps
+from .requests import STILL_STOPPING, wait_for_restart
 
 _Result = TypeVar("_Result")
 
@@ -35,7 +35,7 @@ async def run(steps: Steps[_Result], deadline: float, message: Callable[[], str]
             if left <= 0:
                 raise AioTimeoutError(message())
             if link is None:
-                await asyncio.sleep(min(left, _steps.PAUSE_S))
+                await asyncio.sleep(min(left, PAUSE_S))
             else:
                 await _wait(loop, link, left)
     except StopIteration as end:
@@ -46,10 +46,10 @@ async def run(steps: Steps[_Result], deadline: float, message: Callable[[], str]
 
 
 async def await_restart(path: str, deadline: float) -> None:
-    await run(_steps.wait_for_restart(path), deadline, lambda: _steps.STILL_STOPPING)
+    await run(wait_for_restart(path), deadline, lambda: STILL_STOPPING)
 
 
-async def _wait(loop: asyncio.AbstractEventLoop, link: Waitable, seconds: float) -> None:
+async def _wait(loop: asyncio.AbstractEventLoop, link: Connection[Any], seconds: float) -> None:
     """Waits until the link is ready, for at most `seconds`. Several tasks may wait for one link,
     and each change wakes all of them."""
     future = loop.create_future()

@@ -1,6 +1,4 @@
-"""The protocol of the local socket (docs/internals/local.md). This package performs no I/O.
-
-The public errors and values must stay in this module, because pickles contain its name."""
+"""The public errors and values. They must stay in this module, because pickles contain its name."""
 
 from __future__ import annotations
 

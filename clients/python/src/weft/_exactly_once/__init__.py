@@ -1,1 +1,0 @@
-"""Committing sinks, which store records until they are committed, and their directories."""
