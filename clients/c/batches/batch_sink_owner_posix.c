@@ -1,6 +1,7 @@
 /* How the thread of batches obtains, keeps and gives up its directory and its partition. */
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -13,20 +14,32 @@ enum {
 
 /* --- the directory --- */
 
+/* If the node restarts, the status is sent again. */
+static void stand_by(struct batch_sink *s)
+{
+    struct client *status = &s->stored.status;
+    struct error why;
+
+    (void)error_set(&why, 0, "a standby for partition %" PRIu32 "/%" PRIu32 " is " SINK_DIR_AWAITED,
+            s->dir.partition.index, s->dir.partition.count, s->path);
+    batch_sink_set_reason(s, why.text);
+    status_reporter_stand_by(&s->reporter);
+    if (status->fd < 0 || client_receive(status, NULL) != 0 || status->ended) {
+        status_report(status, s->socket, s->stage, why.text);
+    }
+}
+
 /* Waits for the lock, because the previous program may still be exiting. The worker of a partition
  * is a standby, and waits without a limit. */
 static int lock_directory(struct batch_sink *s)
 {
     bool is_standby = s->dir.partition.count != 0;
     uint64_t deadline_ms = client_now_ms() + LOCK_MS;
-    struct error why;
     int rc;
 
-    (void)error_set(&why, 0, SINK_DIR_AWAITED, s->path);
     while ((rc = sink_dir_claim(&s->dir, &s->error)) == SINK_HELD) {
         if (is_standby) {
-            batch_sink_set_reason(s, why.text);
-            status_reporter_stand_by(&s->reporter);
+            stand_by(s);
         } else if (client_remaining_ms(deadline_ms) == 0) {
             return error_set(&s->error, ERR_DENIED,
                     "another program is reading the batches in %.300s; each program needs its own "
@@ -108,6 +121,7 @@ int batch_sink_prepare(struct batch_sink *s)
 
     if (rc == 0) {
         rc = lock_directory(s);
+        status_close(&s->stored.status);
     }
     s->holds_lock = rc == 0;
     if (rc == 0 && s->asks_after) {
