@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <sys/sendfile.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
@@ -10,6 +11,7 @@
 
 enum {
     APPEND_BYTES = 1 << 30, /* The most bytes to copy in one call. The system's limit is 2 GiB. */
+    QUICK_SYNC_US = 1000,
 };
 
 void commit_files_bind(struct commit_directory *d, struct sink_dir *dir)
@@ -76,30 +78,46 @@ static int mark(struct commit_directory *d, const char *name, struct error *err)
 struct file_sync {
     int fd;
     int error; /* The value of errno, or 0. */
+    bool is_quick;
 };
+
+static int64_t now_us(void)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+}
 
 static void *sync_file(void *context)
 {
     struct file_sync *sync = context;
+    int64_t began_us = now_us();
 
     sync->error = fsync(sync->fd) == 0 ? 0 : errno;
+    sync->is_quick = now_us() - began_us < QUICK_SYNC_US;
     return NULL;
 }
 
-/* Syncs the marked segment and its directory at the same time, or in turn if there is no thread. */
+/* Syncs the marked segment and its directory at the same time. After a quick sync, they are synced
+ * in turn, because starting and joining a thread would take longer. */
 static int sync_segment(struct commit_directory *d, struct error *err)
 {
     struct file_sync sync = {.fd = d->marked.fd};
     pthread_t thread;
-    bool has_thread = thread_start(&thread, sync_file, &sync);
-    int rc = sink_dir_sync(d->dir, err);
-    int directory_error = errno;
+    bool has_thread = !d->syncs_quickly && thread_start(&thread, sync_file, &sync);
+    int directory_error;
+    int rc;
 
-    if (has_thread) {
-        (void)pthread_join(thread, NULL);
-    } else {
+    if (!has_thread) {
         (void)sync_file(&sync);
     }
+    rc = sink_dir_sync(d->dir, err);
+    directory_error = errno;
+    if (has_thread) {
+        (void)pthread_join(thread, NULL);
+    }
+    d->syncs_quickly = sync.is_quick;
     errno = sync.error != 0 ? sync.error : directory_error;
     return sync.error != 0 ? sink_dir_fail_file(d->dir, "sync", &d->marked, err) : rc;
 }
