@@ -646,16 +646,11 @@ int weft_batches_next_all(struct weft_batches *b, uint64_t *number)
     uint64_t ready;
     int rc = advance_batch(b, number, &ready);
 
-    if (rc != WEFT_OK) {
-        return rc;
+    if (rc == WEFT_OK) {
+        *number = batch_files_same_header_until(&b->files, ready);
+        hand_out(b, *number);
     }
-    *number = batch_files_same_header_until(&b->files, ready, &b->error);
-    if (*number == 0) {
-        batch_files_rewind(&b->files);
-        return fail_batches(EIO);
-    }
-    hand_out(b, *number);
-    return WEFT_OK;
+    return rc;
 }
 
 int weft_batches_repeat(struct weft_batches *b)

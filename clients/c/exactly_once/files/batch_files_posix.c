@@ -294,10 +294,19 @@ void batch_files_rewind(struct batch_files *f)
     f->names_first = 0;
 }
 
+static int open_known(
+        const struct batch_files *f, size_t index, struct batch_file *file, struct error *err)
+{
+    char name[COMMIT_NAME_BYTES];
+
+    batch_files_name(f, index, name);
+    (void)snprintf(file->path, sizeof(file->path), "%.260s/%s", f->path, name);
+    return batch_file_open(file, f->fd, name, err);
+}
+
 /* The listing omits later files, because a file that precedes them may still be unfinished. */
 int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err)
 {
-    char name[COMMIT_NAME_BYTES];
     int rc;
 
     if (f->names_first == f->names_count && f->listed_epoch < *epoch) {
@@ -310,9 +319,7 @@ int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err)
     if (f->names_first == f->names_count || f->names[f->names_first].epoch > *epoch) {
         return 0;
     }
-    batch_files_name(f, f->names_first, name);
-    (void)snprintf(f->file.path, sizeof(f->file.path), "%.260s/%s", f->path, name);
-    rc = batch_file_open(&f->file, f->fd, name, err);
+    rc = open_known(f, f->names_first, &f->file, err);
     if (rc != 0) {
         return rc;
     }
@@ -320,46 +327,19 @@ int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err)
     return 1;
 }
 
-/* Checks whether a file begins with the same header as the open file. */
-static int has_same_header(const struct batch_files *f, size_t index, struct error *err)
+uint64_t batch_files_same_header_until(const struct batch_files *f, uint64_t until)
 {
-    size_t size = BATCH_HEAD_BYTES + f->file.header_size;
-    uint8_t head[BATCH_HEAD_BYTES];
-    char text[COMMIT_NAME_BYTES];
-    uint8_t *found = malloc(size);
-    bool is_same;
-    int fd;
-
-    batch_files_name(f, index, text);
-    fd = openat(f->fd, text, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-    if (found == NULL || fd < 0) {
-        int rc = fail_batch_file(f, "open", text, err);
-
-        free(found);
-        descriptor_close(&fd);
-        return rc;
-    }
-    batch_files_head(f->file.header_size, head);
-    is_same = pread(fd, found, size, 0) == (ssize_t)size &&
-              memcmp(found, head, sizeof(head)) == 0 &&
-              memcmp(found + sizeof(head), f->file.header, size - sizeof(head)) == 0;
-    free(found);
-    (void)close(fd);
-    return is_same ? 1 : 0;
-}
-
-uint64_t batch_files_same_header_until(
-        const struct batch_files *f, uint64_t until, struct error *err)
-{
+    const struct bytes header = bytes_of(f->file.header, f->file.header_size);
     uint64_t epoch = f->names[f->names_first - 1].epoch;
+    struct batch_file other = {.fd = -1};
 
-    for (size_t i = f->names_first; i < f->names_count; i++) {
-        int rc = f->names[i].epoch > until ? 0 : has_same_header(f, i, err);
-
-        if (rc != 1) {
-            return rc < 0 ? 0 : epoch;
+    for (size_t i = f->names_first; i < f->names_count && f->names[i].epoch <= until; i++) {
+        if (open_known(f, i, &other, NULL) != 0 ||
+                !bytes_equal(header, bytes_of(other.header, other.header_size))) {
+            break;
         }
         epoch = f->names[i].epoch;
     }
+    batch_file_close(&other);
     return epoch;
 }

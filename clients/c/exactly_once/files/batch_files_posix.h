@@ -73,9 +73,8 @@ int batch_files_measure(const char *path, const char *stage, uint64_t ready,
 int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err);
 
 /* Returns the highest epoch, at most `until`, up to which all files have the same header as the
- * open file. Returns 0 after an error. */
-uint64_t batch_files_same_header_until(
-        const struct batch_files *f, uint64_t until, struct error *err);
+ * open file. A file that cannot be read ends the series, and fails when its turn comes. */
+uint64_t batch_files_same_header_until(const struct batch_files *f, uint64_t until);
 
 /* Rewinds to the first file that has not been removed. */
 void batch_files_rewind(struct batch_files *f);
