@@ -65,6 +65,28 @@ class WorkerStops(SharedPostgresTest):
             self.assertEqual(self.lines(), ["a"] * (done + 1))
             self.expect_report("is waiting in its database", "cause")
 
+    def test_stopped_workers_leave_no_descriptors_or_threads(self):
+        worker = self.worker("""
+            def count():
+                return len(os.listdir("/proc/self/fd")), len(os.listdir("/proc/self/task"))
+
+            def function(batch, db):
+                store(batch, db)
+                stop.set()
+
+            for number in range(6):
+                stop = threading.Event()
+                weft.postgres.process(stage, database, function, stop=stop)
+                first = first if number else count()
+                print("stopped", number)
+            while any(now > then for now, then in zip(count(), first)):
+                time.sleep(0.02)
+            sys.exit()""")
+        for number in range(6):
+            self.send([number])
+            self.expect_log(worker, f"stopped {number}")
+        self.assertEqual(worker.wait(), 0, worker.log())
+
     def test_second_signal_rolls_the_batch_back(self):
         worker = self.worker(HOLDING)
         self.send(["a"])
