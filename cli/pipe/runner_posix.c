@@ -453,7 +453,7 @@ static enum runner_result run_with_retries(struct runner *r)
         }
         if (rc == FILTER_FAILED || rc == FILTER_UNAVAILABLE) {
             status_add_failure(
-                    r->reporter, STATUS_PROGRAM, status_is_disk_full(&err) ? NULL : err.text);
+                    r->reporter, STATUS_PROGRAM, status_is_disk_full(&err) ? NULL : err.text, "");
         }
         failures += rc == FILTER_FAILED;
         if (rc == FILTER_FAILED && max->given && failures >= max->number) {

@@ -143,7 +143,8 @@ void weft_storage_add_failure(
     } else if (activity == WEFT_FATAL) {
         status_report_refusal(&s->reporter, message);
     } else {
-        status_add_fault(&s->reporter, STATUS_SINK + activity, message, fault == NULL ? "" : fault);
+        status_add_failure(
+                &s->reporter, STATUS_SINK + activity, message, fault == NULL ? "" : fault);
         status_reporter_start(&s->reporter);
     }
 }

@@ -428,7 +428,7 @@ int committer_on_event(struct committer *c, const struct weft_event *event, stru
 
 void committer_report_full_disk(struct committer *c)
 {
-    status_add_failure(c->reporter, STATUS_SINK, NULL);
+    status_add_failure(c->reporter, STATUS_SINK, NULL, "");
     status_reporter_start(c->reporter);
 }
 
