@@ -61,8 +61,8 @@ class Lock:
     statement. The thread that holds the lock may enter it again, as a handler or callback does.
 
     At exit, Python stops daemon threads wherever they are, and then runs `__del__` methods, which
-    may need the lock. Our background threads therefore hold `gate` whenever they use the lock, and
-    the exiting thread takes the gate before Python stops them. A daemon thread of the program can
+    may need the lock. A source's reading thread therefore holds `gate` whenever it uses the lock,
+    and the exiting thread takes the gate before Python stops it. A daemon thread of the program can
     still abandon the lock. Nobody may then take over its work, because it may have written to a
     socket without recording that."""
 
