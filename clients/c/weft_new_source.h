@@ -46,8 +46,8 @@ struct weft_source_progress {
 struct weft_source_progress weft_source_progress(const struct weft_source *source);
 
 /* Disconnects at once, and discards the queued records. The source fails, unless it has ended and
- * `error` is NULL. `weft stages` shows `error` as the reason for a crash, or else a clean stop. Every
- * wait for the source's descriptor ends, but that descriptor stays open until weft_source_close. */
+ * `error` is NULL. `weft stages` shows `error` as the reason for a crash, or else a clean stop.
+ * Every wait for the descriptor ends, but it stays open until weft_source_close. */
 void weft_source_stop(struct weft_source *source, const char *error);
 
 /* Declares that the program has left the source open by mistake, and awaits the commit of its

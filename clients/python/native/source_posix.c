@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <structmember.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/byte_queue.h"
 #include "base/error.h"
@@ -23,6 +24,7 @@ enum {
 struct native_source {
     PyObject ob_base;
     struct weft_source *source; /* NULL until it is opened, and once it is closed. */
+    pid_t process; /* The process that last opened or closed it, or 0. */
     struct byte_queue events; /* Each is a struct stored_event. */
     Py_ssize_t room_bytes;
     /* The room expires with the next tick of the system's clock, so that a slow sender also handles
@@ -93,6 +95,7 @@ static PyObject *open_source(struct native_source *n, PyObject *arguments)
         return NULL;
     }
     weft_source_close(n->source);
+    n->process = getpid();
     n->source = weft_source_open_with(path, stage, sinks, (enum weft_format)format, name,
             is_producer ? WEFT_SOURCE_CONFIRMS : WEFT_SOURCE_BACKGROUND);
     if (n->source == NULL) {
@@ -122,6 +125,13 @@ static PyObject *stop_source(struct native_source *n, PyObject *argument)
 
 static PyObject *close_source(struct native_source *n, PyObject *unused)
 {
+#ifdef Py_GIL_DISABLED
+    /* The lock may belong to a thread that a forked child does not have. */
+    if (n->process != 0 && n->process != getpid()) {
+        n->process = getpid();
+        n->ob_base.ob_mutex = (PyMutex){0};
+    }
+#endif
     NATIVE_EXCLUSIVE(n);
 
     (void)unused;
@@ -132,6 +142,13 @@ static PyObject *close_source(struct native_source *n, PyObject *unused)
         (void)error_set_text(&n->error, 0, "the source is closed");
     }
     Py_RETURN_NONE;
+}
+
+static PyObject *copy_source(struct native_source *n, PyObject *memo)
+{
+    (void)memo;
+    return n->process == 0 ? PyType_GenericAlloc(Py_TYPE((PyObject *)n), 0)
+                           : PyErr_Format(PyExc_TypeError, "cannot copy a source that was opened");
 }
 
 static void free_source(struct native_source *n)
@@ -441,6 +458,7 @@ static PyMethodDef methods[] = {METHOD("open", open_source, METH_VARARGS),
         METHOD("poll", poll_source, METH_NOARGS), METHOD("resumption", resumption, METH_NOARGS),
         METHOD("has_event", has_event, METH_NOARGS), METHOD("take_event", take_event, METH_NOARGS),
         METHOD("error", error_text, METH_NOARGS), METHOD("waits_for", waits_for, METH_NOARGS),
+        METHOD("__deepcopy__", copy_source, METH_O),
         METHOD("await_all", await_sources, METH_NOARGS | METH_STATIC), {NULL, NULL, 0, NULL}};
 static PyMemberDef members[] = {MEMBER(flags, T_UINT), MEMBER(sent, T_ULONGLONG),
         MEMBER(acknowledged, T_ULONGLONG), MEMBER(has_ended, T_BOOL), {NULL, 0, 0, 0, NULL}};
