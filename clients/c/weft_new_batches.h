@@ -40,7 +40,7 @@ const char *weft_batches_file(struct weft_batches *batches, size_t index);
  * WEFT_SOURCE_LOST, and WEFT_WAITING for a wait that may need an operator. */
 int weft_batches_next_event(struct weft_batches *batches, struct weft_event *event);
 
-/* Returns the number of records that the sink has written, including those that it received again. */
+/* Returns the number of records that the sink has written, including any that were resent. */
 uint64_t weft_batches_received(const struct weft_batches *batches);
 
 /* True once weft_batches_next has reported the end of the input, or the failure of the sink. After

@@ -1,5 +1,5 @@
-"""The Python library of release 0.15 wrote its batch directory itself. A worker with that library is
-killed before each of its changes to the directory in turn, and today's library resumes."""
+"""The Python library of release 0.15 wrote its batch directory itself. A worker with that library
+is killed before each of its changes to the directory in turn, and today's library resumes."""
 
 import concurrent.futures
 import itertools

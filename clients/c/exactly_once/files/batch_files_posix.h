@@ -2,7 +2,7 @@
  *
  * The thread of batch_sink_posix.h writes the files, under the names of commit_files.h. The program
  * reads them in the order of their epochs, and removes them when it has processed them.
- * batch_file_posix.h describes their contents. A lock on the directory admits one program at a time.
+ * batch_file_posix.h describes a file. A lock on the directory admits one program at a time.
  *
  * Functions return 0, or a negative code with a message. */
 #pragma once

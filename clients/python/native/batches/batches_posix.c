@@ -20,7 +20,7 @@
 struct native_batches {
     PyObject ob_base;
     pid_t process;
-    /* A copy of the descriptor of the batches, for which a thread may wait while they are stopped. */
+    /* A copy of the batches' descriptor, for which a thread may wait while they are stopped. */
     int fd;
     pthread_mutex_t mutex; /* Protects `batches`. */
     struct weft_batches *batches; /* NULL once a forked child has closed them. */

@@ -199,7 +199,7 @@ class BatchReader(BoundToProcess):
             crashes.report(self._batches, error)
 
     def _release(self) -> None:
-        """Stopping makes the descriptor readable, and the last caller that waits for it closes it."""
+        """Stopping makes the descriptor readable, and its last waiter closes it."""
         self._batches.stop()
         self._connection.is_closed = True
         self._connection.stop_waiting(self._release)
