@@ -36,19 +36,15 @@
 /* Python 3.9 could not load an extension that calls any of these. */
 #pragma GCC poison PyAIter_Check PyErr_GetHandledException PyErr_SetHandledException
 #pragma GCC poison PyErr_SetInterruptEx PyIter_Send PyObject_GetAIter
-#pragma GCC poison PyType_GetName PyType_GetQualName
-
-#define PyModule_AddObjectRef PyObject_SetAttrString
+#pragma GCC poison PyType_GetName PyType_GetQualName PyModule_AddObjectRef
+#pragma GCC poison PyGC_Disable PyGC_Enable PyGC_IsEnabled
 
 #if PY_VERSION_HEX < 0x030A0000
-#define Py_TPFLAGS_DISALLOW_INSTANTIATION 0
-#define Py_TPFLAGS_IMMUTABLETYPE 0
 #define Py_NewRef(object) native_new_reference((PyObject *)(object))
-#define Py_XNewRef Py_NewRef
 
 static inline PyObject *native_new_reference(PyObject *object)
 {
-    Py_XINCREF(object);
+    Py_INCREF(object);
     return object;
 }
 #endif
