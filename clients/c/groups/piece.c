@@ -10,7 +10,7 @@
 /* The length field of a piece without a body. The length does not count its own four bytes. */
 static const uint32_t empty_length = (UINT32_C(1) << 31) + PIECE_HEAD_BYTES - 4;
 
-void piece_encode_head(struct writer *w, const struct piece *piece)
+void piece_encode(struct writer *w, const struct piece *piece)
 {
     writer_u32le(w, empty_length + (uint32_t)piece->body.size);
     writer_u8(w, piece->call.kind);
@@ -19,6 +19,7 @@ void piece_encode_head(struct writer *w, const struct piece *piece)
     writer_u32le(w, piece->call.count);
     writer_u32le(w, piece->call.shape);
     writer_u32le(w, piece->total);
+    writer_put(w, piece->body);
 }
 
 bool piece_decode(struct reader *r, struct piece *piece)

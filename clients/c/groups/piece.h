@@ -47,8 +47,7 @@ struct piece_buffer {
     bool is_borrowed; /* `data` belongs to the program, or is a part of an allreduce's result. */
 };
 
-/* Writes the PIECE_HEAD_BYTES that precede the body. */
-void piece_encode_head(struct writer *w, const struct piece *piece);
+void piece_encode(struct writer *w, const struct piece *piece);
 
 /* Returns false unless the reader is at a valid piece. The body is borrowed from the input. */
 bool piece_decode(struct reader *r, struct piece *piece);

@@ -26,8 +26,7 @@ TEST(piece_has_its_golden_bytes)
     struct writer w = writer_of(data, sizeof(data));
     struct piece decoded;
 
-    piece_encode_head(&w, &piece);
-    writer_put(&w, piece.body);
+    piece_encode(&w, &piece);
     assert_int_equal(w.size, sizeof(golden));
     assert_memory_equal(data, golden, sizeof(golden));
     assert_true(decode(golden, sizeof(golden), &decoded));
