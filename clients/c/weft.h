@@ -53,6 +53,7 @@
  *     EACCES         This user may not connect to the node.
  *     ENOMEM         The process lacks memory or descriptors.
  *     EINVAL         An argument is invalid, or the call is not possible in this state.
+ *     ERANGE         A sum does not fit (weft_group_allreduce_with).
  *     EIO            The node has refused the request, or the object has failed.
  *
  * Waiting. A function returns WEFT_AGAIN after the object's timeout. Nothing is lost then,
@@ -602,7 +603,8 @@ int weft_source_has_ended(const struct weft_source *source);
  * On an exactly-once stage, the records of an unfinished source first get ten seconds to be
  * committed, unless the timeout is 0. So do those of any source that is still open at exit. If they
  * remain unconfirmed, the process prints the reason at exit, and exits with 1. None of this applies
- * to a source that has failed, or whose latest call has returned WEFT_AGAIN. */
+ * to a source that has failed, or whose latest call has returned WEFT_AGAIN. weft_source_abandon and
+ * WEFT_SOURCE_CONFIRMS change these rules. */
 void weft_source_close(struct weft_source *source);
 
 /* Returns the reason for the last WEFT_ERROR or WEFT_AGAIN. It is valid until the next call. */

@@ -35,7 +35,7 @@ def run(steps: Steps[_Result], deadline: float, message: Callable[[], str]) -> _
         while True:
             link = next(steps)
             left = deadline - time.monotonic()
-            if left <= 0 or not _wait(link, left):
+            if left <= 0 or not wait(link, left):
                 raise TimeoutError(message())
     except StopIteration as end:
         result: _Result = end.value
@@ -64,7 +64,8 @@ def wait_for_input(link: Connection[Any]) -> None:
         link.stop_waiting(waiter)
 
 
-def _wait(link: Optional[Connection[Any]], seconds: float) -> bool:
+def wait(link: Optional[Connection[Any]], seconds: float) -> bool:
+    """Returns False if the link has not become ready in time."""
     if link is None:
         time.sleep(min(seconds, PAUSE_S))
         return True
