@@ -247,8 +247,7 @@ if(NOT WEFT_SHARED)
     configure_file(clients/c/weft-uninstalled.pc.in weft-uninstalled.pc @ONLY)
     install(TARGETS libweft LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}
         COMPONENT libweft0 NAMELINK_COMPONENT libweft-dev)
-    file(GLOB headers clients/c/weft*.h)
-    install(FILES ${headers} DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}
+    install(FILES clients/c/weft.h clients/c/weft_extra.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}
         COMPONENT libweft-dev)
     install(FILES ${PROJECT_BINARY_DIR}/weft.pc
         DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT libweft-dev)

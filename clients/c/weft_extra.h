@@ -1,5 +1,5 @@
-/* The functions of the C library that few programs need. Many of them serve `weft send` and
- * `weft recv`. This file is a part of weft.h, whose conventions apply. */
+/* The functions of the C library that few programs need. Most of them serve the commands and the
+ * bindings for other languages. This file is a part of weft.h, whose conventions apply. */
 #ifndef WEFT_H
 #error "include weft.h, which includes weft_extra.h"
 #endif
@@ -166,11 +166,418 @@ int weft_sink_take(struct weft_sink *sink, const void **records, size_t *size);
 void weft_sink_acknowledge(struct weft_sink *sink, uint64_t records, uint64_t size);
 void weft_sink_flush(struct weft_sink *sink);
 
-#include "weft_new_batches.h"
-#include "weft_new_group.h"
-#include "weft_new_peers.h"
-#include "weft_new_sink.h"
-#include "weft_new_source.h"
-#include "weft_new_storage.h"
+/* --- peers: for bindings to other languages, and for threads that must be able to stop --- */
+
+/* Further options of weft_peers_open_with. They do not include WEFT_PEERS_FAIR. */
+enum weft_peers_extra_option {
+    /* The program calls weft_peers_push after each burst, so fewer records are written alone. */
+    WEFT_PEERS_PUSHED = 16,
+    /* A thread's flush also covers the sends in which other threads wait when it begins. */
+    WEFT_PEERS_FLUSH_WAITING = 32
+};
+
+/* Further options of weft_peers_set_task_options. */
+enum weft_task_extra_option {
+    /* The program may cancel the call at any moment, so it acts as if its timeout were near. */
+    WEFT_TASK_HASTY = 2,
+    /* A new send only takes its place in line, and returns WEFT_PENDING. The task can then let
+     * others run without being overtaken. It must repeat the call without waiting to be woken. */
+    WEFT_TASK_DEFER = 4,
+    /* The task's calls run no wake function, and leave that to weft_peers_serve. */
+    WEFT_TASK_QUIET = 8
+};
+
+/* Surrounds each sleep of a thread's call, for example to release an interpreter's lock. It must
+ * first call `sleep(call)` once, which returns within half a second. It may then call Weft, and
+ * must return. A result other than 0 ends the call with EINTR, as weft_peers_cancel would. */
+typedef int weft_sleep_function(void *context, void (*sleep)(void *call), void *call);
+void weft_peers_on_sleep(struct weft_peers *peers, weft_sleep_function *function, void *context);
+
+/* Receives WEFT_ERROR or WEFT_AGAIN for one peer, with the reason. It is called with the handle's
+ * lock, so it must neither wait nor call Weft. */
+typedef void weft_failure_function(void *context, uint64_t node, int result, const char *reason);
+
+/* Sets a function for the handle and all its tasks. Before a send or a barrier fails or times out,
+ * the function is told of each peer that has not been sent the message. Before a flush fails with
+ * EIO, it is told of each peer whose messages may have been lost. */
+void weft_peers_on_failure(
+        struct weft_peers *peers, weft_failure_function *function, void *context);
+
+/* Tells the function of each loss that no flush has reported (WEFT_ERROR), and then of each peer
+ * for which a flush would wait (WEFT_AGAIN). */
+void weft_peers_list_unflushed(
+        struct weft_peers *peers, weft_failure_function *function, void *context);
+
+/* Makes the next flush of this thread or task ignore the losses that some flush has reported. */
+void weft_peers_forget_losses(struct weft_peers *peers);
+
+/* Works like weft_peers_drain without a capacity, for a program that copies its messages. The
+ * function is called with the handle's lock, and each message is valid only until it returns. */
+typedef void weft_message_function(void *context, const struct weft_message *message);
+int weft_peers_drain_all(struct weft_peers *peers, weft_message_function *function, void *context);
+
+struct weft_peers_status {
+    uint64_t id; /* The id of the local node, or 0 if that has not answered yet. */
+    uint64_t records; /* The number of messages that have reached the inbox. */
+    const char *failure; /* Why the handle has failed for good, or NULL. It lives as long. */
+    int is_leaving;
+    int is_node_stopping;
+    int has_unsent; /* weft_peers_push may have something to transmit. */
+};
+
+/* Does not wait, and fails only if the handle has been shut down or belongs to another process. */
+int weft_peers_get_status(struct weft_peers *peers, struct weft_peers_status *status);
+
+enum weft_ending {
+    WEFT_ENDING_CRASH = 1, /* The program is failing, and its node should report a crash. */
+    WEFT_ENDING_ABORT = 2 /* The streams to this peer break even directly after a flush. */
+};
+
+/* Ends the handle like weft_peers_close, with a set of enum weft_ending, but does not free it.
+ * Other threads may be using the handle. Their calls and all later ones fail with EINVAL, and the
+ * messages become invalid. In a forked child, this closes only the child's descriptors. */
+void weft_peers_shut_down(struct weft_peers *peers, unsigned ending);
+
+/* Transmits the buffers, and tells the node that the process is about to exit, as the library's
+ * destructor does. The handle remains usable. */
+void weft_peers_prepare_exit(struct weft_peers *peers, unsigned ending);
+
+/* --- further functions of a group --- */
+
+/* Returns memory for the `size` bytes that an exchange receives from the rank `from`, which may be
+ * the member itself. It is called once for each rank and exchange, also if `size` is 0, and maybe
+ * in a send that precedes the exchange. It must not call the group. NULL fails the group. */
+typedef void *weft_allocate_function(void *context, uint32_t from, size_t size);
+
+/* Set the fields that you do not need to 0. */
+struct weft_group_options {
+    weft_record_function *on_record;
+    void *context; /* It is passed to both functions. */
+    /* With this function, the program owns the buffers that weft_group_exchange returns. They must
+     * stay valid until that call has succeeded, or the group has failed or is closed. */
+    weft_allocate_function *allocate;
+    /* These arguments identify the launch in place of those of the process, which suits an
+     * interpreter. Each ends with a NUL. The field is ignored if its `data` is NULL. */
+    struct weft_record arguments;
+};
+
+/* Works like weft_group_open. `options` may be NULL. */
+struct weft_group *weft_group_open_with(const char *path, const char *name, uint32_t size,
+        const struct weft_group_options *options);
+
+/* True if the latest event WEFT_WAITING reports members of another launch, which often means that
+ * $WEFT_JOB is missing. The event function may call this. */
+int weft_group_sees_other_launch(const struct weft_group *group);
+
+/* Sends `records[i]` to `ranks[i]`, which may be WEFT_ALL. The call waits only before the first
+ * record, even if `count` is 0, and then queues all of them. WEFT_AGAIN or an invalid argument
+ * therefore means that no record was sent. */
+WEFT_MUST_CHECK int weft_group_send_many(struct weft_group *group, const uint32_t *ranks,
+        const struct weft_record *records, size_t count);
+
+#define WEFT_DIMENSIONS_MAX 64
+
+/* The arguments of an allreduce. The arrays need not be aligned. */
+struct weft_reduction {
+    const void *values;
+    /* This is either `values`, or an array that does not overlap it, which saves a copy. Any call
+     * of the group may write to that array until the allreduce has succeeded. */
+    void *result;
+    /* The length of each dimension. All members must pass the same shape, and weft_group_allreduce
+     * has one dimension. */
+    const size_t *shape;
+    size_t dimensions;
+    enum weft_type type;
+    enum weft_operation operation;
+    /* If this is set, a sum of integers that does not fit fails the group, and errno is ERANGE. */
+    int refuses_overflow;
+};
+
+/* Works like weft_group_allreduce. */
+WEFT_MUST_CHECK int weft_group_allreduce_with(
+        struct weft_group *group, const struct weft_reduction *reduction);
+
+/* --- sources in a binding for another language --- */
+
+enum weft_source_option {
+    /* A thread sends the collected records after 2 ms, even if the timeout is 0. This is for a
+     * program that waits by itself, but may be busy elsewhere between its calls. The thread never
+     * receives. After it has sent, weft_source_poll includes POLLOUT until the next
+     * weft_source_advance, so the program cannot miss that there is room. */
+    WEFT_SOURCE_BACKGROUND = 1,
+    /* The program follows the commit of each record itself, so neither weft_source_close nor the
+     * exit awaits the records of an unfinished source. */
+    WEFT_SOURCE_CONFIRMS = 2
+};
+
+/* Opens a source with any format, and a set of enum weft_source_option. `name` is as for
+ * weft_source_open_named, or NULL. */
+struct weft_source *weft_source_open_with(const char *path, const char *stage, uint32_t sinks,
+        enum weft_format format, const char *name, unsigned options);
+
+/* Adds copies of all the records, or of none if one of them is invalid. `keys` has a key for each
+ * record, or is NULL. With the format WEFT_KEYED, each key must occur literally in its record.
+ *
+ * The call neither waits nor uses the socket, and it returns WEFT_AGAIN only if the source has not
+ * started. The program must therefore limit the queue, by calling weft_source_advance until
+ * weft_source_is_ready. */
+int weft_source_queue(struct weft_source *source, const struct weft_record *records,
+        const struct weft_record *keys, size_t count);
+
+enum weft_source_flag {
+    WEFT_SOURCE_STARTED = 1, /* The source has found its sinks. */
+    WEFT_SOURCE_EXACTLY_ONCE = 2, /* Without a name, this is known only after the start. */
+    WEFT_SOURCE_ENDING = 4, /* weft_source_finish has ended the input. */
+    WEFT_SOURCE_ENDED = 8, /* All records are acknowledged. */
+    WEFT_SOURCE_FAILED = 16,
+    WEFT_SOURCE_REFUSED = 32, /* The source has failed, because the node has refused it. */
+    WEFT_SOURCE_WRONG_FORMAT = 64, /* The reason is that a sink needs another format. */
+    WEFT_SOURCE_NODE_STOPPING = 128 /* The node is shutting down, and asks the source to finish. */
+};
+
+struct weft_source_progress {
+    unsigned flags; /* A set of enum weft_source_flag. */
+    uint64_t sent; /* The number of records that the source has accepted. */
+    const char *waits_for; /* The reason that a timeout would have. Valid until the next call. */
+};
+
+/* Describes the source. No other thread may be using it. */
+struct weft_source_progress weft_source_progress(const struct weft_source *source);
+
+/* Disconnects at once, and discards the queued records. The source fails, unless it has ended and
+ * `error` is NULL. `weft stages` shows `error` as the reason for a crash, or else a clean stop.
+ * Every wait for the descriptor ends, but it stays open until weft_source_close. */
+void weft_source_stop(struct weft_source *source, const char *error);
+
+/* Declares that the program has left the source open by mistake, and awaits the commit of its
+ * records within its timeout. The result is WEFT_OK if no record is in doubt. The event function
+ * may be called, and the source remains usable.
+ *
+ * weft_source_close and the exit then no longer wait. If a record remains unconfirmed, for any
+ * reason, the process exits with 1. weft_source_finish and weft_source_stop revoke that. */
+int weft_source_abandon(struct weft_source *source);
+
+/* Does what the exit does for sources, and is for a process that ends with _exit(). If records may
+ * have been lost, it prints the reason and returns WEFT_ERROR. */
+int weft_sources_await(void);
+
+/* --- further ways to read a sink --- */
+
+/* A sink receives records in blocks, and reports events only between two blocks. */
+enum weft_next_option {
+    /* The next call returns the same record again. */
+    WEFT_NEXT_PEEK = 1,
+    /* At the end of the current block, the call returns WEFT_AGAIN, without an error text. It
+     * therefore neither waits, makes a system call, nor reports an event. */
+    WEFT_NEXT_BUFFERED = 2,
+    /* The earlier records stay valid and unacknowledged, until a call without this option. This is
+     * for a program that processes several records together, and includes WEFT_NEXT_BUFFERED. */
+    WEFT_NEXT_KEEP = 4
+};
+
+/* Works like weft_sink_next, with a set of enum weft_next_option. */
+int weft_sink_next_with(struct weft_sink *sink, struct weft_record *record, unsigned options);
+
+/* Returns the number of records that the program has acknowledged. */
+uint64_t weft_sink_acknowledged(const struct weft_sink *sink);
+
+/* --- batches for bindings and event loops --- */
+
+/* These fields have the meanings of the arguments of the other functions that open batches. Set
+ * those that you do not need to 0. */
+struct weft_batches_options {
+    uint32_t sources;
+    const char *names; /* The list of weft_batches_open_job, which replaces `sources`, or NULL. */
+    uint32_t partition;
+    uint32_t partitions; /* 0 if the stage has no partitions. */
+    uint32_t interval_ms;
+    uint64_t after; /* Used only without partitions and without `asks_after`. */
+    /* The program reads its stored number outside the library's calls. The sink attaches only once
+     * weft_batches_next has returned WEFT_PENDING and the program has called
+     * weft_batches_set_after. The program must not request the next batch before it has stored the
+     * number of the previous one, because the library does not check that. */
+    int asks_after;
+};
+
+/* Opens batches with any combination of options. If they are invalid, the descriptor of
+ * weft_batches_poll is -1, errno is EINVAL, and weft_batches_error has the reason. */
+struct weft_batches *weft_batches_open_with(const char *path, const char *stage,
+        const char *directory, const struct weft_batches_options *options);
+
+/* Answers WEFT_PENDING with the number of the last batch that any program has processed, or 0. Read
+ * that number after the latest call of weft_batches_next, and then repeat the call. It returns
+ * WEFT_PENDING again whenever another program may have had the partition. */
+int weft_batches_set_after(struct weft_batches *batches, uint64_t after);
+
+/* Ends the current batch, if there is one, without requesting the next. If `is_processed`, the
+ * batch is removed, as weft_batches_next would do, which may have to wait for the disk. Otherwise
+ * weft_batches_next delivers it again, unless another program has processed it by then. */
+int weft_batches_finish(struct weft_batches *batches, int is_processed);
+
+/* Returns the path of a file of the current batch, which is valid until the next call, or NULL if
+ * the batch has no more than `index` files. Most batches have one file. */
+const char *weft_batches_file(struct weft_batches *batches, size_t index);
+
+/* Takes the oldest unread event, whose text is valid until the next call, or returns WEFT_END. Only
+ * the latest 1,000 events are kept, and a new one makes the descriptor readable. The events are
+ * WEFT_SOURCE_LOST, and WEFT_WAITING for a wait that may need an operator. */
+int weft_batches_next_event(struct weft_batches *batches, struct weft_event *event);
+
+/* Returns the number of records that the sink has written, including any that were resent. */
+uint64_t weft_batches_received(const struct weft_batches *batches);
+
+/* True once weft_batches_next has reported the end of the input, or the failure of the sink. After
+ * any other error, repeating that call may succeed. */
+int weft_batches_has_ended(const struct weft_batches *batches);
+
+/* Works like weft_batches_close, but does not free the batches. The functions that neither request
+ * nor read a batch remain usable. A wait for the descriptor ends, and the descriptor is closed. */
+void weft_batches_stop(struct weft_batches *batches);
+
+/* Makes `weft stages` show the error of which the program is dying, until a later program has
+ * processed a batch. Only the first error counts. It is sent at the latest when the batches are
+ * stopped or closed. If they are stopped already, the call waits up to half a second for the node,
+ * and reports nothing if another program has taken over the directory. */
+void weft_batches_report_failure(struct weft_batches *batches, const char *message);
+
+/* Reads a file of weft_batches_file. Any thread or process may do so until the batch is removed. */
+struct weft_batch_file;
+
+struct weft_batch_file *weft_batch_file_open(const char *path);
+void weft_batch_file_close(struct weft_batch_file *file);
+const char *weft_batch_file_error(const struct weft_batch_file *file);
+
+/* Returns the CSV header, which is empty if there is none, and valid until the file is closed. */
+int weft_batch_file_header(const struct weft_batch_file *file, struct weft_record *header);
+
+/* Returns one or more whole records in the format WEFT_WHOLE, or WEFT_END after the last one. They
+ * are valid until the next call. */
+int weft_batch_file_take(struct weft_batch_file *file, const void **records, size_t *size);
+
+/* True if two CSV headers have the same columns, by the rule that nodes apply to the sources of a
+ * stage. The quotes and spaces around a name, a byte order mark and a final carriage return are
+ * ignored. */
+int weft_headers_equal(struct weft_record a, struct weft_record b);
+
+/* --- storage: exactly-once sinks that keep their batches in a database --- */
+
+/* weft_batches_open keeps batches in a directory. A program can keep them in its database instead,
+ * as the PostgreSQL workers of the Python library do, by supplying the functions below. The library
+ * then checks the cluster's history, attaches the sink, attaches it again whenever that is needed,
+ * and reports to the node. The input never ends. All workers of a stage share one database.
+ *
+ *     ┌─► prepare ─► read_latest ─► begin ─► settle ─► write, on_event and settle ─┐
+ *     └──────────────────────────────── attach again ──────────────────────────────┘ */
+struct weft_storage;
+
+/* The latest commit that has added a batch. All fields are 0 if there is none. */
+struct weft_latest {
+    uint64_t epoch;
+    uint64_t checkpoint;
+    uint64_t highest_epoch; /* The epoch of a later batch whose checkpoint is unknown, or 0. */
+};
+
+/* Identifies a database to the cluster (docs/internals/commits.md#destinations). */
+struct weft_destination {
+    uint64_t id; /* A random number from 1 to 2^52 - 1 that is stored in the database. */
+    uint64_t location; /* A hash of the database's address. */
+};
+
+/* Each function that returns int returns WEFT_OK to continue. WEFT_END and WEFT_ERROR detach the
+ * sink without confirming a mark, and become the result of weft_storage_run. */
+struct weft_storage_functions {
+    /* Begins an attempt to attach. The sources send uncommitted records again, so the storage must
+     * discard those that it has not marked, and treat those that it has marked as unsettled. */
+    int (*prepare)(void *context);
+    int (*read_latest)(void *context, struct weft_latest *latest);
+    /* The cluster has the latest commit, so the sink is about to attach. */
+    int (*begin)(void *context, struct weft_destination *destination);
+    /* Turns the unsettled records of all workers into batches or deletes them, according to
+     * weft_storage_ask. It is called often, so it should do so only after `begin` and at intervals.
+     * It may set the time in which it must be called again. */
+    int (*settle)(void *context, int *timeout_ms);
+    /* Adds records in the format WEFT_WHOLE, or returns WEFT_AGAIN if the storage is full. */
+    int (*write)(void *context, const void *records, size_t size);
+    /* At WEFT_MARK, the storage must durably store its records with the mark's epoch and
+     * checkpoint. They become a batch at WEFT_COMMITTED, and belong to the next mark after
+     * WEFT_ABORTED. For WEFT_WAITING, `records` is 1 if only an operator can end the wait. */
+    weft_event_function *on_event;
+    /* Returns why the storage is full, or NULL if it has room again. After WEFT_AGAIN, the sink
+     * stays detached until then, and the node shows the reason. */
+    const char *(*explain_full)(void *context);
+    /* Waits as poll() does. `what.fd` may be -1, and the function may return early. The library
+     * waits nowhere else, so this is where a program stops the sink or lets other tasks run. */
+    int (*wait)(void *context, struct weft_poll what, int timeout_ms);
+};
+
+/* `interval_ms` is the commit interval, or 0 for one second. The functions are copied. */
+struct weft_storage *weft_storage_open(const char *path, const char *stage, uint32_t interval_ms,
+        const struct weft_storage_functions *functions, void *context);
+
+/* Frees the storage, which must not be running except in the parent of a forked child. */
+void weft_storage_close(struct weft_storage *storage);
+const char *weft_storage_error(const struct weft_storage *storage);
+
+/* Runs the sink on the caller's thread until a function stops it or the cluster refuses it. errno
+ * is ESTALE if the cluster lacks the latest commit. Calling it again begins with `prepare`. */
+int weft_storage_run(struct weft_storage *storage);
+
+struct weft_verdict {
+    enum weft_event_type outcome; /* WEFT_COMMITTED, WEFT_ABORTED or WEFT_UNKNOWN */
+    int is_forgotten; /* The outcome is unknown because it is too old for the node's log. */
+    int can_commit; /* The node has a data directory. Otherwise `decided` is 0. */
+    uint64_t decided; /* The latest epoch whose outcome the node knows. */
+    uint64_t history; /* The id of the cluster's history, or 0 if it has none yet. */
+};
+
+/* Asks the node for the outcome of a checkpoint. Only the functions above, except `wait`, may call
+ * it. Returns WEFT_AGAIN if no node has answered in time. Asking for the epoch after `decided`
+ * makes the cluster decide that epoch. Never ask for a later one. */
+int weft_storage_ask(struct weft_storage *storage, uint64_t epoch, uint64_t checkpoint,
+        int timeout_ms, struct weft_verdict *verdict);
+
+/* A thread of the library reports to the node once the sink has attached, or the program has failed
+ * or finished a batch (docs/internals/local.md#reports). Any thread may call the following
+ * functions, even while the sink is running. */
+
+#define WEFT_NO_BACKLOG ((uint64_t)-1)
+
+struct weft_report {
+    const char *name; /* The name of the database, without a password. */
+    uint64_t worker; /* A random number below 2^52 that identifies this process. */
+    uint64_t destination; /* The database's id, or 0 if it is not known yet. */
+    uint64_t batches; /* The unprocessed batches, or WEFT_NO_BACKLOG if they cannot be counted. */
+    uint64_t bytes;
+    uint64_t oldest_ms;
+    const char *fields; /* A JSON object of less than 4 KiB with further fields, or NULL. */
+};
+
+/* Sets the contents of the following reports. Call this at least once before weft_storage_run. */
+void weft_storage_report(struct weft_storage *storage, const struct weft_report *report);
+
+/* Returns the number of records that this sink has committed. */
+uint64_t weft_storage_records(struct weft_storage *storage);
+
+/* A worker that finds a backlog repeats its predecessor's error until it has called this. */
+void weft_storage_finish_batch(struct weft_storage *storage);
+
+enum {
+    WEFT_FATAL = 0, /* The activity of the error that ends the program. Only the first counts. */
+    WEFT_ACTIVITIES = 19
+};
+
+/* Counts a failure of one of the program's activities, which it numbers from 1. Unless `message` is
+ * NULL, it is reported until `delay_ms` after weft_storage_end_failures. `fault` may be NULL. */
+void weft_storage_add_failure(
+        struct weft_storage *storage, unsigned activity, const char *message, const char *fault);
+void weft_storage_end_failures(struct weft_storage *storage, unsigned activity, uint32_t delay_ms);
+
+/* Returns WEFT_OK if the node knows of all failures. Otherwise it hastens the next report, and
+ * returns WEFT_AGAIN. */
+int weft_storage_flush_failures(struct weft_storage *storage);
+
+/* Sends the last report, for which it waits at most half a second. `is_final` means that the
+ * program is stopping on purpose. */
+void weft_storage_stop_reports(struct weft_storage *storage, int is_final);
 
 #endif

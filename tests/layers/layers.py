@@ -125,11 +125,9 @@ CORE_HEADERS = {
 }
 
 # The library has a single public header, so other folders define some of its functions.
-SECOND_HOMES = {
-    "clients/c/weft.h": ("clients/c/batches", "clients/c/groups", "clients/c/peers/posix",
-                         "clients/c/sources_sinks"),
-    "clients/c/weft_extra.h": ("clients/c/batches", "clients/c/sources_sinks"),
-}
+SECOND_HOMES = dict.fromkeys(
+    ("clients/c/weft.h", "clients/c/weft_extra.h"),
+    ("clients/c/batches", "clients/c/groups", "clients/c/peers/posix", "clients/c/sources_sinks"))
 # The installed headers lie side by side, so they cannot name each other from the root.
 INSTALLED_INCLUDES = {("clients/c/weft.h", "weft_extra.h")}
 
