@@ -46,7 +46,8 @@ def receive_all(peers, alarms, drains):
         messages = None
         try:
             try:
-                alarms.is_armed = True
+                # An older Python runs handlers between any call and the assignment of its result.
+                alarms.is_armed = sys.version_info >= (3, 11)
                 messages = peers.drain() if drains else [peers.recv(0)]
             finally:
                 alarms.is_armed = False

@@ -8,7 +8,6 @@ import subprocess
 import threading
 import types
 
-import weft
 from support.c_programs import build
 from support.cluster import LIMIT_S, ClusterTest, seeded, wait_until
 from support.machine import needs

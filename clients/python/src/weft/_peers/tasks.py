@@ -287,7 +287,8 @@ class TaskHandle(Handle):
         self._id = self.id
         return nodes
 
-    def try_send(self, node: object, record: object, limit: Limit, is_checked: bool = False) -> bool:
+    def try_send(self, node: object, record: object, limit: Limit,
+                 is_checked: bool = False) -> bool:
         """The fast path of a send. Returns False if the record has to be sent with `send`."""
         if not self._is_open or monotonic() >= (caller := self._caller()).turn_ends_at:
             return False
@@ -324,7 +325,6 @@ class TaskHandle(Handle):
         if monotonic() >= caller.turn_ends_at:
             await self._let_others_run(caller)
         try:
-            message: Optional[Message]
             while (message := caller.task[limit]) is None:
                 await self._sleep(caller)
         except BaseException:

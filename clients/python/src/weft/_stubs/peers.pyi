@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import builtins
-from typing import Any, Callable, Iterator, Optional, Union, final
+from typing import Any, Callable, Iterator, Optional, Union, final, overload
 
 from .._peer_messages import Barrier, Message
 
@@ -64,5 +64,8 @@ class Peers:
 
     # These two receive and drain. They are operators, because Python runs signal handlers right
     # after it has called a built-in function. An exception would then discard the messages.
-    def __getitem__(self, limit: _Limit, /) -> Any: ...
+    @overload
+    def __getitem__(self, limit: Optional[float], /) -> Message: ...
+    @overload
+    def __getitem__(self, limit: tuple[Optional[float], int], /) -> Optional[Message]: ...
     def __iter__(self) -> Iterator[Message]: ...
