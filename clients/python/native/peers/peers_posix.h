@@ -74,7 +74,7 @@ PyObject *peers_to_list(const struct peers *handle,
 
 static inline struct peers_item peers_copy_message(const struct weft_message *m)
 {
-    return (struct peers_item){m->kind, m->from,
+    return (struct peers_item){(int)m->kind, m->from,
             PyBytes_FromStringAndSize(m->record.data, (Py_ssize_t)m->record.size), m->barrier};
 }
 

@@ -31,36 +31,47 @@ void peers_add_failure(void *items, uint64_t node, int result, const char *reaso
     add_item(items, (struct peers_item){result, node, PyBytes_FromString(reason), {0, 0, 0}});
 }
 
-/* Moves the fields into a new named tuple. Any of them may be NULL, and then so is the result. */
-static PyObject *new_named_tuple(PyObject *type, PyObject **fields, Py_ssize_t count)
+/* Returns a named tuple with the fields of `plain`, which it consumes. */
+static PyObject *name_tuple(PyObject *type, PyObject *plain)
 {
     const union {
         void *slot;
         newfunc function;
     } construct = {PyType_GetSlot(&PyTuple_Type, Py_tp_new)};
-    PyObject *plain = PyTuple_New(count);
-    PyObject *arguments;
+    PyObject *arguments = PyTuple_Pack(1, plain);
     PyObject *named = NULL;
 
-    for (Py_ssize_t i = 0; i < count; i++) {
-        if (plain == NULL || fields[i] == NULL) {
-            Py_XDECREF(fields[i]);
-            Py_CLEAR(plain);
-        } else {
-            (void)PyTuple_SetItem(plain, i, fields[i]);
-        }
-    }
-    /* Filling the result of tp_alloc would be faster, but leaves a wrong hash since Python 3.14. */
-    arguments = plain == NULL ? NULL : PyTuple_Pack(1, plain);
     if (arguments != NULL && construct.function != NULL) {
         named = construct.function((PyTypeObject *)type, arguments, NULL);
     }
-    if (named != NULL) {
-        PyObject_GC_UnTrack(named); /* It cannot be part of a cycle. */
-    }
     Py_XDECREF(arguments);
-    Py_XDECREF(plain);
+    Py_DECREF(plain);
     return named;
+}
+
+/* Moves the fields into a new named tuple. Any of them may be NULL, and then so is the result. */
+static PyObject *new_named_tuple(PyObject *type, PyObject **fields, Py_ssize_t count)
+{
+    /* Filling the named tuple directly is faster, but leaves a wrong hash since Python 3.14. */
+    bool is_direct = &Py_Version == NULL || Py_Version < 0x030E0000;
+    PyObject *tuple =
+            is_direct ? PyType_GenericAlloc((PyTypeObject *)type, count) : PyTuple_New(count);
+
+    for (Py_ssize_t i = 0; i < count; i++) {
+        if (tuple == NULL || fields[i] == NULL) {
+            Py_XDECREF(fields[i]);
+            Py_CLEAR(tuple);
+        } else {
+            (void)PyTuple_SetItem(tuple, i, fields[i]);
+        }
+    }
+    if (tuple != NULL && !is_direct) {
+        tuple = name_tuple(type, tuple);
+    }
+    if (tuple != NULL) {
+        PyObject_GC_UnTrack(tuple); /* It cannot be part of a cycle. */
+    }
+    return tuple;
 }
 
 static PyObject *new_barrier(const struct peers *handle, const struct weft_barrier *barrier)

@@ -68,7 +68,7 @@ class Peers:
 
     async def recv(self, timeout: Optional[float] = None) -> Message:
         """The asyncio version of [`weft.Peers.recv`](#weftpeersrecv)."""
-        return await self._handle.recv(self._limit(timeout))
+        return await self._handle.recv((self.timeout, HASTY) if timeout is None else (timeout, 0))
 
     async def drain(self) -> builtins.list[Message]:
         """The asyncio version of [`weft.Peers.drain`](#weftpeersdrain)."""
