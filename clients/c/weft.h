@@ -129,8 +129,8 @@ struct weft_poll {
  * inbox of 64 MiB. If the inbox is full and nothing moves for ten seconds, the call returns
  * WEFT_AGAIN even without a timeout. It keeps waiting instead if another thread or task has made
  * the latest receive call and has not ended, so that receiver must not wait for the blocked caller.
- * A blocked call also fills the inboxes of the thread's other handles, which can then reach
- * 128 MiB.
+ * A blocked call also fills the inboxes of the thread's other handles, and of handles whose reader
+ * has ended. These can then reach 128 MiB.
  *
  * An error concerns one call, and leaves the handle usable. A handle fails for good only if its own
  * node refuses it or stops, and weft_peers_recv and weft_peers_drain then return WEFT_ERROR. After
@@ -145,7 +145,8 @@ struct weft_poll {
  * Any threads may call these functions at the same time, but only one at a time may receive, and it
  * need not always be the same one. Sends that wait for the same peer proceed in the order of their
  * calls. Neither a signal nor another call interrupts a call, so a thread that must be able to stop
- * needs a timeout. A signal handler must not make a call. */
+ * needs a timeout, weft_peers_on_sleep or weft_peers_shut_down. A signal handler must not make a
+ * call. */
 struct weft_peers;
 
 /* The program chooses all three numbers, which Weft only delivers. */
@@ -306,8 +307,8 @@ struct weft_poll weft_peers_poll(struct weft_peers *peers);
  * to the arguments, so a send takes the record of its last repetition. A task makes one call at a
  * time: another kind of call that could wait or receive fails with EINVAL, and so does a send to
  * other nodes. A task that is woken must repeat or cancel its call, because later sends to the same
- * peer wait for it, and so do later lists or flushes. Those sends may then exceed their timeouts by
- * a second.
+ * peer wait for it, and so do later lists or flushes. Those sends do not time out while their line
+ * moves, and wait up to a second for each task before them.
  *
  * Each task has its own error text, and its own timeout, which begins as none. Any thread may use
  * a task, but only one at a time, and threads may use the handle itself meanwhile.

@@ -1,8 +1,8 @@
 /* What the parts of the extension weft._native have in common. _native.pyi describes the module.
  *
- * Each part wraps one kind of object of weft.h. The C library never waits, because the objects have
- * a timeout of 0. After WEFT_AGAIN, Python waits for the object's descriptor, so Ctrl-C, gevent and
- * asyncio need no code here. */
+ * Each part wraps one kind of object of weft.h. The objects have a timeout of 0. After WEFT_AGAIN,
+ * Python waits for the object's descriptor, so Ctrl-C, gevent and asyncio need no code here. Only
+ * blocking peers sleep in C, which saves their threads a context switch for each record. */
 #pragma once
 
 /* Python's header must come before all others. */

@@ -1,4 +1,4 @@
-/* The type Group, which _stubs/group.pyi describes. */
+/* The type Group, which _native.pyi describes. */
 #include "clients/python/native/guard_posix.h"
 
 #include <errno.h>

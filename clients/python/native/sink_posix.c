@@ -1,4 +1,4 @@
-/* The types Sink and SinkIterator, which _stubs/sink.pyi describes.
+/* The types Sink and SinkIterator, which _native.pyi describes.
  *
  * Only `fill` receives and reports events, and it takes no record. Records reach the program
  * without passing through Python code, so an exception from a signal handler cannot lose one. */

@@ -1,4 +1,4 @@
-/* The type Source, which _stubs/source.pyi describes.
+/* The type Source, which _native.pyi describes.
  *
  * Each method changes the source in one step. It runs Python code, such as a key function, only
  * before it calls the C library, and events are stored until Python takes them. Threads and signal

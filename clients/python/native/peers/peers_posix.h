@@ -1,5 +1,5 @@
 /* The binding of peers. One type wraps both a handle and its tasks, as struct weft_peers does, and
- * weft/_stubs/peers.pyi describes it.
+ * _native.pyi describes it.
  *
  * The calls of a thread sleep inside the C library, because it lets any number of threads share one
  * poll, and perform each other's sends. Its sleep function releases the GIL, and then runs the

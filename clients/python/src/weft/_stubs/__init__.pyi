@@ -1,1 +1,0 @@
-"""The types of the extension, with one file for each of its parts."""
