@@ -349,13 +349,13 @@ struct weft_source_progress weft_source_progress(const struct weft_source *sourc
  * Every wait for the descriptor ends, but it stays open until weft_source_close. */
 void weft_source_stop(struct weft_source *source, const char *error);
 
-/* Declares that the program has left the source open by mistake, and awaits the commit of its
- * records within its timeout. The result is WEFT_OK if no record is in doubt. The event function
- * may be called, and the source remains usable.
+/* Declares that the program has left the source open by mistake, and awaits the commit of its first
+ * `records` records within its timeout. The result is WEFT_OK if none of them is in doubt. The event
+ * function may be called, and the source remains usable.
  *
- * weft_source_close and the exit then no longer wait. If a record remains unconfirmed, for any
+ * weft_source_close and the exit then no longer wait. If one of them remains unconfirmed, for any
  * reason, the process exits with 1. weft_source_finish and weft_source_stop revoke that. */
-int weft_source_abandon(struct weft_source *source);
+int weft_source_abandon(struct weft_source *source, uint64_t records);
 
 /* Does what the exit does for sources, and is for a process that ends with _exit(). If records may
  * have been lost, it prints the reason and returns WEFT_ERROR. */

@@ -673,6 +673,7 @@ static int next_batch(struct weft_sink *s)
     rc = weft_sink_take(s, &records, &size);
     if (rc == WEFT_OK) {
         s->batch = batch_of(s, bytes_of(records, size));
+        client_flush(&s->stream.client); /* A checkpoint must not wait for the later records. */
     } else if (rc == WEFT_END) {
         rc = flush_last_frames(s);
         if (rc == WEFT_END && s->lost > 0) {

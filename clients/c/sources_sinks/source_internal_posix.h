@@ -26,6 +26,7 @@ struct weft_source {
     uint32_t own_separator; /* The program has split its input at this separator. */
     bool is_hurried;
     bool is_abandoned; /* See weft_source_abandon. */
+    uint64_t abandoned_records;
     bool has_lingered; /* WEFT_SOURCE_BACKGROUND: the thread has sent since source_advance. */
     bool wants_own_marks; /* The event function ignores epochs that commit nothing of the source. */
 };

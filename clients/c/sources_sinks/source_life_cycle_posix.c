@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "clients/c/sources_sinks/source_internal_posix.h"
 #include "clients/c/thread_posix.h"
 
@@ -22,11 +23,17 @@ static bool flush_lingering(void *owner)
     return stream_result(&s->stream) != WEFT_OK || client_queued_bytes(&s->stream.client) == 0;
 }
 
+/* A thread may keep sending through an abandoned source, and the exit does not wait for it. */
+static bool awaits_records(const struct weft_source *s)
+{
+    return s->state.acked < (s->is_abandoned ? s->abandoned_records : s->packer.records);
+}
+
 /* True if records are unconfirmed, and the program has no reason to doubt them. */
 static bool is_unconfirmed(const struct weft_source *s)
 {
     if (s->unfinished.await_at_exit == NULL || (s->options & WEFT_SOURCE_CONFIRMS) != 0 ||
-            s->state.input != SOURCE_INPUT_OPEN || s->state.acked >= s->packer.records) {
+            s->state.input != SOURCE_INPUT_OPEN || !awaits_records(s)) {
         return false;
     }
     return s->is_abandoned ||
@@ -41,10 +48,10 @@ static int hurry_commit(struct weft_source *s)
     s->is_hurried = true;
     (void)source_advance(s);
     rc = source_wait_for_commit(s);
-    return s->state.acked < s->packer.records ? rc : WEFT_OK;
+    return awaits_records(s) ? rc : WEFT_OK;
 }
 
-int weft_source_abandon(struct weft_source *s)
+int weft_source_abandon(struct weft_source *s, uint64_t records)
 {
     int rc;
 
@@ -53,6 +60,7 @@ int weft_source_abandon(struct weft_source *s)
     }
     linger_lock(&s->linger);
     s->is_abandoned = true;
+    s->abandoned_records = MIN(records, s->packer.records);
     rc = is_unconfirmed(s) ? hurry_commit(s) : WEFT_OK;
     linger_unlock(&s->linger);
     return rc;

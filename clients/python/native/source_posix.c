@@ -16,7 +16,7 @@
 #pragma GCC diagnostic ignored "-Wpedantic" /* Python's slots store functions as `void *`. */
 
 enum {
-    SLICE_RECORDS = 1024, /* The most records that one call adds. */
+    SLICE_RECORDS = 256, /* The most records that one call adds. They must fit on a small stack. */
     ROOM_BYTES = 256 << 10, /* How much a source accepts before Python must advance it. */
     HEAD_BYTES = 12, /* Each record counts as this much longer, so that empty ones count too. */
 };
@@ -356,12 +356,15 @@ static PyObject *finish(struct native_source *n, PyObject *unused)
     return note_state(n, weft_source_finish(n->source));
 }
 
-static PyObject *abandon(struct native_source *n, PyObject *unused)
+static PyObject *abandon(struct native_source *n, PyObject *count)
 {
     NATIVE_EXCLUSIVE(n);
+    unsigned long long records;
 
-    (void)unused;
-    return note_state(n, n->source == NULL ? WEFT_OK : weft_source_abandon(n->source));
+    if (!PyArg_Parse(count, "K", &records)) {
+        return NULL;
+    }
+    return note_state(n, n->source == NULL ? WEFT_OK : weft_source_abandon(n->source, records));
 }
 
 static PyObject *poll_source(struct native_source *n, PyObject *unused)
@@ -454,7 +457,7 @@ static PyMethodDef methods[] = {METHOD("open", open_source, METH_VARARGS),
         METHOD("has_room", check_room, METH_NOARGS), METHOD("renew_room", renew_room, METH_NOARGS),
         {"send", NATIVE_FAST(send_one), NULL}, METHOD("send_slice", send_slice, METH_VARARGS),
         METHOD("set_position", set_position, METH_O), METHOD("advance", advance, METH_NOARGS),
-        METHOD("finish", finish, METH_NOARGS), METHOD("abandon", abandon, METH_NOARGS),
+        METHOD("finish", finish, METH_NOARGS), METHOD("abandon", abandon, METH_O),
         METHOD("poll", poll_source, METH_NOARGS), METHOD("resumption", resumption, METH_NOARGS),
         METHOD("has_event", has_event, METH_NOARGS), METHOD("take_event", take_event, METH_NOARGS),
         METHOD("error", error_text, METH_NOARGS), METHOD("waits_for", waits_for, METH_NOARGS),

@@ -56,6 +56,40 @@ class Sinks(SharedClusterTest):
             self.assertRaises(weft.StreamError, source.close)
             self.assertEqual(source.acknowledged, 2)
 
+    def test_checkpoint_does_not_wait_for_the_records_after_its_mark(self):
+        source_marks, outcomes = [], []
+        with self.node.sink("ahead", timeout=LIMIT_S) as sink:
+            source = self.node.source("ahead", on_mark=source_marks.append)
+            self.in_thread(lambda: outcomes.append(self.node.checkpoint()["outcome"]))
+            wait_until("the source has the mark", lambda: source.flush() or source_marks)
+            for _ in range(20):
+                source.send("after")
+                source.flush()
+            self.assertEqual(next(sink), b"after")
+            wait_until("the checkpoint ends", lambda: outcomes)
+            self.assertEqual(outcomes, ["committed"])
+            self.in_thread(source.close)
+            self.assertEqual(len(list(sink)), 19)
+
+    def test_callbacks_of_a_source_neither_nest_nor_follow_a_failed_one(self):
+        calls = []
+
+        def on_mark(_):
+            calls.append("begin")
+            source.flush()
+            calls.append("end")
+            if len(calls) == 4:
+                raise KeyError
+
+        self.in_thread(list, self.node.sink("callbacks"))
+        source = self.node.source("callbacks", on_mark=on_mark)
+        for _ in range(4):
+            self.assertEqual(self.node.checkpoint()["outcome"], "committed")
+        with self.assertRaises(KeyError):
+            wait_until("a callback fails", source.flush)
+        self.assertRaises(weft.StreamError, source.flush)
+        self.assertEqual(calls, ["begin", "end"] * 2)
+
     def test_callback_cannot_read_from_its_sink(self):
         sink = self.sink_before_mark("reads", lambda _: next(sink))
         self.assertRaisesRegex(weft.WeftError, "must not read from that sink", next, sink)

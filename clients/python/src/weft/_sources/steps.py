@@ -62,6 +62,7 @@ class SourceSteps:
         self.resumption: Optional[tuple[int, bytes, int]] = None
         # A wake-up function for each thread or task that is waiting for a commit.
         self.commit_waiters: set[Callable[[], None]] = set()
+        self._is_reporting = False  # A callback that sends must not begin the next callback.
         self._announced = (0, 0)  # The state of which all waiters have been told.
 
     # --- state ---
@@ -146,7 +147,7 @@ class SourceSteps:
         `is_quiet`, so is an exception from a callback."""
         self.native.advance()
         try:
-            if self.native.has_event():
+            if self.native.has_event() and not self._is_reporting:
                 self._report_events(is_quiet)
         finally:
             self._wake()
@@ -154,12 +155,14 @@ class SourceSteps:
     def _report_events(self, is_quiet: bool) -> None:
         """Each callback is called exactly once, or else the source fails."""
         try:
+            self._is_reporting = True
             while event := self.native.take_event():
                 checkpoint, epoch, records, state, reason = event
                 if state is None and self._on_mark is not None:
                     self._on_mark(Mark(checkpoint, epoch, records))
                 elif state is not None and self._on_outcome is not None:
                     self._on_outcome(Outcome(checkpoint, epoch, state, reason))
+            self._is_reporting = False
         except BaseException as error:
             self.interrupt(error)
             if not (is_quiet and isinstance(error, Exception)):
@@ -167,6 +170,7 @@ class SourceSteps:
                 raise
 
     def interrupt(self, error: BaseException) -> None:
+        self._on_mark = self._on_outcome = None
         self.native.stop(f"it was interrupted by {type(error).__name__} while it ran a callback or "
                          "handled a message from the node; open a new source")
 

@@ -37,8 +37,8 @@ class Unclosed:
         if link is None or link.is_closed or native.sent == self._awaited:
             return True
         self._awaited = native.sent
-        while ((result := native.abandon()) == _native.AGAIN and time.monotonic() < deadline
-               and not _is_crashing()):
+        while ((result := native.abandon(self._awaited)) == _native.AGAIN
+               and time.monotonic() < deadline and not _is_crashing()):
             time.sleep(_PAUSE_S)
         self._steps.note_reentry()
         return result == _native.OK
