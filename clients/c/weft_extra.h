@@ -133,7 +133,8 @@ struct weft_source *weft_source_attach_named(
         int fd, const char *stage, uint32_t sinks, enum weft_format format, const char *name);
 
 /* Sets the CSV header, which sinks receive as the event WEFT_HEADER and not as a record. Call this
- * when the source is ready, before the first record. A header above 64 KiB fails the source. */
+ * when the source is ready, before the first record. A header above 64 KiB, or with a NUL, fails
+ * the source. */
 void weft_source_set_header(struct weft_source *source, const void *header, size_t size);
 
 /* Returns the hash by which nodes assign a key to a sink or partition, which is its XXH3-64. */
@@ -506,7 +507,8 @@ struct weft_storage_functions {
      * stays detached until then, and the node shows the reason. */
     const char *(*explain_full)(void *context);
     /* Waits as poll() does. `what.fd` may be -1, and the function may return early. The library
-     * waits nowhere else, so this is where a program stops the sink or lets other tasks run. */
+     * waits nowhere else, so this is where a program stops the sink or lets other tasks run. Once
+     * it has returned WEFT_END or WEFT_ERROR, it must keep doing so until the sink has stopped. */
     int (*wait)(void *context, struct weft_poll what, int timeout_ms);
 };
 

@@ -42,8 +42,8 @@ class Batches:
     @property
     def lost(self) -> list[str]:
         """One message for each source that has failed, and whose records may be missing. The list
-        grows while the loop runs, and keeps the latest 1,000 messages. You may remove the messages
-        that you have handled."""
+        grows whenever you request a batch or read this property, and keeps the latest 1,000
+        messages. You may remove the messages that you have handled."""
         return self._reader.take_events()
 
     def __iter__(self) -> Batches:
