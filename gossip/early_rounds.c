@@ -110,6 +110,7 @@ static void update_peers(struct gossip *g)
     size_t count = 0;
     size_t first = 0;
 
+    list_peer(g, &g->early.guest, peers, &count);
     for (size_t i = 0; is_joining(&g->early) && i < g->seed_count; i++) {
         list_peer(g, &g->seeds[i], peers, &count);
     }
@@ -143,6 +144,13 @@ static void begin_series(struct gossip *g, uint64_t now_ms, enum gossip_audience
 {
     struct gossip_early *e = &g->early;
 
+    /* A meeting reaches every member anyway, so only a node that leaves cuts it short. */
+    if (e->next_round_ms == DEADLINE_NEVER || audience == GOSSIP_AUDIENCE_WITNESSES ||
+            g->members.count > GOSSIP_EARLY_PEERS_MAX) {
+        e->guest = (struct addr){.family = ADDR_NONE};
+    } else if (e->guest.family != ADDR_NONE) {
+        audience = GOSSIP_AUDIENCE_ALL;
+    }
     e->audience = audience;
     e->urgent_version = g->self->state.max_version;
     e->round = 0;
@@ -173,6 +181,16 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
     begin_series(g, now_ms, audience);
     if (!is_joining(e) && !is_sampled(g)) {
         e->next_round_ms = now_ms; /* Only unanswered Syns delay this round. */
+    }
+}
+
+void gossip_early_meet(struct gossip *g, uint64_t now_ms, const struct addr *guest)
+{
+    /* Regular rounds complete the meeting if there are no early ones. */
+    (void)gossip_send_syn(g, &(struct gossip_pending_syn){.to = *guest});
+    if (!g->options.is_plain && g->members.count <= GOSSIP_EARLY_PEERS_MAX) {
+        begin_series(g, now_ms, GOSSIP_AUDIENCE_ALL);
+        g->early.guest = *guest;
     }
 }
 

@@ -98,6 +98,7 @@ struct gossip_early {
     size_t count;
     enum gossip_audience audience;
     struct addr leader;
+    struct addr guest; /* The address of gossip_early_meet during its series, or ADDR_NONE. */
     size_t members_count; /* The size of the member table at the latest early round. */
     uint64_t urgent_version; /* Peers need this node's entries up to this version. */
     unsigned round; /* The number of early rounds run since gossip_early_start. */
@@ -120,6 +121,10 @@ void gossip_early_init(struct gossip_early *e);
  * most, or NULL. Does nothing if the option `is_plain` is set. */
 void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience,
         const struct gossip_member *leader);
+
+/* Gets to know the node at this address and its cluster, as a joining node would through a seed.
+ * The address is forgotten after this series. */
+void gossip_early_meet(struct gossip *g, uint64_t now_ms, const struct addr *guest);
 
 /* Schedules a series to the live members for an entry of this size that a program has changed. The
  * series may be delayed or omitted, to bound the traffic. The node must have joined. */

@@ -814,9 +814,10 @@ const char *weft_node_call(struct weft_node *node, const char *request);
 /* Stores the id of the local node in `id`. */
 int weft_node_id(struct weft_node *node, uint64_t *id);
 
-/* Makes the local node try this IP address and port of the member `id`, such as "192.0.2.7:7742",
- * before the address in that member's KV entry shuffle:addr. This works like the setting
- * shuffle.peer, and lasts until the local node stops or the id is registered again. */
+/* Makes the local node try this IP address and port of the node `id`, such as "192.0.2.7:7742",
+ * before the address in that node's KV entry shuffle:addr. This works like the setting
+ * shuffle.peer, and lasts until the local node stops or the id is registered again. Unlike the
+ * setting, it also introduces the two nodes, so they need no common seed (docs/reference/peers.md). */
 int weft_node_register_peer(struct weft_node *node, uint64_t id, const char *address);
 
 struct weft_member {

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "node/core/cluster/introductions.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/named_text.h"
 #include "node/core/cluster/published_sinks.h"
@@ -218,6 +219,12 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
         break;
     case SHUFFLE_POOL_CONTACT:
         commit_on_contact(&n->commit, n->now_ms, action->peer);
+        break;
+    case SHUFFLE_POOL_INTRODUCED:
+        node_introductions_receive(n, action);
+        break;
+    case SHUFFLE_POOL_NOT_INTRODUCED:
+        node_introductions_log_refusal(n, action);
         break;
     }
     return true;

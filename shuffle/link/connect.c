@@ -230,7 +230,8 @@ const struct keyring_key *shuffle_connect_key(
                              : &pool->options.keys->keys[0];
 }
 
-static bool may_connect(const struct shuffle_pool *pool, const struct shuffle_remote *remote)
+bool shuffle_connect_may_connect(
+        const struct shuffle_pool *pool, const struct shuffle_remote *remote)
 {
     return !has_keys(pool) || pool->options.is_insecure ||
            shuffle_connect_key(pool, remote) != NULL;
@@ -242,7 +243,7 @@ static void begin_connecting(
     struct shuffle_link *link;
     struct shuffle_pool_event *event;
 
-    if (!may_connect(pool, remote)) {
+    if (!shuffle_connect_may_connect(pool, remote)) {
         store_failure(
                 remote, "node %" PRIu64 " has no cluster key in common with this node", remote->id);
         attempt_failed(pool, remote, ERR_IO);

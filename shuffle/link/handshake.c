@@ -31,7 +31,10 @@ static uint64_t generation_of(const struct shuffle_pool *pool, const struct shuf
 {
     const struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
-    return link->generation != 0 || remote == NULL ? link->generation : remote->generation;
+    if (link->generation != 0 || remote == NULL || link->is_introduction) {
+        return link->generation;
+    }
+    return remote->generation;
 }
 
 /* Returns the payload that this node sends to the peer in GREET or WELCOME. */
@@ -51,7 +54,7 @@ static struct shuffle_wire_greet greeting(
     };
 }
 
-/* Sends GREET or WELCOME. Returns false if there is no memory. */
+/* Sends GREET, WELCOME or an introduction. Returns false if there is no memory. */
 static bool push_greeting(struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag)
 {
     struct shuffle_wire_greet greet = greeting(pool, link);
@@ -60,6 +63,9 @@ static bool push_greeting(struct shuffle_pool *pool, struct shuffle_link *link, 
 
     shuffle_wire_encode(&w, SHUFFLE_TAG_GREET, &greet);
     assert(!w.failed);
+    if (link->is_introduction) {
+        return shuffle_introduction_push(pool, link, writer_bytes(&w));
+    }
     return shuffle_link_push_urgent(pool, link, tag, &w) == 0;
 }
 
@@ -116,7 +122,9 @@ void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uin
     if (link != NULL && link->scouted != 0) {
         shuffle_link_end_scout(pool, link, false);
     } else if (link != NULL) {
-        shuffle_link_remote(pool, link)->is_port_closed = is_port_closed;
+        if (!link->is_introduction) {
+            shuffle_link_remote(pool, link)->is_port_closed = is_port_closed;
+        }
         shuffle_link_end(pool, link, &ending);
     }
 }
@@ -400,18 +408,16 @@ void shuffle_handshake_refuse_old_links(struct shuffle_pool *pool, uint64_t peer
     }
 }
 
-/* Checks a GREET or WELCOME and stores the peer's generation. Returns false after a rejection. */
-static bool check_greeting(
-        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
+bool shuffle_handshake_check_greeting(
+        struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag, struct bytes payload)
 {
     struct shuffle_wire_greet ours = greeting(pool, link);
     struct shuffle_wire_greet greet;
     struct error err;
     struct shuffle_ending ending = {.drop = SHUFFLE_DROP_GREET, .text = err.text};
 
-    if (!shuffle_wire_decode(SHUFFLE_TAG_GREET, frame->payload, &greet)) {
-        shuffle_link_reject_frame(
-                pool, link, SHUFFLE_DROP_MALFORMED, frame->tag, frame->payload.size);
+    if (!shuffle_wire_decode(SHUFFLE_TAG_GREET, payload, &greet)) {
+        shuffle_link_reject_frame(pool, link, SHUFFLE_DROP_MALFORMED, tag, payload.size);
         return false;
     }
     ending.reason = check_compatible(&ours, &greet, &err);
@@ -427,7 +433,7 @@ void shuffle_handshake_greet(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     link->dialect = SHUFFLE_WEFT_DIALECT;
-    if (!check_greeting(pool, link, frame)) {
+    if (!shuffle_handshake_check_greeting(pool, link, frame->tag, frame->payload)) {
         return;
     }
     if (!supersede(pool, link)) {
@@ -442,7 +448,7 @@ void shuffle_handshake_greet(
 void shuffle_handshake_welcome(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
-    if (check_greeting(pool, link, frame)) {
+    if (shuffle_handshake_check_greeting(pool, link, frame->tag, frame->payload)) {
         shuffle_congestion_on_answer(pool, link, link->asked_ms);
         shuffle_handshake_up(pool, link);
     }

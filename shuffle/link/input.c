@@ -29,10 +29,11 @@ enum phase {
     PHASE_TO_LAMINAR = 1 << 5,
     PHASE_WELCOME = 1 << 6, /* outgoing, waits for WELCOME */
     PHASE_TO_WEFT = 1 << 7, /* outgoing, to a Weft peer */
+    PHASE_INTRODUCING = 1 << 8, /* outgoing, waits for Close */
 
     PHASES_OF_DATA = PHASE_SECOND | PHASE_FROM_LAMINAR | PHASE_FROM_WEFT,
-    PHASES_OF_CLOSE =
-            PHASES_OF_DATA | PHASE_HELD | PHASE_TO_LAMINAR | PHASE_WELCOME | PHASE_TO_WEFT,
+    PHASES_OF_CLOSE = PHASES_OF_DATA | PHASE_HELD | PHASE_TO_LAMINAR | PHASE_WELCOME |
+                      PHASE_TO_WEFT | PHASE_INTRODUCING,
     /* In these phases the peer may be LaminarDB, which has one size limit for all frame types. */
     PHASES_OF_LONG_FRAMES = PHASE_FIRST | PHASE_SECOND | PHASE_FROM_LAMINAR | PHASE_TO_LAMINAR,
 };
@@ -50,7 +51,7 @@ static enum phase phase_of(const struct shuffle_link *link)
         return PHASE_HELD;
     case SHUFFLE_LINK_CONNECTING:
     case SHUFFLE_LINK_GREETING:
-        return PHASE_WELCOME;
+        return link->is_introduction ? PHASE_INTRODUCING : PHASE_WELCOME;
     case SHUFFLE_LINK_UP:
     case SHUFFLE_LINK_CLOSING:
     case SHUFFLE_LINK_FINISHING:
@@ -169,6 +170,7 @@ static const struct rule {
         {SHUFFLE_TAG_HELLO, PHASES_OF_DATA, SHUFFLE_POOL_LAMINAR, NULL},
         {SHUFFLE_TAG_GREET, PHASE_SECOND, 0, shuffle_handshake_greet},
         {SHUFFLE_TAG_WELCOME, PHASE_WELCOME, 0, shuffle_handshake_welcome},
+        {SHUFFLE_TAG_INTRODUCE, PHASE_SECOND, 0, shuffle_introduction_receive},
         {SHUFFLE_TAG_CONTROL, PHASE_FROM_WEFT | PHASE_TO_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_PING, PHASE_FROM_WEFT, 0, handle_ping},
         {SHUFFLE_TAG_PONG, PHASE_TO_WEFT, 0, handle_pong},
@@ -248,7 +250,7 @@ static bool handle_frame(struct shuffle_pool *pool, struct shuffle_link *link,
         drop = rule == NULL ? unexpected(phase, frame->tag) : check_payload(frame);
     }
     if (phase == PHASE_SECOND && rule != NULL && drop == SHUFFLE_DROP_COUNT &&
-            frame->tag != SHUFFLE_TAG_GREET) {
+            frame->tag != SHUFFLE_TAG_GREET && frame->tag != SHUFFLE_TAG_INTRODUCE) {
         identify_laminar(pool, link, frame);
         return false;
     }

@@ -165,7 +165,22 @@ uint64_t shuffle_congestion_timeout_ms(
 bool shuffle_congestion_is_stuck(
         const struct shuffle_link *link, uint64_t now_ms, uint64_t timeout_ms);
 
+/* --- shuffle/link/introduction.c --- */
+
+/* Sends INTRODUCE. Returns false if there is no memory. */
+bool shuffle_introduction_push(
+        struct shuffle_pool *pool, struct shuffle_link *link, struct bytes greeting);
+void shuffle_introduction_ended(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
+void shuffle_introduction_receive(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame);
+
 /* --- shuffle/link/handshake.c --- */
+
+/* Checks the greeting in a frame with this tag, and stores the peer's generation. Returns false
+ * after a rejection. */
+bool shuffle_handshake_check_greeting(
+        struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag, struct bytes payload);
 
 void shuffle_handshake_hello(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame);
@@ -235,6 +250,10 @@ void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *rem
 /* Drops the frames queued for the remote, and reports a failure for each barrier among them. */
 void shuffle_connect_drop_pending(
         struct shuffle_pool *pool, struct shuffle_remote *remote, int code, const char *why);
+
+/* Returns false if a connection would need a cluster key that the two nodes do not share. */
+bool shuffle_connect_may_connect(
+        const struct shuffle_pool *pool, const struct shuffle_remote *remote);
 
 /* Frees the remote, unless it is a member, is registered, or is connected or connecting. */
 void shuffle_connect_free_remote(struct shuffle_pool *pool, struct shuffle_remote *remote);

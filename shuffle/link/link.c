@@ -166,7 +166,9 @@ static void detach_link(
         shuffle_link_emit(pool, link, SHUFFLE_POOL_DOWN, ending);
         link->is_up_reported = false;
     }
-    if (remote != NULL && link->outgoing) {
+    if (link->is_introduction) {
+        shuffle_introduction_ended(pool, link, ending);
+    } else if (remote != NULL && link->outgoing) {
         shuffle_connect_lost(pool, remote, ending);
     }
     if (link->is_superseded) {

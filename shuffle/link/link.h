@@ -55,6 +55,7 @@ struct shuffle_link {
     bool outgoing;
     /* A newer link from the same peer exists, so this link is drained and then closed. */
     bool is_superseded;
+    bool is_introduction; /* This outgoing link never comes up (introduction.h). */
     bool is_up_reported; /* UP was reported, so DOWN must be reported too */
     bool is_paused; /* the pool's owner has paused reading */
     bool is_read_stopped; /* the adaptor was told to stop reading */

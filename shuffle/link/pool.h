@@ -119,6 +119,11 @@ enum shuffle_pool_action_type {
     SHUFFLE_POOL_REFUSED,
     /* Both connections with `peer` have just proved to work (shuffle/link/congestion.h). */
     SHUFFLE_POOL_CONTACT,
+    /* `peer` has introduced itself on `link`, with its gossip `address` and its `history`. Call
+     * shuffle_introduction_answer. */
+    SHUFFLE_POOL_INTRODUCED,
+    /* The node at `address` has refused this node's introduction to `peer`. `text` says why. */
+    SHUFFLE_POOL_NOT_INTRODUCED,
 };
 
 /* An action for the adaptor or the owner. Only the fields listed next to its type are set.
@@ -147,6 +152,7 @@ struct shuffle_pool_action {
     int code;
     uint64_t key; /* the fingerprint of the key that was used, or 0 */
     uint64_t cut_id;
+    uint64_t history;
     uint64_t unsent_frames; /* For DOWN, a lower bound on the number of frames not sent. */
     /* For DOWN, an upper bound on the number of frames lost, or UINT64_MAX if unknown. */
     uint64_t unacked_frames;
@@ -353,6 +359,12 @@ struct shuffle_pool {
     /* This node's own address, which the owner sets. The pool never connects to it. */
     struct addr listening;
     struct shuffle_remotes peers;
+    struct {
+        size_t count; /* The introductions in progress. */
+        /* What they tell of this node. */
+        struct addr gossip;
+        uint64_t history;
+    } introductions;
     struct shuffle_link **links; /* indexed by slot; NULL if the slot is free */
     uint16_t *serials; /* the serial number of the latest link in each slot */
     uint32_t latest; /* caches the link that shuffle_pool_send used last, or 0 */

@@ -65,6 +65,14 @@ struct shuffle_traffic {
     bool was_stuck; /* The previous link ended while it was stuck, and no PONG has come since. */
 };
 
+/* This node's attempts to introduce itself to a remote (introduction.h). */
+struct shuffle_remote_introduction {
+    bool is_requested;
+    bool is_running;
+    uint64_t pause_ms;
+    uint64_t next_ms; /* The earliest time for the next attempt. */
+};
+
 struct shuffle_remote {
     uint64_t id;
     uint64_t generation; /* 0 if unknown */
@@ -75,6 +83,7 @@ struct shuffle_remote {
     uint64_t key; /* see struct shuffle_remote_facts */
     bool is_registered; /* registered by the operator or a program */
     struct addr registered_addr;
+    struct shuffle_remote_introduction introduction;
     struct addr discovered; /* the address from gossip, or ADDR_NONE if unknown or unreachable */
 
     enum shuffle_remote_state state;

@@ -18,6 +18,7 @@ static const struct {
         [SHUFFLE_CLOSE_BUSY] = {"busy", SHUFFLE_ADVICE_WAIT},
         [SHUFFLE_CLOSE_PROTOCOL] = {"protocol", SHUFFLE_ADVICE_STOP},
         [SHUFFLE_CLOSE_LEAVING] = {"leaving", SHUFFLE_ADVICE_WAIT},
+        [SHUFFLE_CLOSE_INTRODUCED] = {"introduced", SHUFFLE_ADVICE_WAIT},
         [SHUFFLE_CLOSE_OTHER] = {"other", SHUFFLE_ADVICE_WAIT},
         [SHUFFLE_CLOSE_LOST] = {"lost", SHUFFLE_ADVICE_WAIT},
 };

@@ -20,6 +20,7 @@ enum shuffle_close_reason {
     SHUFFLE_CLOSE_BUSY,
     SHUFFLE_CLOSE_PROTOCOL,
     SHUFFLE_CLOSE_LEAVING,
+    SHUFFLE_CLOSE_INTRODUCED,
     SHUFFLE_CLOSE_OTHER, /* a Close with an unknown word */
     SHUFFLE_CLOSE_LOST, /* a system error or a timeout */
     SHUFFLE_CLOSE_COUNT,

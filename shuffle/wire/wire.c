@@ -14,7 +14,7 @@ enum {
 /* True for the tags of Weft, and for Close. */
 static bool is_weft(uint8_t tag)
 {
-    return (tag >= SHUFFLE_TAG_GREET && tag <= SHUFFLE_TAG_WELCOME) ||
+    return (tag >= SHUFFLE_TAG_GREET && tag <= SHUFFLE_TAG_INTRODUCE) ||
            (tag >= SHUFFLE_TAG_CONTROL && tag <= SHUFFLE_TAG_PONG) ||
            (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_GROUP_FAIL) ||
            (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_PROGRESS) || tag == SHUFFLE_TAG_CLOSE;

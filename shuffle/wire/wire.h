@@ -30,6 +30,7 @@ enum shuffle_tag {
     SHUFFLE_TAG_VNODE_DATA = 0x05,
     SHUFFLE_TAG_GREET = 0x10,
     SHUFFLE_TAG_WELCOME = 0x11,
+    SHUFFLE_TAG_INTRODUCE = 0x12,
     SHUFFLE_TAG_CONTROL = 0x20,
     SHUFFLE_TAG_PING = 0x21,
     SHUFFLE_TAG_PONG = 0x22,
@@ -171,6 +172,12 @@ struct shuffle_wire_greet {
     uint16_t hash;
     uint32_t vnodes;
     struct bytes cluster; /* up to 255 bytes */
+};
+
+struct shuffle_wire_introduce {
+    uint64_t history; /* The commit history that the sender knows, or 0. */
+    struct bytes address; /* The sender's gossip address, as text. */
+    struct bytes greeting; /* The payload of a GREET. */
 };
 
 enum shuffle_control_kind {

@@ -372,11 +372,15 @@ static void say_greeting(struct fuzz *f, size_t link, uint8_t tag)
     uint8_t payload[128];
     struct writer w = writer_of(payload, sizeof(payload));
 
+    if (tag == SHUFFLE_TAG_INTRODUCE) { /* The greeting is the rest of that frame. */
+        shuffle_wire_encode(
+                &w, tag, &(struct shuffle_wire_introduce){.address = bytes_text("192.0.2.7:7741")});
+    }
     shuffle_wire_encode(&w, SHUFFLE_TAG_GREET, &greet);
     say_frame(f, link, tag, writer_bytes(&w));
 }
 
-static void connect_to(struct fuzz *f, size_t link, bool greets)
+static void connect_to(struct fuzz *f, size_t link, unsigned choice)
 {
     struct addr from = world_shuffle_addr(STRANGER);
     uint8_t payload[8];
@@ -389,8 +393,10 @@ static void connect_to(struct fuzz *f, size_t link, bool greets)
     world_settle(f->w, first(f));
     writer_u64le(&w, STRANGER);
     say_frame(f, link, SHUFFLE_TAG_HELLO, writer_bytes(&w));
-    if (greets) {
+    if (choice % 4 != 3) {
         say_greeting(f, link, SHUFFLE_TAG_GREET);
+    } else if (choice == 7) {
+        say_greeting(f, link, SHUFFLE_TAG_INTRODUCE);
     }
 }
 
@@ -928,7 +934,7 @@ static void step(struct fuzz *f)
         gossip(f);
         break;
     case 4:
-        connect_to(f, link, fuzz_below(&f->r, 4) != 3);
+        connect_to(f, link, (unsigned)fuzz_below(&f->r, 8));
         break;
     case 5:
     case 6:

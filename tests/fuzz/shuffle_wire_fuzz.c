@@ -49,6 +49,7 @@ static void try_frame(uint8_t tag, struct bytes payload, struct writer *w)
 {
     union {
         struct shuffle_wire_greet greet;
+        struct shuffle_wire_introduce introduce;
         struct shuffle_wire_open open;
         struct shuffle_wire_opened opened;
         struct shuffle_wire_attach attach;
@@ -163,7 +164,7 @@ static void try_vnode_data(struct bytes payload, struct writer *w)
 static bool has_layout(uint8_t tag)
 {
     return tag == SHUFFLE_TAG_BARRIER || tag == SHUFFLE_TAG_HELLO || tag == SHUFFLE_TAG_GREET ||
-           tag == SHUFFLE_TAG_CONTROL || tag == SHUFFLE_TAG_PING ||
+           tag == SHUFFLE_TAG_INTRODUCE || tag == SHUFFLE_TAG_CONTROL || tag == SHUFFLE_TAG_PING ||
            (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_GROUP_FAIL) ||
            (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_PROGRESS);
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "api/request.h"
+#include "node/core/cluster/introductions.h"
 
 enum {
     ANSWER_BYTES = 64 + ADDR_TEXT_BYTES,
@@ -76,6 +77,7 @@ void node_request_register_peer(
         node_refuse_request(n, client, call, 1, "%s is the address of the local node", text);
         return;
     }
+    node_introductions_request(n, r->node);
     (void)snprintf(
             answer, sizeof(answer), "{\"node\":\"%" PRIu64 "\",\"address\":\"%s\"}", r->node, text);
     node_answer(n, client, call, 0, true, answer);

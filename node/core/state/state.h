@@ -217,6 +217,7 @@ struct node {
 
     /* node_shuffle.c */
     bool sinks_changed; /* The node's sinks have changed since it last published them. */
+    uint64_t introduction_logged_ms; /* When a refused introduction was last logged. */
     uint64_t unreachable_logged_ms; /* When an unreachable member was last logged. */
 
     /* The process that runs the node writes these measurements. */

@@ -211,6 +211,8 @@ static void net_perform(struct net *net, int index, const struct shuffle_pool_ac
         net_log(net, index, "barrier:%" PRIu64 ":%d", action->peer, action->code);
         break;
     case SHUFFLE_POOL_CONTACT:
+    case SHUFFLE_POOL_INTRODUCED:
+    case SHUFFLE_POOL_NOT_INTRODUCED:
         net->nodes[index].contacts++;
         break;
     case SHUFFLE_POOL_REFUSED:

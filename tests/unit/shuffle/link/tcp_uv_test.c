@@ -109,6 +109,8 @@ static void act(struct end *end, const struct shuffle_pool_action *action)
     case SHUFFLE_POOL_BARRIER_SENT:
     case SHUFFLE_POOL_REFUSED:
     case SHUFFLE_POOL_CONTACT:
+    case SHUFFLE_POOL_INTRODUCED:
+    case SHUFFLE_POOL_NOT_INTRODUCED:
         break;
     }
 }

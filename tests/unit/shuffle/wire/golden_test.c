@@ -240,6 +240,10 @@ static const struct golden goldens[] = {
                 FRAME(group_fail, RUN, TEXT("gone")), 8, TAIL_FREE},
         {"GROUP_FAIL of a run that had started", "0000000e 3b 0807060504030201 676f6e65 00",
                 FRAME(group_fail, RUN, TEXT("gone\0")), 8, TAIL_FREE},
+        {"INTRODUCE", "00000015 12 0500000000000000 09312e322e332e343a35 0100",
+                FRAME(introduce, .history = 5, .address = TEXT("1.2.3.4:5"),
+                        .greeting = TEXT("\1\0")),
+                18, TAIL_FREE},
 };
 
 static const size_t goldens_count = COUNT_OF(goldens);

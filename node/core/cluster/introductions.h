@@ -1,0 +1,19 @@
+/* Lets a registered address bring two nodes into one cluster (shuffle/link/introduction.h).
+ *
+ * A stale address must not merge two clusters. The handshake therefore checks the registered id,
+ * the cluster's name and the key, and nodes that know different commit histories stay apart. The
+ * other node's address never becomes a seed, so it does not count towards founding a history. */
+#pragma once
+
+#include "node/core/state/state.h"
+
+/* Introduces this node to a node that a program has registered. This happens even if that node
+ * seems live, because gossip may still show its earlier run. */
+void node_introductions_request(struct node *n, uint64_t id);
+
+/* Repeats the introduction to each such node that is not a live member. */
+void node_introductions_retry(struct node *n);
+
+/* These handle the pool's actions INTRODUCED and NOT_INTRODUCED. */
+void node_introductions_receive(struct node *n, const struct shuffle_pool_action *action);
+void node_introductions_log_refusal(struct node *n, const struct shuffle_pool_action *action);
