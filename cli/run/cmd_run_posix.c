@@ -10,11 +10,12 @@
 #include <unistd.h>
 
 #include "api/client_posix.h"
+#include "api/socket_path_posix.h"
 #include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/run/programs_posix.h"
+#include "node/daemon/daemon_uv.h"
 #include "node/daemon/notify_posix.h"
-#include "node/daemon/process_uv.h"
 
 extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
 
@@ -27,7 +28,7 @@ struct supervised {
 static int run_node(const struct conf *conf, void (*on_active)(void))
 {
     struct error err = {.text = ""};
-    int code = process_run(conf, on_active, &err);
+    int code = daemon_run(conf, on_active, &err);
 
     if (err.text[0] != '\0' && code != CLI_EXIT_DONE) {
         (void)cmd_fail(code, "%s", err.text);

@@ -28,13 +28,11 @@ enum {
 
 static void on_client_event(uv_poll_t *poll, int status, int events);
 
-/* At shutdown, the descriptor stays open until the process exits, because that is what `weft
- * leave` waits for. */
 static void on_client_closed(uv_handle_t *handle)
 {
     struct local_uv_client *client = handle->data;
 
-    if (!client->owner->closing) {
+    if (!client->owner->closing || !client->owner->options.keeps_connections) {
         (void)close(client->fd);
     }
     free(client);

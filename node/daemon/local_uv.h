@@ -48,6 +48,9 @@ struct local_uv_options {
     const char *path; /* The path is copied. */
     gid_t group; /* A group whose programs may connect too, or SOCKET_GROUP_NONE. */
     bool shares_memory;
+    /* local_uv_close leaves the clients' sockets open, so that `weft leave` waits until the process
+     * has exited. */
+    bool keeps_connections;
     void *owner;
     void (*on_turn)(void *owner); /* Called after events were passed to the node. */
     /* Called with a reason when the socket's path is lost, and with NULL when it has been bound
@@ -94,7 +97,7 @@ void local_uv_read_before_timeout(struct local_uv *self);
 void local_uv_check(struct local_uv *self);
 
 /* Removes the path if it still belongs to this node, and closes all handles. It may be called
- * twice. Client connections stay open until the process exits. */
+ * twice. */
 void local_uv_close(struct local_uv *self);
 
 /* Returns true if local_uv_flush has anything to write. */

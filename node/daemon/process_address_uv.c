@@ -166,7 +166,7 @@ static void on_check_address(uv_timer_t *timer)
     struct process *p = timer->data;
     struct advertise_choice choice;
 
-    if (p->phase != RUNNING || p->stop_requests.count > 0) {
+    if (p->phase != RUNNING || p->is_stopping) {
         return;
     }
     if (!advertise_is_local_address(&p->node.options.gossip_addr)) {

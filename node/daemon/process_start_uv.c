@@ -2,11 +2,8 @@
 
 #include <inttypes.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "conf/key_file_posix.h"
@@ -15,7 +12,6 @@
 #include "node/core/node_options.h"
 #include "node/core/version.h"
 #include "node/daemon/cgroup_posix.h"
-#include "node/daemon/notify_posix.h"
 
 enum {
     BIND_RETRY_MS = 1000,
@@ -55,7 +51,8 @@ uint64_t process_wall_clock_ms(void)
 /* Chooses the id and the generation, and stores them before the first datagram is sent. */
 static int choose_identity(struct process *p, struct error *err)
 {
-    int code = store_open(&p->store, p->conf->node.data_dir, err);
+    int code = p->host.owns_process ? store_open(&p->store, p->conf->node.data_dir, err)
+                                    : store_open_in_program(&p->store, p->conf->node.data_dir, err);
     struct identity_inputs facts = {
             .configured_id = p->conf->node.id,
             .stored_id = p->store.id,
@@ -99,16 +96,6 @@ static int read_keys(struct process *p, struct error *err)
         }
     }
     return code;
-}
-
-/* Disables core dumps, which would contain the cluster keys, and then reads the keys. */
-static int load_keys(struct process *p, struct error *err)
-{
-    if (p->conf->security.key_file[0] == '\0') {
-        return 0;
-    }
-    (void)prctl(PR_SET_DUMPABLE, 0);
-    return read_keys(p, err);
 }
 
 static void log_keys(struct process *p)
@@ -217,16 +204,6 @@ static void fill_options(struct process *p, struct node_options *o, const struct
     o->seed = random_u64();
 }
 
-/* Registers the callback for the end of each turn. It must run before the shuffle's callback, which
- * writes the output. libuv runs prepare handles in reverse order of starting, so this handle is
- * started after the shuffle's. */
-static void watch_turns(struct process *p)
-{
-    uv_prepare_init(&p->loop, &p->turn_end);
-    p->turn_end.data = p;
-    uv_prepare_start(&p->turn_end, process_on_turn_end);
-}
-
 static int start_shuffle(struct process *p, struct error *err)
 {
     struct addr advertise;
@@ -236,7 +213,6 @@ static int start_shuffle(struct process *p, struct error *err)
     p->shuffle_tcp.check_peer = process_check_peer;
     p->shuffle_tcp.owner = p;
     shuffle_tcp_init(&p->shuffle_tcp, &p->loop, &p->node.pool);
-    watch_turns(p);
     code = shuffle_tcp_listen(&p->shuffle_tcp, &p->conf->shuffle.bind, &p->shuffle_bound, err);
     if (code != 0) {
         return error_prefix(err, code, "shuffle.bind: ");
@@ -254,6 +230,7 @@ static int start_local(struct process *p, struct error *err)
             .owner = p,
             .on_turn = process_on_input,
             .on_path = process_on_path,
+            .keeps_connections = p->host.owns_process,
             .shares_memory = p->conf->shuffle.shared_memory == CONF_YES,
     };
     int code = local_uv_init(&p->local_uv, &p->loop, &p->node, &options, err);
@@ -411,7 +388,7 @@ static int start_node(struct process *p, const struct advertise_choice *choice, 
         log_start(p);
         process_log_address(p);
         log_alone(p);
-        notify("READY=1"); /* Programs can attach now, although joining may take longer. */
+        p->host.on_event(p->host.owner, PROCESS_LISTENING);
         process_watch_address(p);
     }
     return code;
@@ -476,7 +453,7 @@ static bool waits_for_bind_address(struct process *p)
 static void try_to_start(struct process *p)
 {
     struct advertise_choice choice;
-    struct error err;
+    struct error err = {.text = ""};
 
     if (p->phase != RESOLVING || (!p->has_gossip && waits_for_bind_address(p))) {
         return;
@@ -527,9 +504,6 @@ static int init_loop(struct process *p, struct error *err)
     if (code != 0) {
         return error_set(err, ERR_IO, "cannot start an event loop: %s", uv_strerror(code));
     }
-    uv_prepare_init(&p->loop, &p->before_wait);
-    p->before_wait.data = p;
-    uv_prepare_start(&p->before_wait, process_before_wait);
     p->has_loop = true;
     uv_timer_init(&p->loop, &p->deadline);
     uv_timer_init(&p->loop, &p->retry);
@@ -539,62 +513,6 @@ static int init_loop(struct process *p, struct error *err)
     p->seeds.owner = p;
     p->seeds.on_resolved = on_seeds_resolved;
     return 0;
-}
-
-static void on_no_threads(int number)
-{
-    static const char sentence[] =
-            "weft: cannot start threads, because the limit on processes and threads has been "
-            "reached; raise it (ulimit -u, a container's pids limit, or TasksMax for a service)\n";
-
-    (void)number;
-    (void)!write(STDERR_FILENO, sentence, sizeof(sentence) - 1);
-    _exit(1);
-}
-
-static void on_first_work(uv_work_t *work)
-{
-    (void)work;
-}
-
-/* libuv's thread pool resolves names and writes decisions. It starts all threads with the first
- * job, and aborts if the system refuses one. An empty job triggers any such failure at startup,
- * with a clear message, rather than during a checkpoint. */
-static void start_threads(struct process *p)
-{
-    void (*before)(int) = signal(SIGABRT, on_no_threads);
-
-    (void)uv_queue_work(&p->loop, &p->first_work, on_first_work, NULL);
-    (void)signal(SIGABRT, before);
-}
-
-static int watch_signals(struct process *p, struct error *err)
-{
-    const int numbers[PROCESS_SIGNALS] = {SIGRTMIN, SIGTERM, SIGINT, SIGHUP};
-    int code = 0;
-
-    (void)signal(SIGPIPE, SIG_IGN);
-    for (size_t i = 0; i < PROCESS_SIGNALS && code == 0; i++) {
-        code = uv_signal_init(&p->loop, &p->signals[i]);
-        if (code == 0) {
-            p->signals_count++;
-            p->signals[i].data = p;
-            code = uv_signal_start(&p->signals[i], process_on_signal, numbers[i]);
-        }
-    }
-    return code == 0 ? 0
-                     : error_set(err, ERR_IO, "cannot watch for signals: %s", uv_strerror(code));
-}
-
-/* Raises the limit on file descriptors, because the usual soft limit is too low for many peers. */
-static void raise_descriptors(void)
-{
-    struct rlimit limit;
-
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
-        limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
-    }
 }
 
 /* These warnings come first, because an overridden line may explain why the start fails. */
@@ -607,22 +525,21 @@ static void log_overrides(struct process *p)
     }
 }
 
-int process_start(struct process *p, struct error *err)
+int process_open(struct process *p, const struct conf *conf, const struct process_host *host,
+        struct error *err)
 {
-    int code;
-
-    raise_descriptors();
-    init_log(&p->log, p->conf);
-    log_overrides(p);
+    p->conf = conf;
+    p->host = *host;
+    p->store = (struct store){.dir_fd = -1, .lock_fd = -1};
+    init_log(&p->log, conf);
     choose_name(p);
-    code = init_loop(p, err);
-    if (code == 0) {
-        start_threads(p);
-        code = watch_signals(p, err);
-    }
-    if (code == 0) {
-        code = socket_path(p->conf->node.socket, p->socket, err);
-    }
+    return init_loop(p, err);
+}
+
+static int prepare_node(struct process *p, struct error *err)
+{
+    int code = socket_path(p->conf->node.socket, p->socket, err);
+
     if (code == 0) {
         code = socket_group(p->conf->node.socket_group, &p->socket_group, err);
         if (code != 0) {
@@ -635,16 +552,25 @@ int process_start(struct process *p, struct error *err)
     if (code == 0) {
         code = choose_identity(p, err);
     }
-    if (code == 0) {
-        code = load_keys(p, err);
+    if (code == 0 && p->conf->security.key_file[0] != '\0') {
+        code = read_keys(p, err);
     }
     if (code == 0) {
         start_trust(p);
         code = start_http(p, err);
     }
-    if (code == 0) {
-        seeds_uv_start(&p->seeds);
-        try_to_start(p); /* Failures from here on go to process_fail. */
-    }
     return code;
+}
+
+void process_start(struct process *p)
+{
+    struct error err = {.text = ""};
+
+    log_overrides(p);
+    if (prepare_node(p, &err) != 0) {
+        process_fail(p, &err);
+        return;
+    }
+    seeds_uv_start(&p->seeds);
+    try_to_start(p);
 }

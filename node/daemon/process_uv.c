@@ -1,21 +1,12 @@
 #include "node/daemon/process_uv.h"
 
-#include <malloc.h>
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "base/macros.h"
-#include "node/daemon/notify_posix.h"
 
 enum {
     TRIM_INTERVAL_MS = 1000,
-    PRESSURE_INTERVAL_MS = 500,
-    /* Time allowed for handles and threads to finish, after which the process exits anyway. */
-    CLOSE_MS = 150,
+    CLOSE_MS = 150, /* How long process_close waits for handles and threads to finish. */
 };
 
 void process_fail(struct process *p, const struct error *err)
@@ -153,14 +144,10 @@ static void perform_action(struct process *p, const struct node_action *action)
     case NODE_READY:
         process_log_silent_seeds(p);
         log_line(&p->log, LOG_INFO, "active in cluster %s", p->conf->cluster.name);
-        if (p->on_active != NULL) {
-            p->on_active();
-        }
+        p->host.on_event(p->host.owner, PROCESS_ACTIVE);
         break;
     case NODE_DRAINING_BEGAN:
-        log_line(
-                &p->log, LOG_INFO, "draining: refusing new work; signal again to exit immediately");
-        notify("STOPPING=1");
+        p->host.on_event(p->host.owner, PROCESS_DRAINING);
         break;
     case NODE_STOPPED:
         stop_process(p, action->exit_code);
@@ -246,51 +233,6 @@ void process_drain(struct process *p)
 
 /* --- turns of the loop --- */
 
-/* The read before a turn's first event is not timed, but the thread's processor time includes
- * it. */
-static void count_processor_time(struct node_loop_stats *loop)
-{
-    struct timespec t;
-
-    if (clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t) == 0) {
-        loop->busy_us =
-                MAX(loop->busy_us, (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000);
-    }
-}
-
-/* A turn that was preempted includes a wait for a processor, which is not work. Subtracting too
- * much is harmless, because the busy time is never less than the processor time. */
-static void add_pressure(struct process *p, uint64_t total_us)
-{
-    uint64_t added_us = total_us - MIN(p->node.loop.pressure_us, total_us);
-
-    p->turns_us -= MIN(added_us, p->turns_us - p->corrected_turns_us);
-    p->corrected_turns_us = p->turns_us;
-    p->node.loop.pressure_us = total_us;
-}
-
-/* The second field of this file is the time that the thread has waited for a processor, which
- * includes the time for which a quota has throttled it. Some sandboxes lack the file. */
-static void count_processor_pressure(struct process *p)
-{
-    char line[96];
-    FILE *file;
-
-    if (uv_now(&p->loop) < p->pressure_ms) {
-        return;
-    }
-    p->pressure_ms = uv_now(&p->loop) + PRESSURE_INTERVAL_MS;
-    file = fopen("/proc/thread-self/schedstat", "re");
-    if (file == NULL) {
-        return;
-    }
-    if (fgets(line, sizeof(line), file) != NULL && strchr(line, ' ') != NULL) {
-        add_pressure(p, strtoull(strchr(line, ' '), NULL, 10) / 1000);
-    }
-    (void)fclose(file);
-}
-
-/* Returns the memory of a busy period to the system. glibc would keep what the pools free. */
 static void trim_caches(struct process *p)
 {
     bool has_freed;
@@ -302,9 +244,7 @@ static void trim_caches(struct process *p)
     has_freed = block_pool_trim(&p->node.blocks);
     has_freed |= block_pool_trim(&p->node.streams.windows);
     if (has_freed) {
-#ifdef __GLIBC__
-        (void)malloc_trim(0);
-#endif
+        p->host.on_event(p->host.owner, PROCESS_TRIMMED);
     }
 }
 
@@ -313,8 +253,7 @@ static void on_deadline(uv_timer_t *timer)
     struct process *p = timer->data;
 
     update_clock(p);
-    count_processor_time(&p->node.loop);
-    count_processor_pressure(p);
+    p->host.on_event(p->host.owner, PROCESS_TICK);
     trim_caches(p);
     local_uv_read_before_timeout(&p->local_uv);
     if (p->phase == RUNNING) {
@@ -342,9 +281,8 @@ static void arm_deadline(struct process *p)
 
 /* Measures the turn from its first event. libuv could measure its waits instead, but would then
  * make a second system call for each. */
-void process_before_wait(uv_prepare_t *prepare)
+void process_count_turn(struct process *p)
 {
-    struct process *p = prepare->data;
     struct node_loop_stats *loop = &p->node.loop;
     uint64_t now_us;
     uint64_t turn_us;
@@ -373,11 +311,8 @@ static void copy_counters(struct process *p)
     facts->accept = p->shuffle_tcp.accept.errors;
 }
 
-/* Runs just before the loop waits again. It flushes the output of the turn and sets the timer. */
-void process_on_turn_end(uv_prepare_t *prepare)
+void process_end_turn(struct process *p)
 {
-    struct process *p = prepare->data;
-
     if (p->phase != RUNNING) {
         return;
     }
@@ -477,50 +412,19 @@ void process_on_adaptor_closed(void *owner)
     (void)owner;
 }
 
-/* A normal exit would wait for libuv's threads, which may hang in a lookup or on a
- * disk. */
-static void exit_immediately(struct process *p, int exit_code)
-{
-    if (p->failure.text[0] != '\0') {
-        log_line(&p->log, LOG_ERROR, "%s", p->failure.text);
-    }
-    _exit(exit_code);
-}
+/* --- shutdown --- */
 
-void process_on_signal(uv_signal_t *handle, int number)
+void process_stop(struct process *p)
 {
-    struct process *p = handle->data;
-    struct error err;
-
-    if (number == SIGHUP) {
-        log_line(&p->log, LOG_INFO,
-                "ignoring SIGHUP: settings are read only at startup; restart the node to apply "
-                "changes");
-        if (p->has_local && p->phase != CLOSING) {
-            local_uv_check(&p->local_uv);
-        }
-        return;
-    }
-    if (!stop_requests_add(&p->stop_requests, uv_now(&p->loop))) {
-        return;
-    }
-    if (p->phase == CLOSING) {
-        return;
-    }
+    p->is_stopping = true;
     if (p->phase == RESOLVING) {
         stop_process(p, 0); /* The node has not been advertised yet, so it need not drain. */
-        return;
+    } else if (p->phase == RUNNING) {
+        update_clock(p);
+        node_stop(&p->node, uv_now(&p->loop));
+        perform_actions(p);
     }
-    if (p->stop_requests.count > 1) {
-        (void)error_set(&err, 0, "exiting on a second signal, without leaving the cluster cleanly");
-        process_fail(p, &err);
-        return;
-    }
-    node_stop(&p->node, uv_now(&p->loop));
-    process_drain(p);
 }
-
-/* --- shutdown --- */
 
 static void on_close_timeout(uv_timer_t *timer)
 {
@@ -538,33 +442,18 @@ static void close_handles(struct process *p)
     }
     if (p->has_node) {
         shuffle_tcp_close(&p->shuffle_tcp);
-        uv_close((uv_handle_t *)&p->turn_end, NULL);
         store_writer_close(&p->store_writer);
     }
     seeds_uv_close(&p->seeds);
     uv_close((uv_handle_t *)&p->deadline, NULL);
-    uv_close((uv_handle_t *)&p->before_wait, NULL);
 }
 
-/* The process is about to exit, and a repeated signal must not change its exit code. */
-static void close_signals(struct process *p)
-{
-    for (size_t i = 0; i < p->signals_count; i++) {
-        int number = p->signals[i].signum;
-
-        uv_close((uv_handle_t *)&p->signals[i], NULL);
-        (void)signal(number, SIG_IGN);
-    }
-}
-
-/* Closes all handles and runs the loop until they are closed. Returns false if a thread is still
- * resolving a name or writing to disk, in which case the process's memory must not be freed. */
+/* Closes all handles, and runs the loop until they are closed. */
 static bool close_loop(struct process *p)
 {
     /* This clears a uv_stop that was called before the loop ran. */
     (void)uv_run(&p->loop, UV_RUN_NOWAIT);
     close_handles(p);
-    close_signals(p);
     uv_timer_start(&p->retry, on_close_timeout, CLOSE_MS, 0);
     uv_unref((uv_handle_t *)&p->retry);
     (void)uv_run(&p->loop, UV_RUN_DEFAULT);
@@ -573,37 +462,19 @@ static bool close_loop(struct process *p)
     return uv_loop_close(&p->loop) == 0;
 }
 
-int process_run(const struct conf *conf, void (*on_active)(void), struct error *err)
+bool process_close(struct process *p)
 {
-    struct process *p = calloc(1, sizeof(*p));
-    int exit_code;
-
-    if (p == NULL) {
-        (void)error_set(err, ERR_FULL, "not enough memory to start a node");
-        return 1;
-    }
-    p->conf = conf;
-    p->on_active = on_active;
-    p->store = (struct store){.dir_fd = -1, .lock_fd = -1};
-    if (process_start(p, &p->failure) != 0) {
-        p->exit_code = 1;
-    } else if (p->phase != CLOSING) {
-        (void)uv_run(&p->loop, UV_RUN_DEFAULT);
-    }
     p->phase = CLOSING;
     log_flush_repeats(&p->log);
-    *err = p->failure;
-    exit_code = p->exit_code;
-    if (p->has_loop && !close_loop(p)) {
-        exit_immediately(p, exit_code);
+    if (p->has_loop && close_loop(p)) {
+        p->has_loop = false;
+        store_close(&p->store);
     }
     if (p->has_node) {
         node_close(&p->node);
     }
-    store_close(&p->store);
     trust_close(&p->trust);
     keyring_close(&p->keys);
     keyring_wipe(p->http.token, sizeof(p->http.token));
-    free(p);
-    return exit_code;
+    return !p->has_loop;
 }

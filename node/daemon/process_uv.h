@@ -1,16 +1,21 @@
-/* Daemon process: the event loop, its adaptors and the node. Everything except
- * process_run is internal to node/daemon.
+/* A running node: the event loop, its adaptors and the node's core.
  *
- * The process has an event loop, the adaptors on it, and the node. The adaptors pass events to the
- * node, and after each event process_drain performs the node's actions. At the end of a turn,
- * before the loop waits again, the node sends gathered records and the timer is set. */
+ * The adaptors pass events to the node, and after each event process_drain performs the node's
+ * actions. At the end of a turn, before the loop waits again, the node sends gathered records and
+ * the timer is set.
+ *
+ * This code changes nothing for the rest of the process, and does not run the loop. Both are left
+ * to its *host*, which is either `weft run` (daemon_uv.h) or the library of node/embedded:
+ *
+ *     process_open, process_start
+ *     run the loop, and call process_end_turn before each wait, until the phase is CLOSING
+ *     process_close */
 #pragma once
 
 #include <uv.h>
 
 #include "api/socket_path_posix.h"
 #include "base/error.h"
-#include "base/stop_requests.h"
 #include "base/trust_posix.h"
 #include "conf/conf.h"
 #include "gossip/udp_uv.h"
@@ -23,10 +28,6 @@
 #include "node/daemon/store_writer_uv.h"
 #include "node/http/http_uv.h"
 #include "shuffle/link/tcp_uv.h"
-
-enum {
-    PROCESS_SIGNALS = 4,
-};
 
 /* Phases of the process:
  *
@@ -41,10 +42,25 @@ enum phase {
     CLOSING,
 };
 
+enum process_event {
+    PROCESS_LISTENING, /* Programs can attach now, although joining may take longer. */
+    PROCESS_ACTIVE, /* The node has become active in its cluster, which can happen repeatedly. */
+    PROCESS_DRAINING,
+    PROCESS_TICK, /* The node's timer has expired. */
+    PROCESS_TRIMMED, /* The node has freed the memory of a busy period. */
+};
+
+struct process_host {
+    void *owner;
+    void (*on_event)(void *owner, enum process_event event);
+    bool owns_process; /* The process has no other node, and exits when this one has stopped. */
+};
+
 struct process {
     const struct conf *conf;
-    void (*on_active)(void);
+    struct process_host host;
     enum phase phase;
+    bool is_stopping; /* The host has called process_stop. */
     int exit_code;
     struct error failure; /* The reason for a nonzero exit code. */
     struct log log;
@@ -60,28 +76,20 @@ struct process {
     uint64_t untrusted_datagrams;
 
     uv_loop_t loop;
-    uv_work_t first_work; /* An empty job that makes libuv start its thread pool. */
-    uv_prepare_t turn_end;
-    uv_prepare_t before_wait; /* This is started first, so it runs after all others. */
     uv_timer_t deadline;
     uv_timer_t retry; /* Drives the search for an address, and later the shutdown timeout. */
-    uv_signal_t signals[PROCESS_SIGNALS];
-    size_t signals_count; /* The number of signal handles that are initialised. */
-    struct stop_requests stop_requests;
     bool has_loop; /* The has_ flags record which parts must be closed. */
     bool has_gossip;
-    bool has_node; /* This also covers the shuffle, `turn_end` and the store writer. */
+    bool has_node; /* This also covers the shuffle and the store writer. */
     bool has_local;
     struct advertise_choice advertised; /* The advertised gossip address. */
     /* When this machine lost the advertised address, or 0 if it has the address. */
     uint64_t address_lost_ms;
     uint64_t bind_deadline_ms; /* When to stop waiting for the bind address, or 0. */
     uint64_t turn_began_us; /* 0 between turns. */
-    uint64_t pressure_ms; /* When the wait for a processor is next read. */
     uint64_t trim_ms; /* When the caches of blocks are next checked. */
     uint64_t clock_ms; /* The millisecond in which all clocks were last read. */
-    uint64_t turns_us; /* The total time of all turns, without their waits for a processor. */
-    uint64_t corrected_turns_us; /* Its value when those waits were last subtracted. */
+    uint64_t turns_us; /* The total time of all turns. */
     uint64_t suspended_us; /* The total time for which the machine has been suspended. */
 
     struct seeds_uv seeds;
@@ -96,28 +104,32 @@ struct process {
     struct node node;
 };
 
-/* Runs the node in the foreground until it has left. Returns the exit code. If that is not 0, `err`
- * may hold a message that has not been logged yet. `on_active` may be NULL, and is called each time
- * that the node becomes active in its cluster. SIGRTMIN stops the node as SIGTERM does, for a
- * supervisor that has blocked the usual signals. */
-int process_run(const struct conf *conf, void (*on_active)(void), struct error *err);
-
 /* --- process_uv.c: event loop --- */
 
 /* Returns the total time for which the machine has been suspended. That is the difference between
  * CLOCK_BOOTTIME and the loop's clock, whose current value is `now_us`. */
 uint64_t process_suspended_us(uint64_t now_us);
 
-/* Stops the loop, so that the process exits with status 1 and this error message. */
+/* Makes the node drain and leave its cluster. */
+void process_stop(struct process *p);
+
+/* Stops the loop, with the exit code 1 and this error message. */
 void process_fail(struct process *p, const struct error *err);
 
 /* Performs all actions of the node. */
 void process_drain(struct process *p);
 
-/* The callbacks for libuv and the adaptors. `owner` points to the struct process. */
-void process_on_turn_end(uv_prepare_t *prepare);
-void process_before_wait(uv_prepare_t *prepare);
-void process_on_signal(uv_signal_t *handle, int number);
+/* Lets the node send what it has gathered during the turn, and sets the timer. */
+void process_end_turn(struct process *p);
+
+/* Adds the turn to the statistics. Call this after all other work, just before the wait. */
+void process_count_turn(struct process *p);
+
+/* Closes the node and the loop. Returns false if a thread is still resolving a name or writing to
+ * disk, in which case the loop and the store remain open, and the struct must not be freed. */
+bool process_close(struct process *p);
+
+/* The callbacks for the adaptors. `owner` points to the struct process. */
 void process_on_datagram(void *owner, const struct addr *from, struct bytes datagram);
 int process_check_peer(void *owner, int fd, bool is_outgoing);
 void process_on_input(void *owner);
@@ -129,9 +141,14 @@ void process_on_adaptor_closed(void *owner);
 
 /* --- process_start_uv.c: start --- */
 
-/* Prepares the process, and starts the node as soon as its addresses are known. That may happen
- * immediately or later from the loop. Failures to start the node go to process_fail. */
-int process_start(struct process *p, struct error *err);
+/* Prepares the log and the loop in a struct that is initialized with zeros. `conf` is borrowed.
+ * The process must be closed even after an error. */
+int process_open(struct process *p, const struct conf *conf, const struct process_host *host,
+        struct error *err);
+
+/* Starts the node as soon as its addresses are known. That may happen immediately or later from
+ * the loop. Failures go to process_fail. */
+void process_start(struct process *p);
 
 /* --- process_address_uv.c: advertised addresses --- */
 

@@ -1,3 +1,5 @@
+#define _GNU_SOURCE /* F_OFD_SETLK */
+
 #include "node/daemon/store_posix.h"
 
 #include <assert.h>
@@ -63,7 +65,7 @@ static int open_own(const struct store *s, const char *name, int flags)
     return fd;
 }
 
-static int lock_directory(struct store *s, const char *dir, struct error *err)
+static int lock_directory(struct store *s, const char *dir, int command, struct error *err)
 {
     struct flock whole = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
 
@@ -71,7 +73,7 @@ static int lock_directory(struct store *s, const char *dir, struct error *err)
     if (s->lock_fd < 0) {
         return fail_at(err, "write", dir, "/lock");
     }
-    if (fcntl(s->lock_fd, F_SETLK, &whole) != 0) {
+    if (fcntl(s->lock_fd, command, &whole) != 0) {
         return error_set(err, ERR_IO,
                 "node.data_dir \"%s\" is in use by another node: give each node a directory of its "
                 "own",
@@ -244,7 +246,7 @@ static int sync_parent(const struct store *s, const char *dir, struct error *err
     return code;
 }
 
-int store_open(struct store *s, const char *dir, struct error *err)
+static int open_store(struct store *s, const char *dir, int lock_command, struct error *err)
 {
     bool is_new;
     int code = 0;
@@ -265,7 +267,7 @@ int store_open(struct store *s, const char *dir, struct error *err)
         code = sync_parent(s, dir, err);
     }
     if (code == 0) {
-        code = lock_directory(s, dir, err);
+        code = lock_directory(s, dir, lock_command, err);
     }
     if (code == 0) {
         s->is_original = has_valid_stamp(s);
@@ -275,6 +277,16 @@ int store_open(struct store *s, const char *dir, struct error *err)
         store_close(s);
     }
     return code;
+}
+
+int store_open(struct store *s, const char *dir, struct error *err)
+{
+    return open_store(s, dir, F_SETLK, err);
+}
+
+int store_open_in_program(struct store *s, const char *dir, struct error *err)
+{
+    return open_store(s, dir, F_OFD_SETLK, err);
 }
 
 /* --- writing --- */

@@ -62,6 +62,10 @@ struct store {
  * ERR_INVALID if a file is damaged. */
 int store_open(struct store *s, const char *dir, struct error *err);
 
+/* Like store_open, but the lock also excludes other nodes of this process. In return, it does not
+ * reveal the id of the process, by which `weft dev` finds its nodes. */
+int store_open_in_program(struct store *s, const char *dir, struct error *err);
+
 /* Writes the identity to disk. After ERR_IO the old content is valid. */
 int store_write_identity(struct store *s, uint64_t id, uint64_t generation, struct error *err);
 
