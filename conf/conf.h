@@ -225,6 +225,12 @@ void conf_read_env(struct conf *conf, char *const variables[], struct conf_repor
  * use it or report it as an error. */
 bool conf_env_has_effect(const char *variable);
 
+/* Returns the path of the settings file that $WEFT_CONFIG names, or NULL. */
+const char *conf_env_file(char *path, size_t size);
+
+/* Unless they are set, takes the files of the key and the token from systemd's credentials. */
+void conf_use_credentials(struct conf *conf);
+
 /* Prints a warning for each unknown WEFT_ variable that conf_read_env ignores. */
 void conf_env_warn(char *const variables[], FILE *out);
 

@@ -3,10 +3,14 @@
  * Kubernetes defines variables for each Service in every container. If a Service is named `weft` or
  * `weft-…`, its variables also begin with WEFT_, so they are recognized by their form and
  * ignored. */
+#include <limits.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "conf/ini.h"
 #include "conf/table.h"
+#include "conf/text.h"
 
 enum {
     FILE_MAX_BYTES = 64 << 10,
@@ -148,4 +152,38 @@ void conf_read_env(struct conf *conf, char *const variables[], struct conf_repor
             report_unknown(variable, report);
         }
     }
+}
+
+const char *conf_env_file(char *path, size_t size)
+{
+    const char *variable = getenv("WEFT_CONFIG");
+    struct bytes text = bytes_text(variable == NULL ? "" : variable);
+
+    (void)conf_text_unquote(&text, NULL); /* If unquoting fails, the quotes are part of the path. */
+    if (text.size == 0) {
+        return NULL;
+    }
+    (void)snprintf(path, size, "%.*s", (int)text.size, (const char *)text.data);
+    return path;
+}
+
+/* systemd passes the files of LoadCredential= in a directory of its own. */
+static void use_credential(const char *name, char file[static CONF_DIR_BYTES])
+{
+    const char *directory = getenv("CREDENTIALS_DIRECTORY");
+    char path[PATH_MAX];
+
+    if (file[0] != '\0' || directory == NULL) {
+        return;
+    }
+    (void)snprintf(path, sizeof(path), "%s/%s", directory, name);
+    if (strlen(path) < CONF_DIR_BYTES && access(path, F_OK) == 0) {
+        memcpy(file, path, strlen(path) + 1);
+    }
+}
+
+void conf_use_credentials(struct conf *conf)
+{
+    use_credential("weft.key", conf->security.key_file);
+    use_credential("weft.token", conf->admin.token_file);
 }

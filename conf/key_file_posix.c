@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "conf/ini.h"
+#include "conf/table.h"
 #include "conf/text.h"
 
 enum {
@@ -174,4 +175,20 @@ int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES], s
     }
     keyring_wipe(data, sizeof(data));
     return code;
+}
+
+void key_file_check(const struct conf *conf, struct conf_report *report)
+{
+    struct keyring ring;
+    struct error err;
+
+    if (conf->security.key_file[0] == '\0') {
+        return;
+    }
+    if (keyring_init(&ring, bytes_text(conf->cluster.name), &err) != 0 ||
+            key_file_read(AT_FDCWD, conf->security.key_file, &ring, &err) != 0) {
+        conf_report_setting(report, conf, conf_find("security", "key_file"), 0, "\"%s\" %s",
+                conf->security.key_file, err.text);
+    }
+    keyring_close(&ring);
 }

@@ -18,5 +18,8 @@ int key_file_read(int dir_fd, const char *name, struct keyring *ring, struct err
  * its mode. */
 int key_file_read_stream(int fd, struct keyring *ring, struct error *err);
 
+/* Adds an error to the report if security.key_file is set but cannot be used. */
+void key_file_check(const struct conf *conf, struct conf_report *report);
+
 /* Reads a token, which is one line of visible ASCII characters. Fails like key_file_read. */
 int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES], struct error *err);

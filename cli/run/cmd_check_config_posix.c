@@ -57,7 +57,7 @@ static void check_token(struct settings *s)
 static void check_secrets(struct settings *s, bool are_credentials)
 {
     if (is_credential(s->conf.security.key_file) == are_credentials) {
-        settings_check_key_file(s);
+        key_file_check(&s->conf, &s->report);
     }
     if (is_credential(s->conf.admin.token_file) == are_credentials) {
         check_token(s);

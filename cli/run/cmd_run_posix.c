@@ -14,6 +14,7 @@
 #include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/run/programs_posix.h"
+#include "conf/key_file_posix.h"
 #include "node/daemon/daemon_uv.h"
 #include "node/daemon/notify_posix.h"
 
@@ -164,7 +165,7 @@ int cmd_run(const struct cli *cli)
     }
     conf_env_warn(environ, stderr);
     conf_check(&s->conf, &s->report);
-    settings_check_key_file(s);
+    key_file_check(&s->conf, &s->report);
     code = settings_check(s);
     if (code == CLI_EXIT_DONE) {
         code = cli->arguments_count > 0 ? run_with_program(cli, &s->conf)
