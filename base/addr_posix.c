@@ -96,15 +96,20 @@ static int listen_at(const struct addr *at, int type, struct addr *bound, struct
     struct addr usable;
     int fd = open_socket(at, type, &usable);
     char text[ADDR_TEXT_BYTES];
+    int reason;
     int code;
 
     if (fd >= 0 && bind_socket(fd, &usable, type) && read_bound(fd, bound)) {
         return fd;
     }
+    reason = errno;
     code = error_set(err, ERR_IO, "cannot listen on %s %s: %s%s",
-            type == SOCK_STREAM ? "TCP" : "UDP", addr_format(at, text), strerror(errno),
-            errno == EADDRINUSE ? "; stop the program that uses this port, or set another port"
-                                : "");
+            type == SOCK_STREAM ? "TCP" : "UDP", addr_format(at, text), strerror(reason),
+            reason == EADDRINUSE ? "; stop the program that uses this port, or set another port"
+                                 : "");
+    if (err != NULL) {
+        err->system_error = reason;
+    }
     if (fd >= 0) {
         (void)close(fd);
     }

@@ -525,6 +525,13 @@ void local_uv_read_before_timeout(struct local_uv *self)
     }
 }
 
+void local_uv_remove_path(const struct local_uv *self)
+{
+    if (has_path(self)) {
+        (void)unlink(self->path);
+    }
+}
+
 void local_uv_close(struct local_uv *self)
 {
     if (self->closing) {
@@ -536,9 +543,7 @@ void local_uv_close(struct local_uv *self)
             close_client(self->clients[i]);
         }
     }
-    if (has_path(self)) {
-        (void)unlink(self->path);
-    }
+    local_uv_remove_path(self);
     shuffle_accept_close(&self->listener);
     uv_close((uv_handle_t *)&self->check, NULL);
 }

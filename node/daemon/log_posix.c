@@ -64,39 +64,54 @@ static int format_json(const struct log *log, const struct log_repeat *message, 
             level_names[message->level], log->dropped, repeated, quoted);
 }
 
-static int format_text(const struct log *log, const struct log_repeat *message, const char *now,
-        char line[static LINE_BYTES])
+const char *log_text(
+        const struct log_repeat *message, uint64_t dropped, char text[static LOG_TEXT_BYTES])
 {
-    char safe[TEXT_BYTES];
-    char repeated[40] = "";
-    char dropped[64] = "";
+    size_t size = strlen(format_printable(bytes_text(message->text.text), text, TEXT_BYTES));
 
     if (message->count > 0) {
-        (void)snprintf(repeated, sizeof(repeated), " (repeated: %" PRIu64 ")", message->count);
+        size += (size_t)snprintf(
+                text + size, LOG_TEXT_BYTES - size, " (repeated: %" PRIu64 ")", message->count);
     }
-    if (log->dropped > 0) {
-        (void)snprintf(dropped, sizeof(dropped), " (%" PRIu64 " lines were dropped before this)",
-                log->dropped);
+    if (dropped > 0) {
+        (void)snprintf(text + size, LOG_TEXT_BYTES - size,
+                " (%" PRIu64 " lines were dropped before this)", dropped);
     }
-    return snprintf(line, LINE_BYTES, "%s%s %-5s %s%s%s\n", terminal_line_prefix(log->fd), now,
-            level_names[message->level],
-            format_printable(bytes_text(message->text.text), safe, sizeof(safe)), repeated,
-            dropped);
+    return text;
 }
 
-static void write_line(struct log *log, const struct log_repeat *message)
+/* `prefix` begins a line of text, and is not used for JSON. */
+static bool write_to_file(
+        const struct log *log, const struct log_repeat *message, const char *prefix)
 {
     char line[LINE_BYTES];
+    char text[LOG_TEXT_BYTES];
     char now[TIME_BYTES];
     int size;
 
     format_now(now);
-    size = log->json ? format_json(log, message, now, line) : format_text(log, message, now, line);
-    if (!is_writable(log->fd) || write(log->fd, line, (size_t)size) < 0) {
-        log->dropped++;
-        return;
+    if (log->json) {
+        size = format_json(log, message, now, line);
+    } else {
+        size = snprintf(line, LINE_BYTES, "%s%s %-5s %s\n", prefix, now,
+                level_names[message->level], log_text(message, log->dropped, text));
     }
-    log->dropped = 0;
+    return is_writable(log->fd) && write(log->fd, line, (size_t)size) >= 0;
+}
+
+static void write_line(struct log *log, const struct log_repeat *message)
+{
+    bool is_written = log->divert != NULL
+                              ? log->divert(log->owner, message)
+                              : write_to_file(log, message, terminal_line_prefix(log->fd));
+
+    log->dropped = is_written ? 0 : log->dropped + 1;
+}
+
+void log_write_diverted(struct log *log, const struct log_repeat *message, uint64_t dropped)
+{
+    log->dropped += dropped;
+    log->dropped = write_to_file(log, message, "") ? 0 : log->dropped + 1;
 }
 
 /* Returns how many bytes wait for the reader of a pipe or socket, or 0 for any other file. */
@@ -113,7 +128,7 @@ static int count_unread(int fd)
 
 static void write_debug_line(struct log *log, const struct log_repeat *message)
 {
-    if (count_unread(log->fd) > DEBUG_UNREAD_MAX) {
+    if (log->divert == NULL && count_unread(log->fd) > DEBUG_UNREAD_MAX) {
         log->dropped++;
         return;
     }

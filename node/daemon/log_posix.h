@@ -19,6 +19,7 @@
 enum {
     LOG_REPEAT_MS = 60000,
     LOG_REPEATS_MAX = 8, /* Repetitions are counted for this many different messages. */
+    LOG_TEXT_BYTES = 1404,
 };
 
 struct log_repeat {
@@ -32,6 +33,9 @@ struct log {
     enum log_level level; /* Messages below this level are not written. */
     bool json;
     int fd;
+    /* If set, this function receives the messages instead of `fd`. It returns false to drop one. */
+    bool (*divert)(void *owner, const struct log_repeat *message);
+    void *owner;
     uint64_t dropped; /* The number of lines dropped since the last successful write. */
     uint64_t now_ms; /* The time that was passed to the latest log_tick. */
     struct log_repeat repeats[LOG_REPEATS_MAX]; /* Oldest first. */
@@ -42,6 +46,14 @@ void log_init(struct log *log, enum log_level level, bool json);
 
 void log_line(struct log *log, enum log_level level, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
+
+/* Writes a message that was diverted, without reading the environment. `dropped` is the number of
+ * messages before it that were not accepted. */
+void log_write_diverted(struct log *log, const struct log_repeat *message, uint64_t dropped);
+
+/* Writes the message's text and counts, without a time or a level. Returns `text`. */
+const char *log_text(
+        const struct log_repeat *message, uint64_t dropped, char text[static LOG_TEXT_BYTES]);
 
 /* Sets the current time, and writes the repeat counts that are due. */
 void log_tick(struct log *log, uint64_t now_ms);

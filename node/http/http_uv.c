@@ -342,3 +342,10 @@ void admin_http_close(struct admin_http *self)
         shuffle_accept_close(&self->accept);
     }
 }
+
+void admin_http_abandon(const struct admin_http *self)
+{
+    for (const struct admin_call *call = self->calls; call != NULL; call = call->next) {
+        (void)close(descriptor(call));
+    }
+}

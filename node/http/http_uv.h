@@ -93,3 +93,6 @@ void admin_http_flush(struct admin_http *self);
 /* Closes all connections. The node must still exist. It is safe to call this twice, or on a zeroed
  * struct that was never initialised. */
 void admin_http_close(struct admin_http *self);
+
+/* Closes a forked child's copies of the connections, which have no handles of libuv. */
+void admin_http_abandon(const struct admin_http *self);

@@ -515,6 +515,14 @@ static void serve_pending(struct shuffle_tcp *self, bool is_new_turn)
     }
 }
 
+void shuffle_tcp_flush(struct shuffle_tcp *self)
+{
+    serve_pending(self, false);
+    if (self->pending != NULL) {
+        ask_for_more(self);
+    }
+}
+
 static void on_before_poll(uv_prepare_t *prepare)
 {
     struct shuffle_tcp *self = prepare->data;

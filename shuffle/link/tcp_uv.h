@@ -79,6 +79,9 @@ int shuffle_tcp_listen(
 /* Performs a CONNECT, CLOSE, FINISH, WRITE or READ action requested by the pool. */
 void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_action *action);
 
+/* Writes the output now, for an owner that will not run the loop again at once. */
+void shuffle_tcp_flush(struct shuffle_tcp *self);
+
 /* Closes all handles without notifying the pool. It is safe to call this twice. `self` may be freed
  * after the event loop has ended. */
 void shuffle_tcp_close(struct shuffle_tcp *self);

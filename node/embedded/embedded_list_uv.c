@@ -1,0 +1,92 @@
+/* The list of a process's embedded nodes, and what happens to them at a fork and at the exit. */
+#include <unistd.h>
+
+#include "base/list.h"
+#include "clients/c/thread_posix.h"
+#include "node/embedded/embedded_uv.h"
+
+/* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): forks have no context. */
+static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
+static struct weft_embedded *list;
+/* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
+
+static void lock_all(void)
+{
+    (void)pthread_mutex_lock(&list_mutex);
+    for (struct weft_embedded *e = list; e != NULL; e = e->next) {
+        (void)pthread_mutex_lock(&e->lock);
+    }
+}
+
+static void unlock_all(void)
+{
+    for (struct weft_embedded *e = list; e != NULL; e = e->next) {
+        (void)pthread_mutex_unlock(&e->lock);
+    }
+    (void)pthread_mutex_unlock(&list_mutex);
+}
+
+static void close_descriptor(uv_handle_t *handle, void *unused)
+{
+    int fd;
+
+    (void)unused;
+    if (uv_fileno(handle, &fd) == 0) {
+        (void)close(fd);
+    }
+}
+
+/* A child that kept the sockets open would block their ports, and hide the parent's death. */
+static void abandon_all(void)
+{
+    for (struct weft_embedded *e = list; e != NULL; e = e->next) {
+        if (e->process.has_loop) {
+            admin_http_abandon(&e->process.http);
+            uv_walk(&e->process.loop, close_descriptor, NULL);
+            store_close(&e->process.store);
+        }
+    }
+    unlock_all();
+    list = NULL;
+}
+
+static void watch_forks(void)
+{
+    (void)pthread_atfork(lock_all, unlock_all, abandon_all);
+}
+
+void embedded_list_add(struct weft_embedded *e)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, watch_forks);
+    (void)pthread_mutex_lock(&list_mutex);
+    LIST_APPEND(weft_embedded, &list, e, next);
+    (void)pthread_mutex_unlock(&list_mutex);
+}
+
+void embedded_list_remove(struct weft_embedded *e)
+{
+    (void)pthread_mutex_lock(&list_mutex);
+    LIST_UNLINK(weft_embedded, &list, e, next);
+    (void)pthread_mutex_unlock(&list_mutex);
+}
+
+/* Halts the nodes' threads, because libuv aborts if it is given work after its own destructor. Also
+ * removes the sockets' paths, of which a private one would never be used again. */
+__attribute__((destructor)) static void prepare_exit(void)
+{
+    if (!thread_lock_briefly(&list_mutex)) {
+        return;
+    }
+    for (struct weft_embedded *e = list; e != NULL; e = e->next) {
+        e->is_exiting = true;
+        if (thread_lock_briefly(&e->lock)) {
+            if (e->process.phase == RUNNING) {
+                local_uv_remove_path(&e->process.local_uv);
+            }
+            (void)pthread_mutex_unlock(&e->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&list_mutex);
+}

@@ -1,0 +1,316 @@
+/* The life cycle and the log of an embedded node. */
+#include "node/embedded/embedded_uv.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "base/files/descriptor_posix.h"
+#include "clients/c/thread_posix.h"
+#include "node/embedded/settings_posix.h"
+
+enum {
+    MESSAGES_MAX = 1024, /* Further log messages are dropped until the queue has been passed on. */
+    STOP_MARGIN_MS = 1000,
+};
+
+struct queued_message {
+    struct log_repeat message;
+    uint64_t dropped;
+};
+
+/* --- the log --- */
+
+static bool queue_message(void *owner, const struct log_repeat *message)
+{
+    struct weft_embedded *e = owner;
+    const struct queued_message queued = {*message, e->process.log.dropped};
+    uint8_t *room = NULL;
+
+    if (byte_queue_size(&e->messages) < MESSAGES_MAX * sizeof(queued)) {
+        room = byte_queue_reserve(&e->messages, sizeof(queued));
+    }
+    if (room == NULL) {
+        return false;
+    }
+    memcpy(room, &queued, sizeof(queued));
+    e->messages.end += sizeof(queued);
+    return true;
+}
+
+static void pass_message(struct weft_embedded *e, const struct queued_message *queued)
+{
+    static const enum weft_log_level levels[] = {
+            [LOG_DEBUG] = WEFT_LOG_DEBUG,
+            [LOG_INFO] = WEFT_LOG_INFO,
+            [LOG_WARN] = WEFT_LOG_WARN,
+            [LOG_ERROR] = WEFT_LOG_ERROR,
+    };
+    char text[LOG_TEXT_BYTES];
+
+    (void)pthread_mutex_lock(&e->state_mutex);
+    if (e->log != NULL) {
+        e->log(e->log_context, levels[queued->message.level],
+                log_text(&queued->message, queued->dropped, text));
+    } else {
+        log_write_diverted(&e->standard_error, &queued->message, queued->dropped);
+    }
+    (void)pthread_mutex_unlock(&e->state_mutex);
+}
+
+void embedded_pass_log(struct weft_embedded *e)
+{
+    struct byte_queue messages = e->messages;
+    struct queued_message queued;
+
+    if (byte_queue_size(&messages) == 0) {
+        return;
+    }
+    e->messages = (struct byte_queue){.data = NULL};
+    (void)pthread_mutex_unlock(&e->lock);
+    for (; byte_queue_size(&messages) > 0; messages.start += sizeof(queued)) {
+        memcpy(&queued, messages.data + messages.start, sizeof(queued));
+        pass_message(e, &queued);
+    }
+    byte_queue_close(&messages);
+    (void)pthread_mutex_lock(&e->lock);
+}
+
+/* --- the node's thread --- */
+
+static void release(struct weft_embedded *e)
+{
+    if (--e->users > 0) {
+        return;
+    }
+    descriptor_close(&e->wake_fd);
+    conf_report_close(&e->report);
+    byte_queue_close(&e->messages);
+    (void)pthread_mutex_destroy(&e->lock);
+    (void)pthread_mutex_destroy(&e->state_mutex);
+    (void)pthread_cond_destroy(&e->state_changed);
+    free(e);
+}
+
+static void set_state(struct weft_embedded *e, enum embedded_state state)
+{
+    (void)pthread_mutex_lock(&e->state_mutex);
+    e->state = state;
+    (void)pthread_cond_broadcast(&e->state_changed);
+    (void)pthread_mutex_unlock(&e->state_mutex);
+}
+
+static void on_event(void *owner, enum process_event event)
+{
+    struct weft_embedded *e = owner;
+    struct process *p = &e->process;
+
+    if (event == PROCESS_LISTENING) {
+        e->id = p->store.id;
+        (void)addr_format(gossip_udp_uv_bound(&p->gossip_udp_uv), e->gossip_address);
+        (void)addr_format(&p->shuffle_bound, e->shuffle_address);
+    } else if (event == PROCESS_DRAINING) {
+        log_line(&p->log, LOG_INFO, "draining: refusing new work");
+    }
+}
+
+static void on_first_work(uv_work_t *work)
+{
+    (void)work;
+}
+
+/* Returns when the node has stopped. The caller holds the lock. */
+static void run_node(struct weft_embedded *e)
+{
+    const struct process_host host = {.owner = e, .on_event = on_event};
+    struct process *p = &e->process;
+    struct error err;
+
+    if (process_open(p, &e->conf, &host, &err) != 0) {
+        p->failure = err;
+        p->failure.system_error = ENOMEM;
+        p->exit_code = 1;
+        return;
+    }
+    e->standard_error = p->log;
+    p->log.divert = queue_message;
+    p->log.owner = e;
+    /* The threads of libuv's pool inherit the signal mask of the thread that first uses it. */
+    if (e->conf.node.data_dir[0] != '\0') {
+        (void)uv_queue_work(&p->loop, &e->first_work, on_first_work, NULL);
+    }
+    process_start(p);
+    embedded_loop_run(e, RESOLVING);
+    if (p->phase == RUNNING) {
+        embedded_pass_log(e);
+        set_state(e, EMBEDDED_RUNNING);
+        embedded_loop_run(e, RUNNING);
+    }
+}
+
+static void explain_stop(struct weft_embedded *e)
+{
+    struct process *p = &e->process;
+    int kind = p->failure.system_error;
+
+    if (p->exit_code == 0) {
+        (void)error_set(&e->error, 0, "the node has left its cluster");
+        e->error.system_error = ESHUTDOWN;
+        return;
+    }
+    if (p->failure.text[0] == '\0') {
+        (void)error_set(&p->failure, 0, "the node has stopped after an error; see its log");
+    } else if (e->state == EMBEDDED_RUNNING) {
+        log_line(&p->log, LOG_ERROR, "%s", p->failure.text);
+    }
+    e->error = p->failure;
+    e->error.system_error = EIO;
+    if (kind == EADDRINUSE) {
+        e->error.system_error = EADDRINUSE;
+    } else if (kind == ENOMEM || kind == EMFILE || kind == ENFILE) {
+        e->error.system_error = ENOMEM;
+    }
+}
+
+static void *run_thread(void *context)
+{
+    struct weft_embedded *e = context;
+    struct process *p = &e->process;
+
+    embedded_settings_read(&e->conf, e->file, e->settings, &e->report);
+    if (e->report.mistakes == 0) {
+        embedded_list_add(e);
+        (void)pthread_mutex_lock(&e->lock);
+        run_node(e);
+        explain_stop(e);
+        e->is_stuck = !process_close(p);
+        embedded_pass_log(e);
+        (void)pthread_mutex_unlock(&e->lock);
+        embedded_list_remove(e);
+    } else if (e->report.size > 0) {
+        e->report.text[e->report.size - 1] = '\0'; /* This removes the last line feed. */
+    }
+    set_state(e, EMBEDDED_STOPPED);
+    if (e->is_stuck) {
+        (void)uv_run(&p->loop, UV_RUN_DEFAULT);
+        (void)uv_loop_close(&p->loop);
+        store_close(&p->store);
+    }
+    release(e);
+    return NULL;
+}
+
+/* --- the program's calls --- */
+
+struct weft_embedded *weft_embedded_start_with(
+        const char *file, const char *const *settings, weft_log_function *log, void *context)
+{
+    struct weft_embedded *e = calloc(1, sizeof(*e));
+
+    if (e == NULL) {
+        return NULL;
+    }
+    e->users = 2;
+    e->process_id = getpid();
+    e->file = file;
+    e->settings = settings;
+    e->log = log;
+    e->log_context = context;
+    (void)pthread_mutex_init(&e->lock, NULL);
+    (void)pthread_mutex_init(&e->state_mutex, NULL);
+    thread_init_condition(&e->state_changed);
+    e->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    e->has_thread = e->wake_fd >= 0 && thread_start(&e->thread, run_thread, e);
+    if (!e->has_thread) {
+        (void)error_set(&e->error, 0,
+                "cannot start a node, because the process may have no more %s",
+                e->wake_fd < 0 ? "open files" : "threads");
+        e->error.system_error = ENOMEM;
+        e->state = EMBEDDED_STOPPED;
+        e->users--;
+    }
+    (void)pthread_mutex_lock(&e->state_mutex);
+    while (e->state == EMBEDDED_STARTING) {
+        (void)pthread_cond_wait(&e->state_changed, &e->state_mutex);
+    }
+    (void)pthread_mutex_unlock(&e->state_mutex);
+    return e;
+}
+
+struct weft_embedded *weft_embedded_start(const char *file, const char *const *settings)
+{
+    return weft_embedded_start_with(file, settings, NULL, NULL);
+}
+
+const char *weft_embedded_error(const struct weft_embedded *node)
+{
+    if (node == NULL) {
+        errno = ENOMEM;
+        return "not enough memory to start a node";
+    }
+    if (node->process_id != getpid()) {
+        errno = EINVAL;
+        return "this node belongs to the process that started it; start it after the fork";
+    }
+    if (node->state == EMBEDDED_RUNNING) {
+        return NULL;
+    }
+    if (node->report.mistakes > 0) {
+        errno = EINVAL;
+        return conf_report_text(&node->report);
+    }
+    errno = node->error.system_error;
+    return node->error.text;
+}
+
+const char *weft_embedded_path(const struct weft_embedded *node)
+{
+    return weft_embedded_id(node) == 0 ? "" : node->conf.node.socket;
+}
+
+uint64_t weft_embedded_id(const struct weft_embedded *node)
+{
+    return node == NULL ? 0 : node->id;
+}
+
+const char *weft_embedded_gossip_address(const struct weft_embedded *node)
+{
+    return node == NULL ? "" : node->gossip_address;
+}
+
+const char *weft_embedded_shuffle_address(const struct weft_embedded *node)
+{
+    return node == NULL ? "" : node->shuffle_address;
+}
+
+/* Returns false if the thread is held up, in which case it frees the node when it can. */
+static bool await_stop(struct weft_embedded *e)
+{
+    const struct timespec until =
+            thread_deadline((int)e->conf.node.stop_timeout_ms + STOP_MARGIN_MS);
+    bool has_ended;
+
+    (void)pthread_mutex_lock(&e->state_mutex);
+    while (e->state != EMBEDDED_STOPPED &&
+            pthread_cond_timedwait(&e->state_changed, &e->state_mutex, &until) == 0) {
+    }
+    has_ended = e->state == EMBEDDED_STOPPED && !e->is_stuck;
+    e->log = NULL;
+    (void)pthread_mutex_unlock(&e->state_mutex);
+    return has_ended;
+}
+
+void weft_embedded_stop(struct weft_embedded *node)
+{
+    if (node == NULL || node->process_id != getpid()) {
+        return;
+    }
+    if (node->has_thread) {
+        node->is_exiting = false;
+        node->must_stop = true;
+        (void)eventfd_write(node->wake_fd, 1);
+        (void)(await_stop(node) ? pthread_join(node->thread, NULL) : pthread_detach(node->thread));
+    }
+    release(node);
+}

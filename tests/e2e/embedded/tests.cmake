@@ -1,0 +1,18 @@
+# The programs of the tests of embedded nodes. Every end-to-end test builds peers_c, and so these.
+if(NOT TARGET peers_c)
+    return()
+endif()
+set(folder ${CMAKE_CURRENT_LIST_DIR})
+add_executable(embedded_c tests.c)
+set(sources "")
+foreach(name life_cycle)
+    string(APPEND sources "TEST_SOURCE(${name})\n")
+    target_sources(embedded_c PRIVATE ${folder}/${name}.c)
+    set_source_files_properties(${folder}/${name}.c PROPERTIES
+        COMPILE_DEFINITIONS TEST_FILE="${name}" COMPILE_OPTIONS -Wno-unused-parameter)
+endforeach()
+file(CONFIGURE OUTPUT embedded_c.inc CONTENT "${sources}")
+target_compile_definitions(embedded_c PRIVATE TESTS="embedded_c.inc")
+target_include_directories(embedded_c PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+target_link_libraries(embedded_c PRIVATE test_flags libweft_embedded PkgConfig::CMOCKA)
+add_dependencies(peers_c embedded_c)
