@@ -38,39 +38,38 @@ void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage)
     st->stage_buckets[at] = stage;
 }
 
-static void remove_idle_stage(struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    LIST_UNLINK(shuffle_stage, &st->stage_buckets[stage_bucket(bytes_text(stage->name))], stage,
-            next_in_bucket);
-}
-
 static bool is_unused(const struct shuffle_stage *stage)
 {
     return stage->sink == NULL && stage->sources_count == 0;
 }
 
+void shuffle_stage_remove(struct shuffle_streams *st, struct shuffle_stage *stage)
+{
+    assert(is_unused(stage) && stage->next != NULL);
+    LIST_UNLINK(shuffle_stage, &st->stages, stage, next);
+    LIST_UNLINK(shuffle_stage, &st->stage_buckets[stage_bucket(bytes_text(stage->name))], stage,
+            next_in_bucket);
+    shuffle_job_close(&stage->job);
+    shuffle_pairs_close(&stage->pairs);
+    free(stage);
+}
+
 /* If the table holds SHUFFLE_STAGES_MAX stages, frees the oldest stage that has no client. */
 static void evict_stage(struct shuffle_streams *st)
 {
-    struct shuffle_stage **unused = NULL;
+    struct shuffle_stage *unused = NULL;
     size_t count = 0;
 
     /* The last stage is `laminar`, which is never evicted. */
     assert(st->stages != NULL);
-    for (struct shuffle_stage **s = &st->stages; (*s)->next != NULL; s = &(*s)->next) {
+    for (struct shuffle_stage *s = st->stages; s->next != NULL; s = s->next) {
         count++;
-        if (unused == NULL && is_unused(*s)) {
+        if (unused == NULL && is_unused(s)) {
             unused = s;
         }
     }
     if (count >= SHUFFLE_STAGES_MAX && unused != NULL) {
-        struct shuffle_stage *gone = *unused;
-
-        *unused = gone->next;
-        remove_idle_stage(st, gone);
-        shuffle_job_close(&gone->job);
-        shuffle_pairs_close(&gone->pairs);
-        free(gone);
+        shuffle_stage_remove(st, unused);
     }
 }
 

@@ -3,7 +3,7 @@
  *
  * A stage is created when the first client attaches to it here. Its counters outlive its clients.
  * Once there are SHUFFLE_STAGES_MAX stages, a new stage replaces the oldest stage that has no
- * client. */
+ * client. The node removes a finished stage of peers sooner (crash_detector_json.h). */
 #pragma once
 
 #include "base/stopwatch.h"
@@ -55,6 +55,7 @@ struct shuffle_peer_run {
     uint64_t opened_ms;
     uint64_t closed_ms; /* When the peer stopped on purpose, or 0. */
     bool has_succeeded; /* A launcher has reported that the program exited with 0. */
+    bool has_other_sink; /* A sink that is no peer has attached since. */
 };
 
 /* The rest of a message that begins with "the peer on node N". */
@@ -112,6 +113,9 @@ void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage);
 
 /* Finds or creates the stage. */
 struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes name);
+
+/* Frees a stage that has no client. It must not be `laminar`. */
+void shuffle_stage_remove(struct shuffle_streams *st, struct shuffle_stage *stage);
 
 /* Marks the stage as forgotten, unless it has a sink. Its counters remain for the metrics. */
 void shuffle_stage_forget(struct shuffle_streams *st, struct bytes name);

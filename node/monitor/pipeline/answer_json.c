@@ -330,6 +330,12 @@ static void add_crashed_programs(struct json_object *rows, const struct node *n)
     }
 }
 
+static bool is_finished(const struct pipeline_stage *stage)
+{
+    return stage->finished_count > 0 && stage->finished_count == stage->nodes_count &&
+           stage->peers_count + stage->sinks_count + stage->sources_count == 0;
+}
+
 char *pipeline_answer(const struct node *n, const struct pipeline_view *view, struct bytes name,
         const struct pipeline_stage *only)
 {
@@ -354,8 +360,10 @@ char *pipeline_answer(const struct node *n, const struct pipeline_view *view, st
         add_balance(stage, n, name);
     }
     for (size_t i = 0; name.size == 0 && i < view->stages_count; i++) {
-        add_stage(json_append_object(stages), faults, n, view, view->stages[i],
-                PIPELINE_ANSWER_ROWS_MAX / view->stages_count);
+        if (!is_finished(view->stages[i])) {
+            add_stage(json_append_object(stages), faults, n, view, view->stages[i],
+                    PIPELINE_ANSWER_ROWS_MAX / view->stages_count);
+        }
     }
     add_crashed_programs(json_add_array(object, "crashed_programs"), n);
     pipeline_groups_answer(json_add_array(object, "groups"), faults, n, view, name);

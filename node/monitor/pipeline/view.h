@@ -169,6 +169,7 @@ struct pipeline_stage {
     char job[SHUFFLE_REASON_BYTES]; /* The sources that a sink's job still needs, if it knows any. */
     struct pipeline_node *nodes;
     size_t nodes_count;
+    size_t finished_count; /* The nodes whose peer has finished (crash_detector_json.h). */
     struct pipeline_sink *sinks;
     size_t sinks_count;
     struct pipeline_source *sources;

@@ -113,6 +113,8 @@ static void update_peer_run(struct node *n, struct shuffle_stage *stage)
             *run = (struct shuffle_peer_run){
                     .state = SHUFFLE_RUN_OPEN, .sink_number = sink->number, .opened_ms = n->now_ms};
             n->runs.has_opened_stage = true;
+        } else if (sink != NULL) {
+            run->has_other_sink = true;
         }
     }
     if (run->state == SHUFFLE_RUN_CLOSED && !n->runs.is_launched) {
@@ -374,6 +376,46 @@ static bool check_remote_run(struct node *n, struct node_remote_run *run)
     return n->now_ms < run->expiry_ms;
 }
 
+bool node_stage_is_finished(const struct node *n, const struct shuffle_stage *stage)
+{
+    const struct shuffle_peer_run *run = &stage->peer_run;
+
+    if (stage->sink != NULL || stage->sources_count > 0 || run->has_other_sink) {
+        return false;
+    }
+    if (run->closed_ms == 0 || run->state == SHUFFLE_RUN_REPORTED) {
+        return false;
+    }
+    for (size_t i = 0; i < stage->pairs.count; i++) {
+        const struct shuffle_pair *pair = &stage->pairs.items[i];
+
+        if (pair->lost_messages > 0 && n->now_ms < pair->lost_ms + NODE_INCIDENT_MS) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A launched program keeps its latest stage, to which a later failure of the program belongs. */
+static void remove_finished_stages(struct node *n)
+{
+    struct shuffle_stage *next;
+    uint64_t latest = 0;
+
+    for (const struct shuffle_stage *s = n->streams.stages; s != NULL; s = s->next) {
+        if (is_running(&s->peer_run)) {
+            latest = MAX(latest, s->peer_run.sink_number);
+        }
+    }
+    for (struct shuffle_stage *s = n->streams.stages; s->next != NULL; s = next) {
+        next = s->next;
+        if (n->now_ms >= s->peer_run.closed_ms + NODE_FINISHED_STAGE_MS &&
+                s->peer_run.sink_number != latest && node_stage_is_finished(n, s)) {
+            shuffle_stage_remove(&n->streams, s);
+        }
+    }
+}
+
 void node_check_runs(struct node *n)
 {
     if (n->now_ms < n->runs.check_ms) {
@@ -387,6 +429,7 @@ void node_check_runs(struct node *n)
         }
     }
     node_update_runs(n);
+    remove_finished_stages(n);
     node_publish_incidents(n);
 }
 

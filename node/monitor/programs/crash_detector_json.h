@@ -15,6 +15,11 @@
 #include "api/request.h"
 #include "node/core/state/state.h"
 
+enum {
+    /* A finished stage keeps its counters for this long, so that they can be scraped. */
+    NODE_FINISHED_STAGE_MS = 60000,
+};
+
 /* These two functions handle the reports of a launcher. */
 void node_note_program_start(struct node *n);
 void node_note_program_end(struct node *n, const struct request_end *end);
@@ -29,7 +34,11 @@ void node_update_runs(struct node *n);
 void node_runs_read_entry(
         struct node *n, const struct gossip_member *m, const struct kv_entry *entry);
 
-/* Call this on every tick. Once a second, it updates the runs and the table of incidents. */
+/* True if the local peer has closed the stage on purpose, and has no recent loss to report. */
+bool node_stage_is_finished(const struct node *n, const struct shuffle_stage *stage);
+
+/* Call this on every tick. Once a second, it updates the runs and the table of incidents, and
+ * removes finished stages. */
 void node_check_runs(struct node *n);
 
 void node_runs_close(struct node *n);
