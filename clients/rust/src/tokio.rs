@@ -3,11 +3,12 @@
 //! This peer counts the records that all peers send before their barriers:
 //!
 //! ```
+//! use std::io;
 //! use weft::{tokio::Node, Barrier, Message, Options};
 //!
 //! # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/cluster.rs"));
 //! #[tokio::main]
-//! async fn main() -> std::io::Result<()> {
+//! async fn main() -> io::Result<()> {
 //! #   let _cluster = Cluster::start_as_default();
 //!     let (mut tx, mut rx) = Node::new().open("words", Options::new().align(true)).await?;
 //!     let nodes = tx.list(1).await?; // Pass the number of peers that the job has.
@@ -21,19 +22,23 @@
 //!         producer.fan_out_barrier(&mut nodes.clone(), Barrier::new(1)).await
 //!     });
 //!
-//!     let mut count = 0;
-//!     while awaited > 0 {
-//!         match rx.recv().await? {
-//!             Some((_, Message::Record(_))) => count += 1,
-//!             Some((_, Message::Barrier(_))) => awaited -= 1,
-//!             other => panic!("a peer has failed: {other:?}"),
+//!     let consumer = async {
+//!         let mut count = 0;
+//!         while awaited > 0 {
+//!             match rx.recv().await? {
+//!                 Some((_, Message::Record(_))) => count += 1,
+//!                 Some((_, Message::Barrier(_))) => awaited -= 1,
+//!                 other => return Err(io::Error::other(format!("a peer has failed: {other:?}"))),
+//!             }
 //!         }
-//!     }
+//!         tx.resume_all();
+//!         Ok(count)
+//!     };
+//!
+//!     // A producer that fails sends no barrier, so its error must end the wait for the barriers.
+//!     let ((), count) = tokio::try_join!(async { producer.await? }, consumer)?;
 //!     println!("the snapshot is {count}");
 //! #   assert_eq!(count, 2);
-//!     tx.resume_all();
-//!
-//!     producer.await??;
 //!     tx.flush().await
 //! }
 //! ```
