@@ -3,7 +3,7 @@
 use std::process;
 
 /// The first release with all the functions that `src/sys.rs` declares.
-const OLDEST_LIBRARY: &str = "0.15";
+const OLDEST_LIBRARY: &str = "0.16";
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");

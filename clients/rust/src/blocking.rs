@@ -13,36 +13,57 @@
 //! # Ok(()) }
 //! ```
 
-use std::ffi::CString;
-use std::io;
+use std::ffi::{CStr, CString};
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::peers::{finished, Handle, Inbox};
 use crate::request::{Idle, Request};
-use crate::{Barrier, Entry, Message, Options};
+use crate::{milliseconds, Barrier, Entry, Message, Options};
 
 /// The node beside which this program runs. It opens peers, and gives access to the KV store.
 ///
 /// A request fails after ten seconds without an answer. The node may restart between two requests.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Node {
-    socket: Option<PathBuf>,
+    /// The path of the socket, or the reason why there is none.
+    socket: Result<CString, String>,
     idle: Arc<Idle>,
+}
+
+impl Default for Node {
+    fn default() -> Node {
+        Node::new()
+    }
 }
 
 impl Node {
     /// Finds the node's socket as the `weft` command does: from `$WEFT_NODE_SOCKET`, from the file
-    /// `$WEFT_CONFIG`, or at the default path. This does not connect yet.
+    /// `$WEFT_CONFIG`, or at the default path. No later call reads the environment. This does not
+    /// connect yet.
     pub fn new() -> Node {
-        Node::default()
+        Node { socket: Request::new(None).path(), idle: Arc::default() }
     }
 
     /// Uses the node whose socket has this path. This does not connect yet.
     pub fn at(socket: impl Into<PathBuf>) -> Node {
-        Node { socket: Some(socket.into()), idle: Arc::default() }
+        let socket = CString::new(socket.into().as_os_str().as_bytes());
+        Node { socket: socket.map_err(|error| error.to_string()), idle: Arc::default() }
+    }
+
+    /// Waits for a node that is starting, or that replaces one which is stopping. The other calls
+    /// fail with [`NotConnected`](ErrorKind::NotConnected) while no node is running.
+    pub fn wait(&self, timeout: Duration) -> io::Result<()> {
+        self.request(|request| request.wait(milliseconds(timeout)))
+    }
+
+    /// Returns the id of the local node.
+    pub fn id(&self) -> io::Result<u64> {
+        self.request(Request::id)
     }
 
     /// Makes this program the node's peer in `stage`, whose name has the characters `A-Za-z0-9._-`.
@@ -50,8 +71,10 @@ impl Node {
     /// This fails if the node is not running, or if another program already receives the stage on
     /// this node. The peer is closed when its receiver and all its senders have been dropped.
     pub fn open(&self, stage: &str, options: Options) -> io::Result<(Sender, Receiver)> {
-        let (handle, inbox) = Handle::open(self.path()?.as_deref(), stage, options)?;
+        let (handle, inbox) = Handle::open(self.path()?, stage, options)?;
+        handle.caller().set_timeout(options.open_timeout_ms());
         let id = finished(handle.caller().id())?;
+        handle.caller().set_timeout(options.timeout_ms);
         let sender = Sender { handle: handle.clone(), id };
         Ok((sender, Receiver { handle, inbox }))
     }
@@ -85,17 +108,14 @@ impl Node {
         self.request(|request| request.register_peer(node, address))
     }
 
-    pub(crate) fn path(&self) -> io::Result<Option<CString>> {
-        match &self.socket {
-            Some(path) => Ok(Some(CString::new(path.as_os_str().as_bytes())?)),
-            None => Ok(None),
-        }
+    pub(crate) fn path(&self) -> io::Result<&CStr> {
+        self.socket.as_deref().map_err(|reason| io::Error::new(ErrorKind::InvalidInput, &**reason))
     }
 
     fn request<T>(&self, call: impl FnOnce(&mut Request) -> io::Result<T>) -> io::Result<T> {
         let mut request = match self.idle.take() {
             Some(request) => request,
-            None => Request::new(self.path()?.as_deref()),
+            None => Request::new(Some(self.path()?)),
         };
         let answer = call(&mut request)?;
         self.idle.keep(request);
@@ -126,7 +146,7 @@ impl Sender {
     ///
     /// Success means that the record is buffered, and will be transmitted within 2 ms. After an
     /// error, nothing was sent. The call waits while that peer is too far behind. It waits three
-    /// seconds for an absent peer, and then fails with [`NotFound`](io::ErrorKind::NotFound).
+    /// seconds for an absent peer, and then fails with [`NotFound`](ErrorKind::NotFound).
     #[inline]
     pub fn send_to(&self, node: u64, record: &[u8]) -> io::Result<()> {
         finished(self.handle.caller().send_to(node, record))
@@ -151,7 +171,7 @@ impl Sender {
 
     /// Waits until all messages that were sent before this call have reached their peers.
     ///
-    /// This fails with [`ConnectionReset`](io::ErrorKind::ConnectionReset) if a message may have
+    /// This fails with [`ConnectionReset`](ErrorKind::ConnectionReset) if a message may have
     /// been lost. Each *thread* that has sent is told of a loss once, whichever clone it uses. The
     /// next send to each peer opens a new stream, so do not flush after every record.
     pub fn flush(&self) -> io::Result<()> {

@@ -34,11 +34,11 @@
 //! |---|---|
 //! | `NotFound` | The other peer is absent, has left, or cannot be reached. |
 //! | `ConnectionReset` | A flush has found that messages may have been lost. |
-//! | `NotConnected` | The local node is not running, is stopping, or has refused the peer. |
+//! | `NotConnected` | The local node is not running yet, is stopping, or has stopped. `Node::wait` waits for it. |
 //! | `TimedOut` | The timeout has passed, or Weft has broken a deadlock. Receive, and try again. |
 //! | `InvalidInput` | An argument is invalid, or the call is not possible in this state. |
 //! | `OutOfMemory` | The process or the local node lacks memory or another resource. |
-//! | `Other` | A request to the node has failed, or the peer's runtime has shut down. |
+//! | `Other` | The node has refused a request, or the peer's runtime has shut down. |
 
 #![warn(missing_docs, missing_debug_implementations, clippy::undocumented_unsafe_blocks)]
 #![deny(unsafe_op_in_unsafe_fn)]
@@ -56,6 +56,10 @@ mod request;
 mod sys;
 #[cfg(feature = "tokio")]
 mod task;
+
+/// How long the local node may take to answer. Without a limit, a request to a frozen node would
+/// keep a tokio runtime from shutting down.
+const ANSWER_TIMEOUT_MS: c_int = 10_000;
 
 /// What a peer receives. It borrows from the receiver, so copy what you need before the next call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,11 +149,17 @@ impl Options {
     /// [`TimedOut`](std::io::ErrorKind::TimedOut) after this time. The call can then be repeated.
     ///
     /// This includes a `recv` that is merely idle. To limit a single call of a task, use
-    /// `tokio::time::timeout` instead.
+    /// `tokio::time::timeout` instead. However short the timeout is, `open` gives the node ten
+    /// seconds to answer.
     pub fn timeout(self, timeout: Duration) -> Options {
-        let rounded_up_ms = timeout.as_nanos().div_ceil(1_000_000);
-        let timeout_ms = c_int::try_from(rounded_up_ms).unwrap_or(c_int::MAX);
-        Options { timeout_ms, ..self }
+        Options { timeout_ms: milliseconds(timeout), ..self }
+    }
+
+    fn open_timeout_ms(self) -> c_int {
+        if self.timeout_ms < 0 {
+            return self.timeout_ms;
+        }
+        self.timeout_ms.max(ANSWER_TIMEOUT_MS)
     }
 
     const fn with(mut self, flag: c_uint, enabled: bool) -> Options {
@@ -162,6 +172,11 @@ impl Default for Options {
     fn default() -> Options {
         Options::new()
     }
+}
+
+/// Converts a timeout for the library, rounding up.
+fn milliseconds(timeout: Duration) -> c_int {
+    c_int::try_from(timeout.as_nanos().div_ceil(1_000_000)).unwrap_or(c_int::MAX)
 }
 
 /// Returns the one of `nodes` that owns `key`, or `None` if there are no nodes.

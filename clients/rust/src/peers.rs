@@ -23,16 +23,15 @@ unsafe impl Sync for Handle {}
 
 impl Handle {
     pub(crate) fn open(
-        path: Option<&CStr>,
+        path: &CStr,
         stage: &str,
         options: Options,
     ) -> io::Result<(Arc<Handle>, Inbox)> {
         let stage = CString::new(stage)?;
-        let path = path.map_or(ptr::null(), CStr::as_ptr);
-        // SAFETY: `path` is null or a C string, as is `stage`. The library copies both.
-        let raw = unsafe { sys::weft_peers_open_with(path, stage.as_ptr(), options.flags) };
+        // SAFETY: Both are C strings, which the library copies.
+        let raw =
+            unsafe { sys::weft_peers_open_with(path.as_ptr(), stage.as_ptr(), options.flags) };
         let handle = Arc::new(Handle(raw));
-        handle.caller().set_timeout(options.timeout_ms);
         let inbox = Inbox {
             handle: handle.clone(),
             messages: Vec::with_capacity(DRAIN_CAPACITY),
@@ -83,6 +82,7 @@ impl<'a> Caller<'a> {
         unsafe { sys::weft_peers_set_timeout(self.raw, timeout_ms) }
     }
 
+    /// Waits until the node has accepted the handle, and returns the node's id.
     pub(crate) fn id(self) -> Poll<io::Result<u64>> {
         let mut id = 0;
         // SAFETY: `raw` may be called, and `id` is writable.

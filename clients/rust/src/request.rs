@@ -7,10 +7,7 @@ use std::net::SocketAddr;
 use std::ptr;
 use std::sync::Mutex;
 
-use crate::{sys, Entry};
-
-/// Without a limit, a frozen node would keep a tokio runtime from shutting down.
-const TIMEOUT_MS: c_int = 10_000;
+use crate::{sys, Entry, ANSWER_TIMEOUT_MS};
 
 /// The most connections that a node and its clones keep between requests.
 const IDLE_MAX: usize = 4;
@@ -45,9 +42,40 @@ impl Request {
     pub(crate) fn new(path: Option<&CStr>) -> Request {
         // SAFETY: The path is null or a C string, which the library copies.
         let node = unsafe { sys::weft_node_open(path.map_or(ptr::null(), CStr::as_ptr)) };
-        // SAFETY: The node has just been opened.
-        unsafe { sys::weft_node_set_timeout(node, TIMEOUT_MS) };
-        Request(node)
+        let mut request = Request(node);
+        request.set_timeout(ANSWER_TIMEOUT_MS);
+        request
+    }
+
+    fn set_timeout(&mut self, timeout_ms: c_int) {
+        // SAFETY: The node is open.
+        unsafe { sys::weft_node_set_timeout(self.0, timeout_ms) }
+    }
+
+    /// Returns the path of the node's socket. If none was given, this reads the environment.
+    pub(crate) fn path(&mut self) -> Result<CString, String> {
+        // SAFETY: The node is open.
+        let path = unsafe { sys::weft_node_path(self.0) };
+        if path.is_null() {
+            return Err(self.error_text());
+        }
+        // SAFETY: The result is a C string that lasts as long as the node.
+        Ok(unsafe { CStr::from_ptr(path) }.to_owned())
+    }
+
+    pub(crate) fn wait(&mut self, timeout_ms: c_int) -> io::Result<()> {
+        self.set_timeout(timeout_ms);
+        // SAFETY: The node is open.
+        let result = self.check(unsafe { sys::weft_node_wait(self.0) });
+        self.set_timeout(ANSWER_TIMEOUT_MS);
+        result.map(drop)
+    }
+
+    pub(crate) fn id(&mut self) -> io::Result<u64> {
+        let mut id = 0;
+        // SAFETY: The node is open, and `id` is writable.
+        self.check(unsafe { sys::weft_node_id(self.0, &mut id) })?;
+        Ok(id)
     }
 
     pub(crate) fn get(&mut self, owner: u64, key: &str) -> io::Result<Option<String>> {
@@ -102,11 +130,18 @@ impl Request {
             sys::WEFT_OK => return Ok(true),
             sys::WEFT_END => return Ok(false),
             sys::WEFT_AGAIN => ErrorKind::TimedOut,
-            _ => ErrorKind::Other,
+            _ => match io::Error::last_os_error().kind() {
+                ErrorKind::ConnectionRefused | ErrorKind::WouldBlock => ErrorKind::NotConnected,
+                kind @ (ErrorKind::InvalidInput | ErrorKind::OutOfMemory) => kind,
+                _ => ErrorKind::Other,
+            },
         };
+        Err(io::Error::new(kind, self.error_text()))
+    }
+
+    fn error_text(&self) -> String {
         // SAFETY: The node is open, and its error is a C string until the next call.
-        let text = unsafe { copy_text(sys::weft_node_error(self.0)) };
-        Err(io::Error::new(kind, text.unwrap_or_default()))
+        unsafe { copy_text(sys::weft_node_error(self.0)) }.unwrap_or_default()
     }
 }
 

@@ -127,6 +127,9 @@ extern "C" {
     pub fn weft_node_close(node: *mut weft_node);
     pub fn weft_node_error(node: *const weft_node) -> *const c_char;
     pub fn weft_node_set_timeout(node: *mut weft_node, timeout_ms: c_int);
+    pub fn weft_node_path(node: *mut weft_node) -> *const c_char;
+    pub fn weft_node_wait(node: *mut weft_node) -> c_int;
+    pub fn weft_node_id(node: *mut weft_node, id: *mut u64) -> c_int;
     pub fn weft_node_register_peer(node: *mut weft_node, id: u64, address: *const c_char) -> c_int;
     pub fn weft_node_get(
         node: *mut weft_node,

@@ -7,65 +7,120 @@
 use std::ffi::{c_int, c_void};
 use std::future::{poll_fn, Future};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::io::{self, ErrorKind};
+use std::mem;
+use std::os::fd::{AsRawFd, RawFd};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, OnceLock, Weak};
-use std::task::{Poll, Waker};
-use std::{io, mem};
+use std::sync::{Arc, Mutex};
+use std::task::{ready, Poll, Waker};
+use std::time::{Duration, Instant};
 
 use tokio::io::{unix::AsyncFd, Interest};
 use tokio::sync::Semaphore;
 use tokio::task::{coop, AbortHandle, Id};
 
-use crate::peers::{Caller, Handle};
+use crate::peers::{finished, Caller, Handle};
 use crate::sys;
 
-/// How many calls share one unit of tokio's budget. Most calls only copy a few bytes, and a task
-/// that yielded after every 128 of them would spend a quarter of its time on waking other workers.
-const CALLS_PER_BUDGET: u8 = 8;
+/// The calls of a task are charged to tokio's budget in batches of this size.
+const BATCH_CALLS: u8 = 8;
 
-/// What the tasks of one handle share.
+/// A batch that took less time than this, including the program's work between the calls, costs
+/// one unit instead of one for each call. Most calls only copy a few bytes, and a task that yielded
+/// after every 128 of them would spend a quarter of its time on waking other workers.
+const QUICK_BATCH: Duration = Duration::from_micros(16);
+
+/// What the tasks of one handle share. Only the program's senders and its receiver own this.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) handle: Arc<Handle>,
     timeout_ms: c_int,
-    /// The wakers that [`wake`] has set aside.
-    woken: Mutex<Vec<Waker>>,
-    has_woken: AtomicBool,
-    driver: OnceLock<AbortHandle>,
-    /// Has no permits, and is closed when the runtime drops the driver.
-    driver_gone: Semaphore,
+    driver: Arc<Driver>,
+    driver_task: AbortHandle,
 }
 
 impl Shared {
     /// Spawns the handle's driver on the current runtime.
     pub(crate) fn start(handle: Arc<Handle>, timeout_ms: c_int) -> io::Result<Arc<Shared>> {
-        let shared = Arc::new(Shared {
-            handle,
-            timeout_ms,
+        let driver = Arc::new(Driver {
+            descriptor: Mutex::new(Some(Descriptor::register(handle.clone())?)),
             woken: Mutex::default(),
             has_woken: AtomicBool::new(false),
-            driver: OnceLock::new(),
-            driver_gone: Semaphore::new(0),
+            gone: Semaphore::new(0),
         });
-        let fd = match shared.serve() {
-            -1 => return Err(io::Error::other("cannot create the descriptors of a peer")),
-            // SAFETY: The descriptor is open for as long as the handle, which `shared` holds.
-            fd => unsafe { BorrowedFd::borrow_raw(fd) }.try_clone_to_owned()?,
-        };
-        #[allow(deprecated)] // The replacement needs a recent tokio, and this is sound for OwnedFd.
-        let fd = AsyncFd::with_interest(fd, Interest::READABLE)?;
-        let driver = tokio::spawn(Driver { fd, shared: Arc::downgrade(&shared) }.run());
-        shared.driver.get_or_init(|| driver.abort_handle());
-        Ok(shared)
+        let running = Running(driver.clone());
+        let driver_task = tokio::spawn(poll_fn(move |cx| running.0.poll(cx))).abort_handle();
+        Ok(Arc::new(Shared { handle, timeout_ms, driver, driver_task }))
+    }
+}
+
+impl Drop for Shared {
+    /// Takes the handle away from the driver, so that it is closed when the program's last drop
+    /// returns, and not when the runtime gets round to dropping the driver.
+    fn drop(&mut self) {
+        let descriptor = self.driver.descriptor.lock().unwrap().take();
+        drop(descriptor);
+        self.driver_task.abort();
+    }
+}
+
+/// The descriptor that is readable when a handle must be served, and the handle that keeps it open.
+#[derive(Debug)]
+struct Descriptor(RawFd, Arc<Handle>);
+
+impl Descriptor {
+    fn register(handle: Arc<Handle>) -> io::Result<AsyncFd<Descriptor>> {
+        let fd = serve(&handle);
+        if fd < 0 {
+            // The handle has failed, so its next call returns the reason.
+            handle.caller().set_timeout(0);
+            finished(handle.caller().id())?;
+            return Err(io::Error::new(ErrorKind::OutOfMemory, "cannot create a descriptor"));
+        }
+        #[allow(deprecated)] // The replacement needs a recent tokio, and the descriptor stays open.
+        AsyncFd::with_interest(Descriptor(fd, handle), Interest::READABLE)
+    }
+}
+
+impl AsRawFd for Descriptor {
+    fn as_raw_fd(&self) -> RawFd {
+        self.0
+    }
+}
+
+fn serve(handle: &Handle) -> RawFd {
+    // SAFETY: Any thread may call the handle, and serving does not invalidate messages.
+    unsafe { sys::weft_peers_serve(handle.caller().as_ptr()) }.fd
+}
+
+#[derive(Debug)]
+struct Driver {
+    /// Locked while the handle is being served, and `None` once the program has dropped the peer.
+    descriptor: Mutex<Option<AsyncFd<Descriptor>>>,
+    /// The wakers that [`wake`] has set aside.
+    woken: Mutex<Vec<Waker>>,
+    has_woken: AtomicBool,
+    /// Has no permits, and is closed when the runtime drops the driver.
+    gone: Semaphore,
+}
+
+impl Driver {
+    fn poll(&self, cx: &mut std::task::Context<'_>) -> Poll<()> {
+        while ready!(self.poll_serve(cx)).is_some() {
+            self.notify_woken(); // A waker may drop the peer, so this runs without the lock.
+        }
+        Poll::Ready(())
     }
 
-    fn serve(&self) -> c_int {
-        // SAFETY: Any thread may call the handle, and serving does not invalidate messages.
-        let descriptor = unsafe { sys::weft_peers_serve(self.handle.caller().as_ptr()) };
-        self.notify_woken();
-        descriptor.fd
+    /// Serves the handle when it is ready. Returns `None` if the peer or the runtime has ended.
+    fn poll_serve(&self, cx: &mut std::task::Context<'_>) -> Poll<Option<RawFd>> {
+        let descriptor = self.descriptor.lock().unwrap();
+        let Some(descriptor) = &*descriptor else { return Poll::Ready(None) };
+        descriptor.poll_read_ready(cx).map(|ready| {
+            ready.ok()?.clear_ready();
+            Some(serve(&descriptor.get_ref().1))
+        })
     }
 
     /// Must follow each call that can run [`wake`]. That function has run on this thread, so the
@@ -85,36 +140,12 @@ impl Shared {
     }
 }
 
-impl Drop for Shared {
+/// The runtime's reference to a driver.
+struct Running(Arc<Driver>);
+
+impl Drop for Running {
     fn drop(&mut self) {
-        if let Some(driver) = self.driver.get() {
-            driver.abort();
-        }
-    }
-}
-
-/// Holds its own copy of the descriptor and a weak reference, so that the handle closes when the
-/// program drops it, and not when the runtime gets round to dropping the driver.
-struct Driver {
-    fd: AsyncFd<OwnedFd>,
-    shared: Weak<Shared>,
-}
-
-impl Driver {
-    async fn run(self) {
-        while let Ok(mut ready) = self.fd.readable().await {
-            ready.clear_ready();
-            let Some(shared) = self.shared.upgrade() else { return };
-            shared.serve();
-        }
-    }
-}
-
-impl Drop for Driver {
-    fn drop(&mut self) {
-        if let Some(shared) = self.shared.upgrade() {
-            shared.driver_gone.close();
-        }
+        self.0.gone.close();
     }
 }
 
@@ -150,9 +181,9 @@ unsafe extern "C" fn wake(context: *mut c_void) {
     // SAFETY: The caller guarantees this.
     let context = unsafe { &*context.cast::<Context>() };
     if let Signal::Waiting(waker) = context.replace(Signal::Woken) {
-        let mut woken = context.shared.woken.lock().unwrap();
+        let mut woken = context.shared.driver.woken.lock().unwrap();
         woken.push(waker);
-        context.shared.has_woken.store(true, Relaxed);
+        context.shared.driver.has_woken.store(true, Relaxed);
     }
 }
 
@@ -164,7 +195,9 @@ pub(crate) struct Task {
     /// The tokio task that has made the latest call, if a tokio task has made it.
     owner: Option<Id>,
     is_pending: bool,
-    prepaid_calls: u8,
+    /// The calls that are left in the current batch, and when that batch began.
+    batch_calls: u8,
+    batch_began: Instant,
 }
 
 // SAFETY: Any thread may use a task, as long as only one does at a time.
@@ -180,7 +213,14 @@ impl Task {
         // has been closed, which ends the calls of `wake`. Leaking the task leaks the context too.
         let raw = unsafe { sys::weft_peers_open_task(handle.as_ptr(), wake, pointer as *mut _) };
         let timeout_ms = context.shared.timeout_ms;
-        let mut task = Task { raw, context, owner: None, is_pending: false, prepaid_calls: 0 };
+        let mut task = Task {
+            raw,
+            context,
+            owner: None,
+            is_pending: false,
+            batch_calls: 0,
+            batch_began: Instant::now(),
+        };
         task.call(|caller| {
             caller.set_timeout(timeout_ms);
             // SAFETY: The task may be called. If this fails, so does every later call.
@@ -199,15 +239,24 @@ impl Task {
         &mut self,
         mut call: impl FnMut(Caller<'_>) -> Poll<io::Result<T>>,
     ) -> io::Result<T> {
-        if self.prepaid_calls == 0 {
-            coop::consume_budget().await;
-            self.prepaid_calls = CALLS_PER_BUDGET;
+        if self.batch_calls == 0 {
+            self.begin_batch().await;
         }
-        self.prepaid_calls -= 1;
+        self.batch_calls -= 1;
         match self.begin(&mut call) {
             Poll::Ready(result) => result,
             // The box keeps the future small for the calls that do not wait.
             Poll::Pending => Box::pin(self.repeat(call)).await,
+        }
+    }
+
+    /// Charges the previous batch, which makes the task yield if its budget is used up.
+    async fn begin_batch(&mut self) {
+        let now = Instant::now();
+        let is_quick = now - mem::replace(&mut self.batch_began, now) < QUICK_BATCH;
+        self.batch_calls = BATCH_CALLS;
+        for _ in 0..if is_quick { 1 } else { BATCH_CALLS } {
+            coop::consume_budget().await;
         }
     }
 
@@ -241,7 +290,7 @@ impl Task {
     fn call<T>(&mut self, call: impl FnOnce(Caller<'_>) -> T) -> T {
         // SAFETY: `raw` is a task of this handle, and `&mut self` keeps it open and exclusive.
         let result = call(unsafe { Caller::of_task(self.raw, &self.shared().handle) });
-        self.shared().notify_woken();
+        self.shared().driver.notify_woken();
         result
     }
 
@@ -274,7 +323,7 @@ impl Task {
     async fn woken(&self) -> io::Result<()> {
         const GONE: &str = "the tokio runtime on which this peer was opened has shut down";
 
-        let mut gone = pin!(self.shared().driver_gone.acquire());
+        let mut gone = pin!(self.shared().driver.gone.acquire());
         poll_fn(|cx| match self.context.replace(Signal::Waiting(cx.waker().clone())) {
             Signal::Woken => {
                 self.context.replace(Signal::Idle);
@@ -290,7 +339,7 @@ impl Drop for Task {
     fn drop(&mut self) {
         // SAFETY: The task is open, and is not used again. Its context and handle still exist.
         unsafe { sys::weft_peers_close(self.raw) };
-        self.shared().notify_woken();
+        self.shared().driver.notify_woken();
     }
 }
 

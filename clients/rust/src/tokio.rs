@@ -55,6 +55,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use crate::peers::{finished, Handle, Inbox};
 use crate::task::{Shared, Task};
@@ -78,6 +79,17 @@ impl Node {
         Node(blocking::Node::at(socket))
     }
 
+    /// Waits for a node that is starting, like [`blocking::Node::wait`]. A runtime that shuts down
+    /// waits for this call to end, so choose a short timeout.
+    pub async fn wait(&self, timeout: Duration) -> io::Result<()> {
+        self.request(move |node| node.wait(timeout)).await
+    }
+
+    /// Returns the id of the local node.
+    pub async fn id(&self) -> io::Result<u64> {
+        self.request(|node| node.id()).await
+    }
+
     /// Makes this program the node's peer in `stage`, like [`blocking::Node::open`].
     ///
     /// The current runtime serves the peer. After it has shut down, calls fail instead of waiting.
@@ -86,11 +98,13 @@ impl Node {
     ///
     /// This panics outside of a tokio runtime that has I/O enabled.
     pub async fn open(&self, stage: &str, options: Options) -> io::Result<(Sender, Receiver)> {
-        let (handle, inbox) = Handle::open(self.0.path()?.as_deref(), stage, options)?;
-        let mut task = Task::new(Shared::start(handle, options.timeout_ms)?);
-        let id = task.run(|caller| caller.id()).await?;
-        let receiver = Receiver { task: Task::new(task.shared().clone()), inbox };
-        Ok((Sender { task, id }, receiver))
+        let (handle, inbox) = Handle::open(self.0.path()?, stage, options)?;
+        let shared = Shared::start(handle, options.timeout_ms)?;
+        let mut opener = Task::new(shared.clone());
+        opener.begin(|caller| caller.set_timeout(options.open_timeout_ms()));
+        let id = opener.run(|caller| caller.id()).await?;
+        let receiver = Receiver { task: Task::new(shared.clone()), inbox };
+        Ok((Sender { task: Task::new(shared), id }, receiver))
     }
 
     /// Returns the value of a KV entry of the node `owner`, where 0 stands for the local node.

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use support::{eventually, options, Cluster};
+use support::{eventually, options, Cluster, LIMIT};
 use weft::blocking::{Node, Receiver, Sender};
 use weft::{Barrier, Message, Options};
 
@@ -132,13 +132,23 @@ fn failures_have_their_kind_and_weft_s_text() {
     };
 
     expect(absent.open("stage", options()).unwrap_err(), ErrorKind::NotConnected, "no node");
-    expect(absent.get(0, "key").unwrap_err(), ErrorKind::Other, "no node");
+    expect(absent.get(0, "key").unwrap_err(), ErrorKind::NotConnected, "no node");
     expect(node.open("a b", options()).unwrap_err(), ErrorKind::InvalidInput, "name of a stage");
-    let brief = Options::new().timeout(Duration::from_millis(200));
-    let (tx, mut rx) = eventually(|| node.open("stage", brief).ok());
+    let (tx, mut rx) = node.open("stage", Options::new().timeout(Duration::ZERO)).unwrap();
     expect(node.open("stage", options()).unwrap_err(), ErrorKind::NotConnected, "stage");
     expect(rx.recv().unwrap_err(), ErrorKind::TimedOut, "no message");
     expect(tx.list(usize::MAX).unwrap_err(), ErrorKind::TimedOut, "has only 1");
+}
+
+#[test]
+fn wait_ends_when_the_node_has_started() {
+    let mut cluster = Cluster::start(0);
+    let node = Node::at(cluster.socket(7));
+    assert_eq!(node.wait(Duration::ZERO).unwrap_err().kind(), ErrorKind::TimedOut);
+
+    let waiting = thread::spawn(move || node.wait(LIMIT).and_then(|()| node.id()));
+    cluster.start_node(7, &[]);
+    assert_eq!(waiting.join().unwrap().unwrap(), 7);
 }
 
 #[test]

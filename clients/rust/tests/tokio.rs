@@ -6,7 +6,6 @@ use std::future::{poll_fn, Future};
 use std::io::{self, ErrorKind};
 use std::mem;
 use std::pin::{pin, Pin};
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
@@ -330,21 +329,58 @@ async fn paused_sender_is_heard_again_after_a_resume() {
 async fn request_to_a_frozen_node_does_not_block_the_only_worker() {
     let cluster = Cluster::start(1);
     let node = Node::at(cluster.socket(1));
-    let signal = |name| {
-        let script = format!("kill -{name} {}", cluster.process_id(1));
-        assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
-    };
 
-    signal("STOP");
+    cluster.freeze(1);
     let mut request = pin!(node.set("key", "value"));
     assert_pending(request.as_mut()).await;
-    signal("CONT");
+    cluster.thaw(1);
     request.await.unwrap();
     assert_eq!(node.get(1, "key").await.unwrap().unwrap(), "value");
     node.delete("key").await.unwrap();
     assert_eq!(node.list("key").await.unwrap(), []);
     let error = node.register_peer(2, cluster.address(1, "shuffle").parse().unwrap()).await;
     assert!(error.unwrap_err().to_string().contains("the address of the local node"));
+}
+
+#[tokio::test]
+async fn timeout_of_the_calls_does_not_limit_open() {
+    let cluster = Cluster::start(1);
+    let node = Node::at(cluster.socket(1));
+
+    cluster.freeze(1);
+    let mut opening = pin!(node.open("stage", Options::new().timeout(Duration::ZERO)));
+    assert_pending(opening.as_mut()).await;
+    cluster.thaw(1);
+    let (_tx, mut rx) = opening.await.unwrap();
+    assert_eq!(rx.recv().await.unwrap_err().kind(), ErrorKind::TimedOut);
+    assert_eq!(node.open("stage", options()).await.unwrap_err().kind(), ErrorKind::NotConnected);
+}
+
+#[tokio::test]
+async fn task_that_works_on_each_record_yields_as_early_as_with_a_channel() {
+    let cluster = Cluster::start(1);
+    let [(mut tx, mut rx)] = open_all(&cluster, "stage", options()).await;
+    for _ in 0..1000 {
+        tx.send_to(1, b"job").await.unwrap();
+    }
+    tx.flush().await.unwrap();
+
+    let other = tokio::spawn(async {});
+    let mut records = 0;
+    while !other.is_finished() {
+        next(&mut rx).await;
+        std::thread::sleep(Duration::from_micros(100));
+        records += 1;
+    }
+    assert!(records <= 128 + 16, "the other task has waited for {records} records");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stage_can_be_opened_right_after_its_peer_was_dropped() {
+    let cluster = Cluster::start(1);
+    for _ in 0..500 {
+        Node::at(cluster.socket(1)).open("stage", options()).await.unwrap();
+    }
 }
 
 #[test]
@@ -368,8 +404,7 @@ fn parts_can_be_dropped_in_every_order() {
             choices /= count;
         }
         // The stage is free again only if the peer has been closed.
-        let node = weft::blocking::Node::at(cluster.socket(1));
-        eventually(|| node.open(&stage, options()).ok());
+        weft::blocking::Node::at(cluster.socket(1)).open(&stage, options()).unwrap();
     }
 }
 

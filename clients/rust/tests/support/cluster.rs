@@ -58,6 +58,22 @@ impl Cluster {
         }
     }
 
+    /// Returns when the node has been frozen.
+    pub fn freeze(&self, id: u64) {
+        self.run_script(id, "kill -STOP $0 && until grep -q '^State:.T' /proc/$0/status; do :; done");
+    }
+
+    pub fn thaw(&self, id: u64) {
+        self.run_script(id, "kill -CONT $0");
+    }
+
+    /// Runs a shell script, in which `$0` is the id of the node's process.
+    fn run_script(&self, id: u64, script: &str) {
+        let mut shell = std::process::Command::new("timeout");
+        shell.args(["60", "sh", "-c", script, &self.nodes[&id].id().to_string()]);
+        assert!(shell.status().unwrap().success());
+    }
+
     pub fn kill_node(&mut self, id: u64) {
         if let Some(mut node) = self.nodes.remove(&id) {
             node.kill().unwrap();
@@ -67,10 +83,6 @@ impl Cluster {
 
     pub fn socket(&self, id: u64) -> std::path::PathBuf {
         self.directory.join(format!("{id}.sock"))
-    }
-
-    pub fn process_id(&self, id: u64) -> u32 {
-        self.nodes[&id].id()
     }
 
     /// Returns the address on which the node listens for "gossip" or for "shuffle".
@@ -95,6 +107,11 @@ impl Cluster {
         command
     }
 
+    /// Returns what the node has logged so far.
+    pub fn logged(&self, id: u64) -> String {
+        std::fs::read_to_string(self.log(id)).unwrap()
+    }
+
     fn log(&self, id: u64) -> std::path::PathBuf {
         self.directory.join(format!("{id}.log"))
     }
@@ -105,7 +122,7 @@ impl Drop for Cluster {
         while let Some(&id) = self.nodes.keys().next() {
             self.kill_node(id);
             if std::thread::panicking() {
-                eprintln!("node {id}:\n{}", std::fs::read_to_string(self.log(id)).unwrap());
+                eprintln!("node {id}:\n{}", self.logged(id));
             }
         }
         let _ = std::fs::remove_dir_all(&self.directory);
