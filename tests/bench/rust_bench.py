@@ -21,7 +21,7 @@ SENDERS = {1: "one task", 64: "64 tasks"}
 
 def compile_program() -> str:
     messages = subprocess.check_output(
-        ["cargo", "bench", "--quiet", "--locked", "--no-run", "--all-features", "--bench", "cost",
+        ["cargo", "bench", "--quiet", "--locked", "--no-run", "--features=tokio", "--bench", "cost",
          "--message-format", "json-render-diagnostics", "--target-dir", ROOT / "build/rust"],
         cwd=ROOT / "clients/rust", text=True)
     return next(filter(None, (json.loads(line).get("executable")

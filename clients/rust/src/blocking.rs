@@ -102,8 +102,9 @@ impl Node {
         self.request(|request| request.delete(key))
     }
 
-    /// Makes the local node try this address of `node` first, until the local node stops. This is
-    /// rarely needed, because nodes find each other in the KV entry `shuffle:addr`.
+    /// Makes the local node try this address of `node` first, until the local node stops. The two
+    /// nodes then join each other, so they need no common seed. Nodes that have one rarely need
+    /// this, because they find each other in the KV entry `shuffle:addr`.
     pub fn register_peer(&self, node: u64, address: SocketAddr) -> io::Result<()> {
         self.request(|request| request.register_peer(node, address))
     }

@@ -1,10 +1,13 @@
 //! Peers and the KV store of a Weft cluster.
 //!
-//! A program runs beside a Weft node. `weft dev -- cargo run` starts three nodes, and one copy of
-//! the program beside each. A *stage* is a name for one exchange of records. Programs that open the
-//! same stage are *peers*, one on each node, and send records and barriers to each other by the ids
-//! of their nodes. Messages from one peer to another arrive in order and at most once, and every
-//! gap is reported. Weft does not resend what a crash has lost.
+//! Each copy of a program uses one Weft node. With the feature `embedded`, `Node::start` runs that
+//! node inside the program. `Node::new` finds a separate node instead, such as one of the three
+//! that `weft dev -- cargo run` starts.
+//!
+//! A *stage* is a name for one exchange of records. Programs that open the same stage are *peers*,
+//! one on each node, and send records and barriers to each other by the ids of their nodes.
+//! Messages from one peer to another arrive in order and at most once, and every gap is reported.
+//! Weft does not resend what a crash has lost.
 //!
 //! Begin with the module [`blocking`] for threads, or for tasks with `weft::tokio`, which needs the
 //! feature `tokio`.
@@ -50,9 +53,14 @@ pub mod blocking;
 #[cfg(feature = "tokio")]
 pub mod tokio;
 
+#[cfg(feature = "embedded")]
+pub use embedded::{Embedded, LogLevel, Settings};
+
+#[cfg(feature = "embedded")]
+mod embedded;
 mod peers;
 mod request;
-#[cfg_attr(not(feature = "tokio"), allow(dead_code))]
+#[cfg_attr(not(all(feature = "embedded", feature = "tokio")), allow(dead_code))]
 mod sys;
 #[cfg(feature = "tokio")]
 mod task;

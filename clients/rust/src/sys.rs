@@ -1,4 +1,5 @@
-//! The declarations of `weft.h` that this crate uses. `tests/header.rs` compares the two.
+//! The declarations of `weft.h` and `weft_embedded.h` that this crate uses. `tests/header.rs`
+//! compares them with the headers.
 
 #![allow(non_camel_case_types)]
 
@@ -22,11 +23,18 @@ pub const WEFT_PEERS_PACE: c_uint = 4;
 pub const WEFT_PEERS_FAIR: c_uint = 8;
 pub const WEFT_TASK_OVERTAKE: c_uint = 1;
 
+pub const WEFT_LOG_DEBUG: c_uint = 0;
+pub const WEFT_LOG_INFO: c_uint = 1;
+pub const WEFT_LOG_WARN: c_uint = 2;
+
 #[repr(C)]
 pub struct weft_peers([u8; 0]);
 
 #[repr(C)]
 pub struct weft_node([u8; 0]);
+
+#[repr(C)]
+pub struct weft_embedded([u8; 0]);
 
 #[repr(C)]
 pub struct weft_record {
@@ -64,6 +72,8 @@ pub struct weft_key {
 }
 
 pub type weft_wake_function = unsafe extern "C" fn(context: *mut c_void);
+pub type weft_log_function =
+    unsafe extern "C" fn(context: *mut c_void, level: c_uint, message: *const c_char);
 
 extern "C" {
     pub fn weft_peers_open_with(
@@ -141,6 +151,19 @@ extern "C" {
     pub fn weft_node_delete(node: *mut weft_node, key: *const c_char) -> c_int;
     pub fn weft_node_list(node: *mut weft_node, prefix: *const c_char) -> c_int;
     pub fn weft_node_next_key(node: *mut weft_node, key: *mut weft_key) -> c_int;
+
+    pub fn weft_embedded_start_with(
+        file: *const c_char,
+        settings: *const *const c_char,
+        log: Option<weft_log_function>,
+        context: *mut c_void,
+    ) -> *mut weft_embedded;
+    pub fn weft_embedded_error(node: *const weft_embedded) -> *const c_char;
+    pub fn weft_embedded_path(node: *const weft_embedded) -> *const c_char;
+    pub fn weft_embedded_id(node: *const weft_embedded) -> u64;
+    pub fn weft_embedded_gossip_address(node: *const weft_embedded) -> *const c_char;
+    pub fn weft_embedded_shuffle_address(node: *const weft_embedded) -> *const c_char;
+    pub fn weft_embedded_stop(node: *mut weft_embedded);
 
     pub fn pthread_self() -> usize;
 }

@@ -1,10 +1,10 @@
-//! Translates `src/sys.rs` into assertions, which the C compiler checks against `weft.h`.
+//! Translates `src/sys.rs` into assertions, which the C compiler checks against the headers.
 
 mod support;
 
 fn c_type(rust: &str) -> String {
     if let Some(target) = rust.strip_prefix("*const ") {
-        return format!("const {} *", c_type(target));
+        return format!("{} const *", c_type(target));
     }
     if let Some(target) = rust.strip_prefix("*mut ") {
         return format!("{} *", c_type(target));
@@ -16,6 +16,7 @@ fn c_type(rust: &str) -> String {
         "c_uint" => "unsigned".into(),
         "c_char" | "c_int" | "c_short" | "c_void" => rust[2..].into(),
         "weft_wake_function" => "weft_wake_function *".into(),
+        "Option<weft_log_function>" => "weft_log_function *".into(),
         _ => format!("struct {rust}"),
     }
 }
@@ -42,6 +43,11 @@ fn items<'a>(source: &'a str, start: &'a str, end: char) -> impl Iterator<Item =
 fn declarations_agree_with_the_header() {
     let rust = include_str!("../src/sys.rs");
     let mut c = String::from("#include <pthread.h>\n#include <weft.h>\n");
+    c += concat!(
+        "#include \"",
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../node/embedded/weft_embedded.h\"\n"
+    );
     let mut conditions = Vec::new();
     let same = |a: &str, b: &str| format!("__builtin_types_compatible_p({a}, {b})");
 
