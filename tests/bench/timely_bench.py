@@ -3,8 +3,8 @@
 
     tests/bench/timely_bench.py --weft build/release/weft [--rounds 9] [--json] [GROUP...]
 
-libweft must be beside the program. Everything runs in namespaces of its own, with its files in
-memory. docs/internals/benchmarks.md describes the method.
+The program must be in its build directory. Everything runs in namespaces of its own, with its files
+in memory. docs/internals/benchmarks.md describes the method.
 """
 
 import contextlib
@@ -27,6 +27,7 @@ from streaming.systems import CARGO_TARGET, WeftJob
 PROGRAM = CARGO_TARGET / "release/jobs"
 PROCESSES = 3
 WORKERS = {1: "one worker", 2: "two workers"}
+FIGURES = {"processor": "s", "time": "s", "memory": "MiB"}
 FAULT_S = 1
 
 
@@ -50,6 +51,18 @@ class OnWeft(WeftJob):
 
     def command(self, index: int, count: int, *load: object) -> list[object]:
         return [PROGRAM, "weft", index, count, *load]
+
+
+class Embedded(Job):
+    def __init__(self, workers: int, load: Load) -> None:
+        super().__init__(PROCESSES)
+        for index in range(PROCESSES):
+            host = f"127.0.1.{index + 1}"
+            settings = {"WEFT_NODE_SOCKET": f"{self.folders[index]}/socket",
+                        "WEFT_CLUSTER_SEED": "127.0.1.1:7741", "WEFT_GOSSIP_INTERVAL": "500ms",
+                        "WEFT_GOSSIP_BIND": f"{host}:7741", "WEFT_SHUFFLE_BIND": f"{host}:0"}
+            self.start(PROGRAM, "embedded", index, PROCESSES, workers, *load.arguments,
+                       env={**os.environ, **settings})
 
 
 class OnTcp(Job):
@@ -91,10 +104,12 @@ def measure(transport: type, workers: int, load: Load) -> Figures:
 
 def bench_cost(rounds: int, name: str) -> None:
     for workers, label in WORKERS.items():
-        runs = (functools.partial(measure, each, workers, LOADS[name]) for each in (OnWeft, OnTcp))
-        own, others = (zip(*figures) for figures in interleave(rounds, *runs))
-        for figure, unit in ("processor", "s"), ("time", "s"), ("memory", "MiB"):
-            rows.compare(f"timely, {name}, {label}, {figure}", unit, "TCP", next(own), next(others))
+        runs = (functools.partial(measure, each, workers, LOADS[name])
+                for each in (OnWeft, Embedded, OnTcp))
+        results = (zip(*figures) for figures in interleave(rounds, *runs))
+        for (figure, unit), separate, embedded, tcp in zip(FIGURES.items(), *results):
+            rows.compare(f"timely, {name}, {label}, {figure}", unit, "TCP", separate, tcp)
+            rows.compare(f"timely, {name}, {label}, embedded, {figure}", unit, "TCP", embedded, tcp)
 
 
 def nft(commands: str) -> str:
@@ -156,27 +171,23 @@ def check_tcp_fails_at_resets(load: Load) -> None:
         assert "timely communication error" in job.log.read_text(), job.log.read_text()
 
 
-def build(library: pathlib.Path) -> None:
-    """The crate asks pkg-config for libweft, so this describes the library of the build."""
-    version = (library / "libweft.so").resolve().name.removeprefix("libweft.so.")
-    CARGO_TARGET.mkdir(parents=True, exist_ok=True)
-    (CARGO_TARGET / "weft.pc").write_text(
-        f"Name: weft\nDescription: A build\nVersion: {version}\nLibs: -L{library} -lweft\n")
+def build(directory: pathlib.Path) -> None:
+    """The program contains the node and the library of the given build."""
+    subprocess.run(["cmake", "--build", directory, "--target", "libweft_embedded_archive"],
+                   stdout=subprocess.DEVNULL, check=True)
     subprocess.run(["cargo", "build", "--quiet", "--release", "--locked", "--target-dir",
                     CARGO_TARGET], cwd=ROOT / "tests/bench/timely", check=True,
-                   env={**os.environ, "PKG_CONFIG_PATH": str(CARGO_TARGET)})
+                   env={**os.environ, "LIBWEFT_BUILD": str(directory)})
 
 
 def main() -> None:
     arguments = rows.begin(__doc__.splitlines()[0], (*LOADS, "reset"))
-    library = pathlib.Path(arguments.weft).resolve().parent
     if os.getpid() != 1:
-        build(library)
+        build(pathlib.Path(arguments.weft).resolve().parent)
         os.execvp("unshare", ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc",
                               "--kill-child", sys.executable, "-B", *sys.argv])
     subprocess.run("ip link set lo up && mount -t tmpfs none /dev/shm", shell=True, check=True)
     tempfile.tempdir = "/dev/shm"
-    os.environ["LD_LIBRARY_PATH"] = str(library)
     for name in LOADS:
         if name in arguments.groups:
             bench_cost(arguments.rounds, name)

@@ -50,15 +50,16 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// timely ends a stream with a header that consists of zeros.
 const END_OF_STREAM: [u8; 48] = [0; 48];
 
-/// Works like `timely::execute`, in one of `processes` processes that open the same stage beside
+/// Works like `timely::execute`, in one of `processes` processes that open the same stage on
 /// different nodes. Waits for the others, and numbers the processes in the order of their nodes.
 pub fn execute<T: Send + 'static>(
+    node: &Node,
     stage: &str,
     processes: usize,
     workers: usize,
     work: impl Fn(&mut Worker) -> T + Send + Sync + 'static,
 ) -> io::Result<WorkerGuards<T>> {
-    let (sender, receiver) = Node::new().open(stage, Options::new())?;
+    let (sender, receiver) = node.open(stage, Options::new())?;
     let own_node = sender.id();
     let nodes = sender.list(processes)?;
     let index = match nodes.binary_search(&own_node) {
