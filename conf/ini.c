@@ -1,11 +1,13 @@
 #include "conf/ini.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <ini.h>
 
 #include "base/macros.h"
+#include "base/xmalloc.h"
 #include "conf/table.h"
 #include "conf/text.h"
 
@@ -245,15 +247,18 @@ bool conf_ini_read(struct bytes text, const char *file, const struct conf_ini_re
 bool conf_ini_read_file(
         const char *file, const struct conf_ini_reader *reader, struct conf_report *report)
 {
-    uint8_t data[FILE_MAX_BYTES];
+    uint8_t *data = xmalloc(FILE_MAX_BYTES); /* This is too large for the stack of a thread. */
     struct bytes text = {0};
     struct error err;
+    bool is_read = conf_ini_load(file, data, FILE_MAX_BYTES, &text, &err) == 0;
 
-    if (conf_ini_load(file, data, sizeof(data), &text, &err) != 0) {
+    if (is_read) {
+        is_read = conf_ini_read(text, file, reader, report);
+    } else {
         conf_report_add(report, "%s: %s", file, err.text);
-        return false;
     }
-    return conf_ini_read(text, file, reader, report);
+    free(data);
+    return is_read;
 }
 
 /* --- a file of settings --- */
