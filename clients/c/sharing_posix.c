@@ -2,16 +2,29 @@
 
 #include <errno.h>
 #include <poll.h>
-#include <sys/socket.h>
+#include <sys/eventfd.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "api/client_posix.h"
+#include "base/files/descriptor_posix.h"
 #include "clients/c/thread_posix.h"
+
+void sharing_init_lazily(struct sharing *sh, pthread_mutex_t *mutex)
+{
+    thread_init_condition(&sh->leader_returned);
+    sh->mutex = mutex;
+    sh->wake_fd = -1;
+}
+
+bool sharing_open_waker(struct sharing *sh)
+{
+    sh->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    return sh->wake_fd >= 0;
+}
 
 bool sharing_init(struct sharing *sh, pthread_mutex_t *mutex)
 {
-    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, sh->wake_fds) != 0) {
+    if (!sharing_open_waker(sh)) {
         return false;
     }
     thread_init_condition(&sh->leader_returned);
@@ -27,8 +40,7 @@ void sharing_close(struct sharing *sh, bool is_inherited)
     if (!is_inherited) {
         (void)pthread_cond_destroy(&sh->leader_returned);
     }
-    (void)close(sh->wake_fds[0]);
-    (void)close(sh->wake_fds[1]);
+    descriptor_close(&sh->wake_fd);
 }
 
 bool sharing_wake_leader(struct sharing *sh)
@@ -37,7 +49,7 @@ bool sharing_wake_leader(struct sharing *sh)
         return false;
     }
     if (!sh->is_woken) {
-        sh->is_woken = send(sh->wake_fds[1], "", 1, MSG_NOSIGNAL) == 1;
+        sh->is_woken = eventfd_write(sh->wake_fd, 1) == 0;
     }
     return true;
 }
@@ -50,13 +62,13 @@ void sharing_begin_lead(struct sharing *sh, short events)
 
 void sharing_end_lead(struct sharing *sh)
 {
-    char wakeup;
+    eventfd_t wakeups;
 
     (void)pthread_mutex_lock(sh->mutex);
     sh->leader_events = 0;
     if (sh->is_woken) {
         sh->is_woken = false;
-        (void)recv(sh->wake_fds[0], &wakeup, 1, 0);
+        (void)eventfd_read(sh->wake_fd, &wakeups);
     }
     /* The followers run only after the caller has released the lock. */
     (void)pthread_cond_broadcast(&sh->leader_returned);
@@ -64,7 +76,7 @@ void sharing_end_lead(struct sharing *sh)
 
 static enum sharing_result lead(struct sharing *sh, struct weft_poll what, int timeout_ms)
 {
-    struct pollfd fds[] = {{what.fd, what.events, 0}, {sh->wake_fds[0], POLLIN, 0}};
+    struct pollfd fds[] = {{what.fd, what.events, 0}, {sh->wake_fd, POLLIN, 0}};
     int ready;
 
     sharing_begin_lead(sh, what.events);

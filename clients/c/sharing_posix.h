@@ -17,8 +17,8 @@
 struct sharing {
     pthread_mutex_t *mutex; /* The owner's lock, or NULL if the socket is not shared. */
     pthread_cond_t leader_returned;
-    int wake_fds[2]; /* A byte written to the second descriptor interrupts the leader's poll. */
-    bool is_woken; /* That byte has been written, and the leader has not read it yet. */
+    int wake_fd; /* An eventfd that interrupts the leader's poll, or -1. */
+    bool is_woken; /* That descriptor has been written, and the leader has not read it yet. */
     short leader_events; /* The events that the leader polls for, or 0 if there is no leader. */
 };
 
@@ -31,6 +31,11 @@ enum sharing_result {
 /* Returns false, with errno set, if there are no descriptors left. */
 bool sharing_init(struct sharing *sh, pthread_mutex_t *mutex);
 
+/* The two halves of sharing_init, for an owner whose threads may never wait. Until the second has
+ * succeeded, nobody can interrupt a leader. */
+void sharing_init_lazily(struct sharing *sh, pthread_mutex_t *mutex);
+bool sharing_open_waker(struct sharing *sh);
+
 /* Also accepts a struct that is initialized with zeros. A forked child passes `is_inherited`,
  * because its copy of the condition variable may record waiters that do not exist there. */
 void sharing_close(struct sharing *sh, bool is_inherited);
@@ -39,7 +44,7 @@ void sharing_close(struct sharing *sh, bool is_inherited);
 enum sharing_result sharing_wait(struct sharing *sh, struct weft_poll what, uint64_t deadline_ms);
 
 /* A leader that does not wait in poll() calls these around its wait. They release and take the
- * lock. The wait must end when the first of `wake_fds` is readable. */
+ * lock. The wait must end when `wake_fd` is readable. */
 void sharing_begin_lead(struct sharing *sh, short events);
 void sharing_end_lead(struct sharing *sh);
 

@@ -3,7 +3,8 @@
  * The modules in this folder make no system calls. Unlike the node's state machines, they cannot
  * just return actions, because most of their decisions depend on the result of a read or write.
  * They call the non-blocking functions of struct peer_io instead. peer_epoll_posix.c implements
- * these with sockets, and the simulator implements them with its own buffers and clock. */
+ * these with sockets, an embedded node with function calls, and the simulator with its own buffers
+ * and clock. */
 #pragma once
 
 #include "base/bytes.h"
@@ -23,6 +24,7 @@ enum peer_failure {
 
 enum {
     PEER_IO_POLL_MAX = 64, /* The maximum number of ready connections that one poll returns. */
+    PEER_IO_NO_SOCKET = 0x7fffffff, /* The `fd` of a connection to a node in the same process. */
 };
 
 enum peer_io_event {
@@ -36,6 +38,7 @@ struct peer_connection {
     /* The shared memory descriptor received from the node, or -1. Only the functions of struct
      * peer_io use it. */
     int area_fd;
+    void *state; /* This too belongs to those functions. */
 };
 
 struct peer_io {

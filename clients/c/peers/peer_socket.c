@@ -25,7 +25,7 @@ static uint8_t *make_room(struct peer_socket *s, struct byte_queue *q, size_t si
 
 struct peer_socket peer_socket_of(const struct peer_sockets *all, uint64_t key)
 {
-    return (struct peer_socket){.all = all, .connection = {-1, key, -1}};
+    return (struct peer_socket){.all = all, .connection = {-1, key, -1, NULL}};
 }
 
 int peer_socket_open(struct peer_socket *s, struct shuffle_wire_attach attach, struct error *err)

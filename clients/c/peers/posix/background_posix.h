@@ -1,33 +1,34 @@
-/* The background thread of a peer's handle, which works while the program is busy elsewhere.
+/* The background thread of a process's handles, which works while the program is busy elsewhere.
  *
- * The thread sleeps until a call wakes it, a source's socket is ready, or a report is due. It then
- * waits for up to LINGER_MS, so that small records are batched. Finally, it calls
- * peer_handle_tend() to write the buffers and report progress. An idle handle causes no wake-ups. A
- * forked child has no background thread. */
+ * A handle *rests* until a call leaves work, a source's connection is ready, or a report is due.
+ * The thread then waits for up to LINGER_MS, so that small records are batched. Finally, it calls
+ * peer_handle_tend() to write the buffers and report progress. An idle handle causes no wake-ups.
+ *
+ * The thread exists while any handle is open. A forked child does not inherit it. */
 #pragma once
 
-#include <poll.h>
 #include <pthread.h>
 
 #include "clients/c/peers/peer_handle.h"
+#include "clients/c/peers/posix/peer_port_posix.h"
 
 enum background_state {
     BACKGROUND_STOPPED,
-    BACKGROUND_IDLE, /* The thread sleeps without a timeout. */
-    BACKGROUND_TIMED, /* The thread sleeps at most until the next report is due. */
-    BACKGROUND_DUE, /* The thread has been woken, and is about to do its work. */
+    BACKGROUND_IDLE, /* The handle rests without a timeout. */
+    BACKGROUND_TIMED, /* The handle rests at most until the next report is due. */
+    BACKGROUND_DUE, /* The thread will soon do its work. */
 };
 
-/* Initialize this with zeros, except for the first four fields. */
+/* A handle's share of the thread. Initialize this with zeros, except for the first five fields. */
 struct background {
-    pthread_mutex_t *mutex;
+    pthread_mutex_t *mutex; /* The handle's lock, which protects this struct. */
     struct peer_handle *core;
+    struct peer_port *port;
     void (*on_tended)(void *owner); /* Called with the lock held, after peer_handle_tend(). */
     void *owner;
     enum background_state state;
-    pthread_t thread;
-    int wake_fd;
-    struct pollfd watched[1 + PEER_SOURCES_MAX]; /* Only the thread uses this array. */
+    size_t slot; /* The handle's place in the thread's table. */
+    uint64_t earlier_bytes; /* What the program had sent when the latest wait began. */
 };
 
 /* Returns how long the thread waits before its work, after it has slept since `tended_ms`. The wait
@@ -40,13 +41,10 @@ struct background {
 int64_t background_next_linger_us(
         int64_t previous_us, uint64_t tended_ms, uint64_t now_ms, _Atomic uint64_t *quiet_ms);
 
-/* These start and stop the thread, and must be called without the lock. background_start() returns
- * false on failure. */
+/* These add and remove a handle, and must be called without the lock. background_start() returns
+ * false with errno set on failure. A forked child must not call background_stop(). */
 bool background_start(struct background *b);
 void background_stop(struct background *b);
-
-/* A forked child calls this instead of background_stop(). */
-void background_abandon(const struct background *b);
 
 /* Wakes the thread if a call may have left work for it. The caller holds the lock. */
 void background_notify(struct background *b);

@@ -1,16 +1,16 @@
 /* The POSIX part of a peer's handle: its life cycle, its lock, and how its calls sleep.
  *
- * All connections are in one epoll set. One sleeping thread, the *leader*, polls this set on behalf
- * of the others (sharing_posix.h). Any thread may read the sockets, and so consume an event that
+ * All connections belong to one port. One sleeping thread, the *leader*, waits for the port on
+ * behalf of the others (sharing_posix.h). Any thread may read the sockets, and so consume an event that
  * the leader is waiting for. A thread that changes the handle's state therefore wakes the leader
  * before it unlocks. If the program has an event loop, a timerfd wakes the loop for such changes,
- * and for the tasks' timers. The loop polls `loop_fd`, a second epoll set that contains the timerfd
- * and the first set. */
+ * and for the tasks' timers. The loop polls `loop_fd`, an epoll set that contains the timerfd and
+ * the port's descriptor. The descriptors for threads and for a loop are created on first use. */
 #pragma once
 
 #include "clients/c/peers/peer_tasks.h"
 #include "clients/c/peers/posix/background_posix.h"
-#include "clients/c/peers/posix/peer_epoll_posix.h"
+#include "clients/c/peers/posix/peer_port_posix.h"
 #include "clients/c/peers/posix/siblings_posix.h"
 #include "clients/c/sharing_posix.h"
 
@@ -46,7 +46,7 @@ struct handle {
     weft_failure_function *on_failure;
     void *failure_context;
     uint64_t announced_changes;
-    struct peer_epoll sockets;
+    struct peer_port port;
 
     int loop_fd;
     int timer_fd;

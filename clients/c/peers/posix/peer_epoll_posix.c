@@ -2,30 +2,34 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <poll.h>
+#include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "api/client_posix.h"
+#include "base/files/descriptor_posix.h"
+#include "base/macros.h"
 #include "clients/c/weft.h"
 
 /* Every key could be the id of a node, so the waker is recognized by an event that is the same as
  * EPOLLIN for a local socket, but that no connection asks for. */
 #define WAKER_EVENT EPOLLRDNORM
 
-static uint64_t read_clock_ms(void *owner)
-{
-    (void)owner;
-    return client_now_ms();
-}
+struct waiting {
+    bool has_waker; /* The descriptor that interrupts a wait is in the epoll set. */
+    /* The keys that the latest wait has found ready, which save the next poll a system call. The
+     * wait runs without the handle's lock, so it writes the keys only while their count is 0. */
+    uint64_t ready[PEER_IO_POLL_MAX];
+    atomic_size_t ready_count;
+};
 
 static int connect_socket(void *owner, struct peer_connection *c, struct error *err)
 {
-    const struct peer_epoll *set = owner;
+    const struct peer_port *port = owner;
     struct epoll_event event = {.events = EPOLLIN, .data.u64 = c->key};
     struct client client;
-    int rc = client_connect_or_advise(&client, set->path, err);
+    int rc = client_connect_or_advise(&client, port->path, err);
 
     if (rc == CLIENT_BUSY) {
         return error_set(
@@ -37,7 +41,7 @@ static int connect_socket(void *owner, struct peer_connection *c, struct error *
     if (rc != 0) {
         return PEER_NODE_DOWN;
     }
-    if (epoll_ctl(set->fd, EPOLL_CTL_ADD, client.fd, &event) != 0) {
+    if (epoll_ctl(port->fd, EPOLL_CTL_ADD, client.fd, &event) != 0) {
         rc = error_set_system(
                 err, PEER_NO_MEMORY, errno, "cannot watch the connection to the node");
         client_close(&client);
@@ -50,10 +54,10 @@ static int connect_socket(void *owner, struct peer_connection *c, struct error *
 /* A forked child must not change the socket or the epoll set, which it shares with its parent. */
 static void close_socket(void *owner, const struct peer_connection *c)
 {
-    const struct peer_epoll *set = owner;
+    const struct peer_port *port = owner;
 
-    if (set->process == getpid()) {
-        (void)epoll_ctl(set->fd, EPOLL_CTL_DEL, c->fd, NULL);
+    if (port->process == getpid()) {
+        (void)epoll_ctl(port->fd, EPOLL_CTL_DEL, c->fd, NULL);
         (void)shutdown(c->fd, SHUT_RDWR);
     }
     (void)close(c->fd);
@@ -95,37 +99,6 @@ static ptrdiff_t read_socket(void *owner, struct peer_connection *c, uint8_t *to
     return got;
 }
 
-static uint8_t *map_area(void *owner, struct peer_connection *c, size_t bytes)
-{
-    const struct peer_epoll *set = owner;
-    bool holds_messages = c->key == 0 && bytes >= SHUFFLE_SHARED_MIN_BYTES;
-    uint8_t *memory;
-
-    if (c->area_fd < 0) {
-        return NULL;
-    }
-    memory = peer_mapping_open(c->area_fd, bytes, holds_messages ? &set->pins : NULL);
-    (void)close(c->area_fd);
-    c->area_fd = -1;
-    return memory;
-}
-
-static void pin_range(void *owner, size_t offset, size_t size)
-{
-    struct peer_epoll *set = owner;
-
-    peer_mapping_pin(&set->pins, offset, size);
-}
-
-static void unmap_area(void *owner, uint8_t *memory, size_t bytes)
-{
-    const struct peer_epoll *set = owner;
-
-    if (set->process == getpid()) {
-        peer_mapping_close(memory, bytes);
-    }
-}
-
 static ptrdiff_t write_socket(
         void *owner, const struct peer_connection *c, struct bytes head, struct bytes body)
 {
@@ -143,7 +116,7 @@ static ptrdiff_t write_socket(
 
 static void watch_socket(void *owner, const struct peer_connection *c, unsigned events)
 {
-    const struct peer_epoll *set = owner;
+    const struct peer_port *port = owner;
     struct epoll_event event = {.events = 0, .data.u64 = c->key};
 
     if ((events & PEER_IO_READABLE) != 0) {
@@ -155,20 +128,13 @@ static void watch_socket(void *owner, const struct peer_connection *c, unsigned 
     if (events == 0) {
         event.events = EPOLLONESHOT; /* Otherwise epoll would report a hang-up again and again. */
     }
-    (void)epoll_ctl(set->fd, EPOLL_CTL_MOD, c->fd, &event);
+    (void)epoll_ctl(port->fd, EPOLL_CTL_MOD, c->fd, &event);
 }
 
-bool peer_epoll_add_waker(const struct peer_epoll *set, const struct sharing *sharing)
-{
-    struct epoll_event event = {.events = WAKER_EVENT};
-
-    return epoll_ctl(set->fd, EPOLL_CTL_ADD, sharing->wake_fds[0], &event) == 0;
-}
-
-static size_t wait_for_keys(const struct peer_epoll *set, uint64_t *keys, int timeout_ms)
+static size_t wait_for_keys(const struct peer_port *port, uint64_t *keys, int timeout_ms)
 {
     struct epoll_event events[PEER_IO_POLL_MAX + 1];
-    int count = epoll_wait(set->fd, events, PEER_IO_POLL_MAX + 1, timeout_ms);
+    int count = epoll_wait(port->fd, events, PEER_IO_POLL_MAX + 1, timeout_ms);
     size_t found = 0;
 
     for (int i = 0; i < count && found < PEER_IO_POLL_MAX; i++) {
@@ -179,47 +145,55 @@ static size_t wait_for_keys(const struct peer_epoll *set, uint64_t *keys, int ti
     return found;
 }
 
-void peer_epoll_wait(struct peer_epoll *set, struct sharing *sharing, uint64_t until_ms)
+static void wait_for_sockets(struct peer_port *port, int wake_fd, uint64_t until_ms)
 {
-    uint64_t keys[PEER_IO_POLL_MAX];
-    size_t count;
+    struct waiting *w = port->state;
 
-    if (sharing->leader_events != 0) {
-        (void)sharing_wait(sharing, (struct weft_poll){set->fd, POLLIN}, until_ms);
-        return;
+    if (!w->has_waker && wake_fd >= 0) {
+        struct epoll_event event = {.events = WAKER_EVENT};
+
+        w->has_waker = epoll_ctl(port->fd, EPOLL_CTL_ADD, wake_fd, &event) == 0;
     }
-    sharing_begin_lead(sharing, POLLIN);
-    count = wait_for_keys(set, keys, client_remaining_ms(until_ms));
-    sharing_end_lead(sharing);
-    memcpy(set->ready, keys, count * sizeof(*keys));
-    set->ready_count = count;
+    if (!w->has_waker) {
+        until_ms = MIN(until_ms, client_now_ms() + PEER_PORT_BLIND_MS);
+    }
+    if (w->ready_count == 0) {
+        w->ready_count = wait_for_keys(port, w->ready, client_remaining_ms(until_ms));
+    }
 }
 
 static size_t poll_sockets(void *owner, uint64_t *keys, size_t capacity)
 {
-    struct peer_epoll *set = owner;
-    size_t count = set->ready_count;
+    const struct peer_port *port = owner;
+    struct waiting *w = port->state;
+    size_t count = w->ready_count;
 
     assert(capacity == PEER_IO_POLL_MAX);
-    if (count == 0) {
-        return wait_for_keys(set, keys, 0);
+    if (count == 0 || port->is_tending) {
+        return wait_for_keys(port, keys, 0);
     }
-    set->ready_count = 0;
-    memcpy(keys, set->ready, count * sizeof(*keys));
+    memcpy(keys, w->ready, count * sizeof(*keys));
+    w->ready_count = 0;
     return count;
 }
 
-struct peer_io peer_epoll_io(struct peer_epoll *set)
+static void close_port(struct peer_port *port)
 {
-    return (struct peer_io){.owner = set,
-            .now_ms = read_clock_ms,
-            .connect = connect_socket,
-            .close = close_socket,
-            .read = read_socket,
-            .write = write_socket,
-            .watch = watch_socket,
-            .poll = poll_sockets,
-            .map = map_area,
-            .pin = pin_range,
-            .unmap = unmap_area};
+    descriptor_close(&port->fd);
+    free(port->state);
+}
+
+bool peer_epoll_open(struct peer_port *port)
+{
+    port->state = calloc(1, sizeof(struct waiting));
+    port->fd = port->state == NULL ? -1 : epoll_create1(EPOLL_CLOEXEC);
+    port->io.connect = connect_socket;
+    port->io.close = close_socket;
+    port->io.read = read_socket;
+    port->io.write = write_socket;
+    port->io.watch = watch_socket;
+    port->io.poll = poll_sockets;
+    port->wait = wait_for_sockets;
+    port->close = close_port;
+    return port->fd >= 0;
 }

@@ -1,0 +1,66 @@
+/* A *port* is the way from a handle to its node. It extends struct peer_io by the ways to wait.
+ *
+ * peer_epoll_posix.h implements a port with sockets. The library of the embedded node implements
+ * one with function calls, for the handles whose node is in their own process. It is the only part
+ * of that library that libweft knows of. */
+#pragma once
+
+#include <sys/types.h>
+
+#include "clients/c/peers/peer_io.h"
+#include "clients/c/peers/posix/peer_mapping_posix.h"
+
+enum {
+    /* Raise this with any change of this file or of peer_io.h, because the two libraries may come
+     * from different releases. */
+    PEER_PORT_VERSION = 1,
+    PEER_PORT_BLIND_MS = 2, /* The longest wait that no other thread can interrupt. */
+};
+
+/* Unless noted, the handle's lock protects the fields, and is held for the functions. */
+struct peer_port {
+    /* The implementation sets these fields, and all functions of `io` that concern connections. */
+    struct peer_io io; /* Its owner is the port. */
+    void *state;
+    int fd; /* Once it is part of an event loop, it is readable while a connection is ready. */
+    /* Sleeps until a connection is ready, `wake_fd` is readable, a signal arrives or the time has
+     * come. One thread at a time calls this, without the lock, and then polls the connections.
+     * `wake_fd` is -1 if the process had no descriptor left, and otherwise always the same. */
+    void (*wait)(struct peer_port *port, int wake_fd, uint64_t until_ms);
+    /* Reports that `fd` has been added to this epoll set, which an event loop polls. It may be
+     * NULL. */
+    void (*join_loop)(struct peer_port *port, int loop_fd);
+    /* The handle calls this before it releases its lock, if `is_unsettled` is set. */
+    void (*settle)(struct peer_port *port);
+    bool is_unsettled;
+    /* Frees the port, whose connections have been closed. A forked child may call this too. */
+    void (*close)(struct peer_port *port);
+
+    /* The handle sets the remaining fields. */
+    char *path; /* The path of the node's socket. */
+    pid_t process; /* The process that has opened the handle. */
+    bool is_tending; /* The caller is the background thread, and not the program. */
+    /* Tells the background thread that a source without a socket is ready. Any thread may call
+     * this, with any locks. */
+    void (*on_source_ready)(void *context);
+    void *context;
+    struct peer_pins pins;
+};
+
+/* Prepares a zeroed port. Until it is opened, it has no connections, and a poll finds nothing. */
+void peer_port_init(struct peer_port *port);
+
+/* Opens a port to the node at `path`, and returns false with errno set if that fails. */
+bool peer_port_open(struct peer_port *port, const char *path);
+
+/* This accepts a port that has failed to open, or that has already been closed. */
+void peer_port_close(struct peer_port *port);
+
+/* Opens the port and returns 1 if its path belongs to a node of this process. Returns 0 if it does
+ * not, and -1 with errno set after a failure. */
+typedef int peer_port_open_function(struct peer_port *port);
+
+/* Makes every new handle try this function before it uses sockets. Does nothing and returns false
+ * if `version` is not this library's. */
+__attribute__((visibility("default"))) bool weft_internal_register_port(
+        unsigned version, peer_port_open_function *open);
