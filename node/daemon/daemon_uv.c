@@ -123,6 +123,8 @@ static void on_event(void *owner, enum process_event event)
         (void)malloc_trim(0); /* glibc would keep what the node has freed. */
 #endif
         break;
+    case PROCESS_MAY_RAISE_SIGPIPE:
+        break; /* That signal is ignored. */
     }
 }
 

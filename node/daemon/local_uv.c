@@ -278,6 +278,7 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     assert(number >= 0); /* The listener has checked has_room. */
     client->number = (uint32_t)number;
     self->clients[number] = client;
+    self->options.on_socket(self->options.owner, fd);
     watch(client);
 }
 
@@ -405,6 +406,7 @@ static int listen_again(struct local_uv *self, struct error *err)
         return fd;
     }
     shuffle_accept_replace(&self->listener, fd);
+    self->options.on_socket(self->options.owner, self->listener.fd);
     return 0;
 }
 
@@ -466,6 +468,7 @@ int local_uv_init(struct local_uv *self, uv_loop_t *loop, struct node *node,
         return error_set(err, ERR_IO, "cannot accept connections at \"%s\": %s", self->path,
                 uv_strerror(code));
     }
+    options->on_socket(options->owner, fd);
     (void)uv_timer_init(loop, &self->check);
     self->check.data = self;
     (void)uv_timer_start(&self->check, on_check, LOCAL_UV_CHECK_MS, LOCAL_UV_CHECK_MS);

@@ -53,6 +53,7 @@ struct local_uv_options {
     bool keeps_connections;
     void *owner;
     void (*on_turn)(void *owner); /* Called after events were passed to the node. */
+    void (*on_socket)(void *owner, int fd); /* Called for each new listener and client. */
     /* Called with a reason when the socket's path is lost, and with NULL when it has been bound
      * again. */
     void (*on_path)(void *owner, const char *why);

@@ -211,6 +211,8 @@ static int start_shuffle(struct process *p, struct error *err)
 
     p->shuffle_tcp.on_turn = process_on_input;
     p->shuffle_tcp.check_peer = process_check_peer;
+    p->shuffle_tcp.on_slow_write = process_on_slow_write;
+    p->shuffle_tcp.writes_at_once = !p->host.owns_process;
     p->shuffle_tcp.owner = p;
     shuffle_tcp_init(&p->shuffle_tcp, &p->loop, &p->node.pool);
     code = shuffle_tcp_listen(&p->shuffle_tcp, &p->conf->shuffle.bind, &p->shuffle_bound, err);
@@ -229,6 +231,7 @@ static int start_local(struct process *p, struct error *err)
             .group = p->socket_group,
             .owner = p,
             .on_turn = process_on_input,
+            .on_socket = process_on_socket,
             .on_path = process_on_path,
             .keeps_connections = p->host.owns_process,
             .shares_memory = p->conf->shuffle.shared_memory == CONF_YES,

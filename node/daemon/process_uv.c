@@ -67,21 +67,23 @@ static void write_log(struct process *p, const struct node_action *action)
     log_line(&p->log, levels[action->urgency], "%s", action->text);
 }
 
-static void save_generation(struct process *p, uint64_t generation)
+void process_save(struct process *p)
 {
+    uint64_t generation = p->unsaved_generation;
     struct error err;
 
-    if (store_write_identity(&p->store, p->store.id, generation, &err) != 0) {
-        process_fail(p, &err);
+    if (p->is_visited || p->phase != RUNNING) {
+        return;
     }
-}
+    p->unsaved_generation = 0;
+    if (generation != 0 && store_write_identity(&p->store, p->store.id, generation, &err) != 0) {
+        process_fail(p, &err);
+    } else if (p->has_unsaved_keys) {
+        int code = store_write_keys(&p->store, &p->node.keys, &err);
 
-static void store_cluster_keys(struct process *p)
-{
-    struct error err;
-    int code = store_write_keys(&p->store, &p->node.keys, &err);
-
-    node_stored(&p->node, uv_now(&p->loop), NODE_STORE_KEYS, code == 0 ? NULL : err.text);
+        p->has_unsaved_keys = false;
+        node_stored(&p->node, uv_now(&p->loop), NODE_STORE_KEYS, code == 0 ? NULL : err.text);
+    }
 }
 
 static void stop_process(struct process *p, int exit_code)
@@ -108,7 +110,7 @@ static void send_gossip(struct process *p, const struct node_action *action)
             (!addr_is_loopback(&action->to) || action->to.port == own_port)) {
         return;
     }
-    if (may_gossip_with(p, &action->to, true)) {
+    if (p->unsaved_generation == 0 && may_gossip_with(p, &action->to, true)) {
         gossip_udp_uv_send(&p->gossip_udp_uv, &action->to, action->datagram);
     }
 }
@@ -125,12 +127,16 @@ static void perform_action(struct process *p, const struct node_action *action)
     case NODE_LOCAL:
         local_uv_perform(&p->local_uv, &action->local);
         admin_http_perform(&p->http, &action->local);
+        if (p->host.on_local != NULL) {
+            p->host.on_local(p->host.owner, &action->local);
+        }
         break;
     case NODE_LOG:
         write_log(p, action);
         break;
     case NODE_STORE_GENERATION:
-        save_generation(p, action->generation);
+        p->unsaved_generation = action->generation;
+        process_save(p);
         break;
     case NODE_STORE_DECISION:
     case NODE_STORE_RESERVATION:
@@ -139,7 +145,8 @@ static void perform_action(struct process *p, const struct node_action *action)
         store_writer_queue(&p->store_writer, action);
         break;
     case NODE_STORE_KEYS:
-        store_cluster_keys(p);
+        p->has_unsaved_keys = true;
+        process_save(p);
         break;
     case NODE_READY:
         process_log_silent_seeds(p);
@@ -359,6 +366,22 @@ void process_on_input(void *owner)
     if (p->phase == CLOSING) {
         shuffle_tcp_close(&p->shuffle_tcp);
     }
+}
+
+void process_on_socket(void *owner, int fd)
+{
+    const struct process *p = owner;
+
+    if (p->host.on_socket != NULL) {
+        p->host.on_socket(p->host.owner, fd);
+    }
+}
+
+void process_on_slow_write(void *owner)
+{
+    const struct process *p = owner;
+
+    p->host.on_event(p->host.owner, PROCESS_MAY_RAISE_SIGPIPE);
 }
 
 void process_on_http(void *owner)

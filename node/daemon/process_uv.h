@@ -48,11 +48,16 @@ enum process_event {
     PROCESS_DRAINING,
     PROCESS_TICK, /* The node's timer has expired. */
     PROCESS_TRIMMED, /* The node has freed the memory of a busy period. */
+    PROCESS_MAY_RAISE_SIGPIPE, /* libuv may write to a socket before the turn ends. */
 };
 
 struct process_host {
     void *owner;
     void (*on_event)(void *owner, enum process_event event);
+    /* These two may be NULL. The first lets the host have local clients of its own. The second is
+     * the function `on_socket` of struct local_uv_options. */
+    void (*on_local)(void *owner, const struct local_action *action);
+    void (*on_socket)(void *owner, int fd);
     bool owns_process; /* The process has no other node, and exits when this one has stopped. */
 };
 
@@ -61,6 +66,11 @@ struct process {
     struct process_host host;
     enum phase phase;
     bool is_stopping; /* The host has called process_stop. */
+    /* The host sets this while the node runs on a thread that must not wait for a disk. Two rare
+     * writes, which are otherwise made at once, are then left for process_save. */
+    bool is_visited;
+    uint64_t unsaved_generation; /* No datagram is sent unless this is 0. */
+    bool has_unsaved_keys;
     int exit_code;
     struct error failure; /* The reason for a nonzero exit code. */
     struct log log;
@@ -119,6 +129,14 @@ void process_fail(struct process *p, const struct error *err);
 /* Performs all actions of the node. */
 void process_drain(struct process *p);
 
+/* Makes the writes that were left while `is_visited` was set. */
+void process_save(struct process *p);
+
+static inline bool process_has_unsaved(const struct process *p)
+{
+    return p->unsaved_generation != 0 || p->has_unsaved_keys;
+}
+
 /* Lets the node send what it has gathered during the turn, and sets the timer. */
 void process_end_turn(struct process *p);
 
@@ -133,6 +151,8 @@ bool process_close(struct process *p);
 void process_on_datagram(void *owner, const struct addr *from, struct bytes datagram);
 int process_check_peer(void *owner, int fd, bool is_outgoing);
 void process_on_input(void *owner);
+void process_on_socket(void *owner, int fd);
+void process_on_slow_write(void *owner);
 void process_on_http(void *owner);
 void process_on_http_failed(void *owner, const char *why);
 void process_on_path(void *owner, const char *why);

@@ -1,4 +1,5 @@
 /* The list of a process's embedded nodes, and what happens to them at a fork and at the exit. */
+#include <string.h>
 #include <unistd.h>
 
 #include "base/list.h"
@@ -50,16 +51,32 @@ static void abandon_all(void)
     list = NULL;
 }
 
-static void watch_forks(void)
+static int open_port(struct peer_port *port)
+{
+    int result = 0;
+
+    (void)pthread_mutex_lock(&list_mutex);
+    for (struct weft_embedded *e = list; e != NULL && result == 0; e = e->next) {
+        if (e->state == EMBEDDED_RUNNING && strcmp(e->conf.node.socket, port->path) == 0) {
+            result = embedded_port_open(e, port) ? 1 : -1;
+        }
+    }
+    (void)pthread_mutex_unlock(&list_mutex);
+    return result;
+}
+
+/* If libweft is from another release, its handles use the local socket, which works as well. */
+static void prepare_process(void)
 {
     (void)pthread_atfork(lock_all, unlock_all, abandon_all);
+    (void)weft_internal_register_port(PEER_PORT_VERSION, open_port);
 }
 
 void embedded_list_add(struct weft_embedded *e)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-    (void)pthread_once(&once, watch_forks);
+    (void)pthread_once(&once, prepare_process);
     (void)pthread_mutex_lock(&list_mutex);
     LIST_APPEND(weft_embedded, &list, e, next);
     (void)pthread_mutex_unlock(&list_mutex);

@@ -1,42 +1,447 @@
+/* Who runs the loop of an embedded node, and who is woken by its events.
+ *
+ * Whoever holds the lock may run the loop, without waiting in it. One *watcher* waits for libuv's
+ * descriptor, and wakes only the handles that have become ready:
+ *
+ * - A thread that sleeps in a call becomes the watcher, unless another such thread is. It resigns
+ *   when its call ends, or when it finds that it has been woken for other handles.
+ * - An event loop becomes the watcher when it visits, unless another handle's thread or loop is.
+ * - The node's thread stands in when the program has made no visit for AWAY_MS. It also does so
+ *   when a watcher resigns while others wait, because that change wakes no thread.
+ *
+ * The node's thread also waits for the sockets of local programs, and for a timer that covers both
+ * libuv's timers and AWAY_MS. Visits postpone that timer, so neither a busy nor an idle program
+ * wakes the thread. */
 #include <poll.h>
+#include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/timerfd.h>
 
+#include "api/client_posix.h"
+#include "base/files/descriptor_posix.h"
 #include "node/embedded/embedded_uv.h"
 
-static void sleep_until_event(struct weft_embedded *e)
+enum {
+    AWAY_MS = 2,
+    EXIT_POLL_MS = 10,
+};
+
+static uint64_t now_ms(const struct weft_embedded *e)
 {
-    struct pollfd fds[] = {{e->wake_fd, POLLIN, 0}, {uv_backend_fd(&e->process.loop), POLLIN, 0}};
-    int timeout_ms = uv_backend_timeout(&e->process.loop);
+    return uv_now(&e->process.loop);
+}
+
+static bool is_running(const struct weft_embedded *e)
+{
+    return e->process.phase == RUNNING;
+}
+
+static bool change_set(int epoll_fd, int operation, int fd, uint32_t events)
+{
+    return epoll_ctl(epoll_fd, operation, fd, &(struct epoll_event){.events = events}) == 0;
+}
+
+/* --- the watcher --- */
+
+static void set_watcher(
+        struct weft_embedded *e, enum embedded_watcher watcher, struct embedded_port *port)
+{
+    int fd = uv_backend_fd(&e->process.loop);
+
+    if (e->watcher == EMBEDDED_EVENT_LOOP) {
+        (void)change_set(e->watching->loop_fd, EPOLL_CTL_DEL, fd, 0);
+    }
+    if (watcher == EMBEDDED_EVENT_LOOP && !change_set(port->loop_fd, EPOLL_CTL_ADD, fd, EPOLLIN)) {
+        watcher = EMBEDDED_STAND_IN;
+        port = NULL;
+    }
+    if ((watcher == EMBEDDED_STAND_IN) != (e->watcher == EMBEDDED_STAND_IN)) {
+        (void)change_set(
+                e->epoll_fd, EPOLL_CTL_MOD, fd, watcher == EMBEDDED_STAND_IN ? EPOLLIN : 0);
+    }
+    e->watcher = watcher;
+    e->watching = port;
+}
+
+/* Chooses the watcher after a visit by a handle that does not sleep. */
+static void choose_watcher(struct weft_embedded *e, struct embedded_port *port)
+{
+    if (port->loop_fd >= 0) {
+        set_watcher(e, EMBEDDED_EVENT_LOOP, port);
+    } else {
+        set_watcher(e, e->waiters > 0 ? EMBEDDED_STAND_IN : EMBEDDED_NOBODY, NULL);
+    }
+}
+
+/* --- waking --- */
+
+static void signal_port(struct embedded_port *port)
+{
+    port->is_signalled = true;
+    (void)eventfd_write(port->fd, 1);
+}
+
+static void clear_signal(struct embedded_port *port)
+{
     eventfd_t count;
 
-    (void)pthread_mutex_unlock(&e->lock);
-    (void)poll(fds, 2, timeout_ms);
-    while (e->is_exiting) {
-        (void)poll(NULL, 0, 10);
+    if (port->is_signalled) {
+        port->is_signalled = false;
+        (void)eventfd_read(port->fd, &count);
     }
-    if (fds[0].revents != 0) {
-        (void)eventfd_read(e->wake_fd, &count);
+}
+
+/* Returns true if the handle's sleeping thread or event loop has been woken. */
+static bool announce(struct embedded_port *port)
+{
+    if (port->ready_sources > 0 && !port->is_sleeping) {
+        port->client->on_source_ready(port->client->context);
+    }
+    if (ring_is_empty(&port->ready) || (!port->is_sleeping && port->loop_fd < 0)) {
+        return false;
+    }
+    if (!port->is_signalled) {
+        signal_port(port);
+    }
+    return true;
+}
+
+/* Wakes the handles other than `own` that have become ready. Returns true if there were any. */
+static bool announce_news(struct weft_embedded *e, const struct embedded_port *own)
+{
+    bool has_woken = false;
+
+    while (!ring_is_empty(&e->news)) {
+        struct embedded_port *port = RING_ITEM(e->news.next, embedded_port, news_link);
+
+        ring_remove(&port->news_link);
+        has_woken |= port != own && announce(port);
+    }
+    return has_woken;
+}
+
+/* True if the loop should run again without waiting for an event. */
+static bool has_more_work(const struct weft_embedded *e)
+{
+    return is_running(e) && uv_backend_timeout(&e->process.loop) == 0;
+}
+
+/* Makes the node's thread wake up when it is needed. Setting the timer takes a system call, so it
+ * is postponed only when it is about to expire. */
+static void set_timer(struct weft_embedded *e)
+{
+    int timeout_ms = uv_backend_timeout(&e->process.loop);
+    uint64_t due_ms = UINT64_MAX;
+    struct itimerspec when = {.it_value = {0, 0}};
+
+    /* Work that is due now is left to the watcher, or to the next visit. */
+    if (timeout_ms > 0 || (timeout_ms == 0 && e->watcher == EMBEDDED_STAND_IN)) {
+        due_ms = now_ms(e) + (uint64_t)timeout_ms;
+    }
+    if (e->watcher == EMBEDDED_NOBODY || e->watcher == EMBEDDED_EVENT_LOOP) {
+        due_ms = MIN(due_ms, e->visited_ms + AWAY_MS);
+    }
+    if (due_ms == e->timer_ms || (due_ms > e->timer_ms && e->timer_ms > now_ms(e) + 1)) {
+        return;
+    }
+    if (due_ms != UINT64_MAX) {
+        uint64_t wait_ms = due_ms - MIN(due_ms, now_ms(e));
+
+        when.it_value =
+                (struct timespec){(time_t)(wait_ms / 1000), (long)(wait_ms % 1000) * 1000000 + 1};
+    }
+    (void)timerfd_settime(e->timer_fd, 0, &when, NULL);
+    e->timer_ms = due_ms;
+}
+
+/* Prepares the release of the lock by a thread that has used the node. `own` may be NULL. */
+static void hand_over(struct weft_embedded *e, const struct embedded_port *own)
+{
+    (void)announce_news(e, own);
+    if (e->watching != NULL && e->watching != own && !e->watching->is_signalled &&
+            has_more_work(e)) {
+        signal_port(e->watching);
+    }
+    if (e->process.phase != CLOSING) {
+        set_timer(e);
+    }
+}
+
+/* --- SIGPIPE --- */
+
+static sigset_t only_sigpipe(void)
+{
+    sigset_t set;
+
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGPIPE);
+    return set;
+}
+
+/* A signal that is already pending belongs to the program, and absorbs any that the node raises. */
+void embedded_loop_block_sigpipe(struct weft_embedded *e)
+{
+    sigset_t set = only_sigpipe();
+
+    if (e->process.is_visited && !e->blocks_sigpipe) {
+        (void)pthread_sigmask(SIG_BLOCK, &set, &e->earlier_mask);
+        e->blocks_sigpipe = true;
+        e->may_discard_sigpipe = !sigismember(&e->earlier_mask, SIGPIPE) ||
+                                 (sigpending(&set) == 0 && !sigismember(&set, SIGPIPE));
+    }
+}
+
+static void unblock_sigpipe(struct weft_embedded *e)
+{
+    sigset_t set;
+
+    if (!e->blocks_sigpipe) {
+        return;
+    }
+    set = only_sigpipe();
+    if (e->may_discard_sigpipe) {
+        (void)sigtimedwait(&set, NULL, &(struct timespec){0, 0});
+    }
+    (void)pthread_sigmask(SIG_SETMASK, &e->earlier_mask, NULL);
+    e->blocks_sigpipe = false;
+}
+
+/* --- running the loop --- */
+
+static void end_turn(void *node)
+{
+    struct weft_embedded *e = node;
+
+    e->must_end_turn = false;
+    process_end_turn(&e->process);
+    if (is_running(e)) {
+        shuffle_tcp_flush(&e->process.shuffle_tcp);
+    }
+    process_count_turn(&e->process);
+    unblock_sigpipe(e);
+}
+
+static void run_loop(void *node)
+{
+    struct weft_embedded *e = node;
+
+    (void)uv_run(&e->process.loop, UV_RUN_NOWAIT);
+    e->ran_ms = now_ms(e);
+    end_turn(e);
+}
+
+void embedded_loop_end_turn(struct weft_embedded *e)
+{
+    if (is_running(e)) {
+        spare_stack_call(&e->stack, end_turn, e);
+    }
+}
+
+/* --- the node's thread --- */
+
+bool embedded_loop_init(struct weft_embedded *e)
+{
+    e->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    e->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+    e->timer_ms = UINT64_MAX;
+    e->watcher = EMBEDDED_STAND_IN;
+    /* With edge-triggered events, the first two descriptors need not be read. */
+    return change_set(e->epoll_fd, EPOLL_CTL_ADD, e->wake_fd, EPOLLIN | EPOLLET) &&
+           change_set(e->epoll_fd, EPOLL_CTL_ADD, e->timer_fd, EPOLLIN | EPOLLET) &&
+           change_set(e->epoll_fd, EPOLL_CTL_ADD, uv_backend_fd(&e->process.loop), EPOLLIN) &&
+           spare_stack_init(&e->stack);
+}
+
+void embedded_loop_close(struct weft_embedded *e)
+{
+    if (e->watcher == EMBEDDED_SLEEPER) {
+        signal_port(e->watching);
+    }
+    set_watcher(e, EMBEDDED_NOBODY, NULL);
+    (void)announce_news(e, NULL);
+    descriptor_close(&e->epoll_fd);
+    descriptor_close(&e->timer_fd);
+    spare_stack_close(&e->stack);
+}
+
+void embedded_loop_watch_socket(void *owner, int fd)
+{
+    const struct weft_embedded *e = owner;
+
+    (void)change_set(e->epoll_fd, EPOLL_CTL_ADD, fd, EPOLLIN | EPOLLET);
+}
+
+static void sleep_until_needed(struct weft_embedded *e)
+{
+    struct epoll_event events[8];
+
+    hand_over(e, NULL);
+    (void)pthread_mutex_unlock(&e->lock);
+    (void)epoll_wait(e->epoll_fd, events, COUNT_OF(events), -1);
+    while (e->is_exiting) {
+        (void)poll(NULL, 0, EXIT_POLL_MS);
     }
     (void)pthread_mutex_lock(&e->lock);
 }
 
-void embedded_loop_run(struct weft_embedded *e, enum phase phase)
+void embedded_loop_stand_in(struct weft_embedded *e, enum phase phase)
 {
     struct process *p = &e->process;
 
     while (p->phase == phase) {
+        p->is_visited = false;
+        process_save(p);
         if (e->must_stop && !p->is_stopping) {
             process_stop(p);
         }
-        (void)uv_run(&p->loop, UV_RUN_NOWAIT);
-        process_end_turn(p);
-        if (p->phase == RUNNING) {
-            shuffle_tcp_flush(&p->shuffle_tcp);
+        run_loop(e);
+        if (e->timer_ms <= now_ms(e) + 1) {
+            e->timer_ms = 0; /* The timer may have expired, so that set_timer must set it again. */
         }
-        process_count_turn(p);
-        embedded_pass_log(e);
+        if (e->watcher != EMBEDDED_SLEEPER && now_ms(e) >= e->visited_ms + AWAY_MS) {
+            set_watcher(e, EMBEDDED_STAND_IN, NULL);
+        }
+        if (byte_queue_size(&e->messages) > 0) {
+            hand_over(e, NULL);
+            embedded_pass_log(e);
+        }
         if (p->phase == phase) {
-            sleep_until_event(e);
+            sleep_until_needed(e);
         }
     }
+    p->is_visited = false;
+}
+
+/* --- the program's threads --- */
+
+struct weft_embedded *embedded_loop_lock(struct embedded_port *port)
+{
+    (void)pthread_mutex_lock(&port->node->lock);
+    port->node->process.is_visited = true;
+    return port->node;
+}
+
+void embedded_loop_unlock(struct embedded_port *port)
+{
+    struct weft_embedded *e = port->node;
+
+    hand_over(e, port);
+    if (byte_queue_size(&e->messages) > 0 || process_has_unsaved(&e->process) ||
+            (!is_running(e) && e->state == EMBEDDED_RUNNING)) {
+        (void)eventfd_write(e->wake_fd, 1);
+    }
+    (void)pthread_mutex_unlock(&e->lock);
+}
+
+static void run_as_visitor(struct embedded_port *port)
+{
+    struct weft_embedded *e = port->node;
+
+    if (is_running(e) && !process_has_unsaved(&e->process)) {
+        spare_stack_call(&e->stack, run_loop, e);
+        port->has_run_loop = true;
+    }
+}
+
+void embedded_loop_visit(struct embedded_port *port, bool wants_news)
+{
+    struct weft_embedded *e = port->node;
+
+    if (!is_running(e) || port->client->is_tending) {
+        return;
+    }
+    if (wants_news && !port->has_run_loop) {
+        run_as_visitor(port);
+    } else {
+        uv_update_time(&e->process.loop);
+        if (now_ms(e) > e->ran_ms) {
+            run_as_visitor(port);
+        }
+    }
+    e->visited_ms = now_ms(e);
+    if (e->watching == NULL) {
+        choose_watcher(e, port);
+    }
+}
+
+/* Returns false if the wait must end for another reason than a connection. */
+static bool sleep_once(struct embedded_port *port, int wake_fd, uint64_t until_ms)
+{
+    struct weft_embedded *e = port->node;
+    bool is_watcher = e->watcher == EMBEDDED_SLEEPER && e->watching == port;
+    struct pollfd fds[] = {{wake_fd, POLLIN, 0}, {port->fd, POLLIN, 0},
+            {is_watcher ? uv_backend_fd(&e->process.loop) : -1, POLLIN, 0}};
+    int timeout_ms = is_watcher && has_more_work(e) ? 0 : client_remaining_ms(until_ms);
+    int count;
+
+    clear_signal(port);
+    embedded_loop_unlock(port);
+    count = poll(fds, COUNT_OF(fds), timeout_ms);
+    (void)embedded_loop_lock(port);
+    if (is_watcher) {
+        run_as_visitor(port);
+    }
+    return count >= 0 && fds[0].revents == 0 && client_remaining_ms(until_ms) != 0;
+}
+
+void embedded_loop_wait(struct embedded_port *port, int wake_fd, uint64_t until_ms)
+{
+    struct weft_embedded *e = port->node;
+
+    if (!ring_is_empty(&port->ready)) {
+        return;
+    }
+    if (is_running(e) && e->watcher != EMBEDDED_SLEEPER) {
+        set_watcher(e, EMBEDDED_SLEEPER, port);
+    }
+    port->is_sleeping = true;
+    e->waiters++;
+    while (sleep_once(port, wake_fd, until_ms) && ring_is_empty(&port->ready)) {
+        if (announce_news(e, port) && e->watcher == EMBEDDED_SLEEPER && e->watching == port) {
+            set_watcher(e, EMBEDDED_STAND_IN, NULL);
+        }
+    }
+    e->waiters--;
+    port->is_sleeping = false;
+    if (e->watcher == EMBEDDED_SLEEPER && e->watching == port) {
+        e->visited_ms = now_ms(e);
+        choose_watcher(e, port);
+    }
+}
+
+void embedded_loop_join(struct embedded_port *port, int loop_fd)
+{
+    port->loop_fd = loop_fd;
+    port->node->waiters++;
+}
+
+/* An edge-triggered event loop needs a new signal for whatever the call has left unread. */
+void embedded_loop_settle(struct embedded_port *port)
+{
+    struct weft_embedded *e = port->node;
+
+    if (e->must_end_turn) {
+        embedded_loop_end_turn(e);
+    }
+    port->has_run_loop = false;
+    if (!port->is_sleeping) {
+        clear_signal(port);
+    }
+    (void)announce(port);
+    if (e->watching == port && !port->is_signalled && has_more_work(e)) {
+        signal_port(port);
+    }
+}
+
+void embedded_loop_leave(struct embedded_port *port)
+{
+    struct weft_embedded *e = port->node;
+
+    if (port->loop_fd >= 0) {
+        e->waiters--;
+    }
+    if (e->watching == port) {
+        set_watcher(e, EMBEDDED_STAND_IN, NULL);
+    }
+    ring_remove(&port->news_link);
 }

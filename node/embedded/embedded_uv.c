@@ -79,7 +79,7 @@ void embedded_pass_log(struct weft_embedded *e)
 
 /* --- the node's thread --- */
 
-static void release(struct weft_embedded *e)
+void embedded_release(struct weft_embedded *e)
 {
     if (--e->users > 0) {
         return;
@@ -110,9 +110,17 @@ static void on_event(void *owner, enum process_event event)
         e->id = p->store.id;
         (void)addr_format(gossip_udp_uv_bound(&p->gossip_udp_uv), e->gossip_address);
         (void)addr_format(&p->shuffle_bound, e->shuffle_address);
+        embedded_ports_init(e);
+    } else if (event == PROCESS_MAY_RAISE_SIGPIPE) {
+        embedded_loop_block_sigpipe(e);
     } else if (event == PROCESS_DRAINING) {
         log_line(&p->log, LOG_INFO, "draining: refusing new work");
     }
+}
+
+static void on_local(void *owner, const struct local_action *action)
+{
+    embedded_ports_perform(owner, action);
 }
 
 static void on_first_work(uv_work_t *work)
@@ -123,12 +131,17 @@ static void on_first_work(uv_work_t *work)
 /* Returns when the node has stopped. The caller holds the lock. */
 static void run_node(struct weft_embedded *e)
 {
-    const struct process_host host = {.owner = e, .on_event = on_event};
+    const struct process_host host = {.owner = e,
+            .on_event = on_event,
+            .on_local = on_local,
+            .on_socket = embedded_loop_watch_socket};
     struct process *p = &e->process;
-    struct error err;
+    int code = process_open(p, &e->conf, &host, &p->failure);
 
-    if (process_open(p, &e->conf, &host, &err) != 0) {
-        p->failure = err;
+    if (code == 0 && !embedded_loop_init(e)) {
+        code = error_set_system(&p->failure, ERR_IO, errno, "cannot start an event loop");
+    }
+    if (code != 0) {
         p->failure.system_error = ENOMEM;
         p->exit_code = 1;
         return;
@@ -141,11 +154,11 @@ static void run_node(struct weft_embedded *e)
         (void)uv_queue_work(&p->loop, &e->first_work, on_first_work, NULL);
     }
     process_start(p);
-    embedded_loop_run(e, RESOLVING);
+    embedded_loop_stand_in(e, RESOLVING);
     if (p->phase == RUNNING) {
         embedded_pass_log(e);
         set_state(e, EMBEDDED_RUNNING);
-        embedded_loop_run(e, RUNNING);
+        embedded_loop_stand_in(e, RUNNING);
     }
 }
 
@@ -184,6 +197,8 @@ static void *run_thread(void *context)
         (void)pthread_mutex_lock(&e->lock);
         run_node(e);
         explain_stop(e);
+        embedded_ports_detach(e);
+        embedded_loop_close(e);
         e->is_stuck = !process_close(p);
         embedded_pass_log(e);
         (void)pthread_mutex_unlock(&e->lock);
@@ -197,7 +212,7 @@ static void *run_thread(void *context)
         (void)uv_loop_close(&p->loop);
         store_close(&p->store);
     }
-    release(e);
+    embedded_release(e);
     return NULL;
 }
 
@@ -213,6 +228,9 @@ struct weft_embedded *weft_embedded_start_with(
     }
     e->users = 2;
     e->process_id = getpid();
+    e->epoll_fd = -1;
+    e->timer_fd = -1;
+    ring_init(&e->news);
     e->file = file;
     e->settings = settings;
     e->log = log;
@@ -312,5 +330,5 @@ void weft_embedded_stop(struct weft_embedded *node)
         (void)eventfd_write(node->wake_fd, 1);
         (void)(await_stop(node) ? pthread_join(node->thread, NULL) : pthread_detach(node->thread));
     }
-    release(node);
+    embedded_release(node);
 }

@@ -1,18 +1,27 @@
 /* An embedded node: the host of a struct process inside a program (weft_embedded.h).
  *
- * The node has a thread of its own, with all signals blocked. That thread starts and closes the
- * node, and passes its log to the program. The locks are taken in this order:
+ * Waking a thread costs more than all that a node does for a message. Two rules avoid it:
  *
- *     the list of the process's nodes, or a handle's lock  ─►  `lock`
+ * 1. The connections of a handle are function calls (embedded_port_uv.c).
+ * 2. A thread that calls Weft also runs the node's loop, which is called a *visit*. A send writes
+ *    to TCP before it returns, and a receive sleeps on libuv's descriptor (embedded_loop_uv.c).
  *
- * No function of the program runs under `lock`. */
+ * The node also has a thread of its own, with all signals blocked. That thread starts and closes
+ * the node, passes its log to the program, and *stands in* while no visits are made.
+ *
+ * The node's lock is taken after a handle's lock and after that of the list of nodes. No function
+ * of the program runs under it. */
 #pragma once
 
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 
 #include "base/byte_queue.h"
+#include "base/ring.h"
+#include "clients/c/peers/posix/peer_port_posix.h"
 #include "node/daemon/process_uv.h"
+#include "node/embedded/spare_stack_posix.h"
 #include "node/embedded/weft_embedded.h"
 
 /*  STARTING ──► RUNNING ──► STOPPED, also directly from STARTING */
@@ -22,9 +31,34 @@ enum embedded_state {
     EMBEDDED_STOPPED,
 };
 
+/* Who is woken by libuv's descriptor. There is only one *watcher*, so that an event wakes only one
+ * thread. embedded_loop_uv.c has the rules. */
+enum embedded_watcher {
+    EMBEDDED_NOBODY, /* The program is expected to visit again soon. */
+    EMBEDDED_STAND_IN,
+    EMBEDDED_SLEEPER, /* A thread that sleeps in a call. */
+    EMBEDDED_EVENT_LOOP,
+};
+
+/* The node's side of a struct peer_port. The node's lock protects it. */
+struct embedded_port {
+    struct weft_embedded *node;
+    struct peer_port *client;
+    struct ring ready; /* The connections for which a poll has something to report. */
+    size_t ready_sources;
+    struct ring news_link;
+    int fd; /* An eventfd, which wakes the handle's sleeping thread or its event loop. */
+    bool is_signalled; /* That descriptor is readable. */
+    int loop_fd; /* The epoll set of the handle's event loop, or -1. */
+    bool is_sleeping;
+    bool has_run_loop; /* The handle's current call has run the loop. */
+};
+
+struct embedded_connection;
+
 struct weft_embedded {
     struct weft_embedded *next;
-    atomic_size_t users; /* The program and the node's thread. The last one frees the struct. */
+    atomic_size_t users; /* The program, the node's thread and the ports. */
     pid_t process_id;
     pthread_t thread;
     bool has_thread;
@@ -55,6 +89,27 @@ struct weft_embedded {
     pthread_mutex_t lock; /* Protects all further fields. */
     struct byte_queue messages; /* The log messages that the node's thread has yet to pass on. */
     uv_work_t first_work;
+
+    /* Written by embedded_loop_uv.c. */
+    int epoll_fd; /* The node's thread sleeps on this set. */
+    int timer_fd;
+    uint64_t timer_ms; /* When that timer expires, or UINT64_MAX. */
+    enum embedded_watcher watcher;
+    struct embedded_port *watching; /* The port of the sleeper or event loop that watches. */
+    size_t waiters; /* The number of sleeping threads and event loops. */
+    uint64_t visited_ms;
+    uint64_t ran_ms; /* When the loop last ran. */
+    bool must_end_turn;
+    bool blocks_sigpipe; /* The visiting thread blocks SIGPIPE until the turn ends. */
+    bool may_discard_sigpipe;
+    sigset_t earlier_mask;
+    struct spare_stack stack;
+
+    /* Written by embedded_port_uv.c. */
+    struct ring news; /* The ports that have become ready, and have not been woken yet. */
+    struct area_provider socket_areas;
+    struct embedded_connection *connections[LOCAL_CLIENTS_MAX]; /* Indexed by client number. */
+
     struct process process;
 };
 
@@ -64,15 +119,57 @@ struct weft_embedded {
  * lock, which is released meanwhile. */
 void embedded_pass_log(struct weft_embedded *e);
 
-/* --- embedded_loop_uv.c --- */
-
-/* Runs the loop on the node's thread for as long as the node is in this phase. The caller holds the
- * lock, which is released during the waits. */
-void embedded_loop_run(struct weft_embedded *e, enum phase phase);
+/* Subtracts one of the `users`, and frees the node after the last. */
+void embedded_release(struct weft_embedded *e);
 
 /* --- embedded_list_uv.c: the nodes of the process --- */
 
-/* While a node is in the list, a forked child closes its copies of the node's descriptors. The
- * caller must not hold the node's lock. */
+/* While a node is in the list, handles can find it, and a forked child closes its copies of the
+ * node's descriptors. The caller must not hold the node's lock. */
 void embedded_list_add(struct weft_embedded *e);
 void embedded_list_remove(struct weft_embedded *e);
+
+/* --- embedded_port_uv.c: the connections of handles. All but the first need the lock. --- */
+
+/* Returns false with errno set if the port cannot be opened. */
+bool embedded_port_open(struct weft_embedded *e, struct peer_port *client);
+
+/* Prepares a node that has begun to listen. */
+void embedded_ports_init(struct weft_embedded *e);
+
+void embedded_ports_perform(struct weft_embedded *e, const struct local_action *action);
+
+/* Ends all connections of a node that has stopped. Their output can still be read. */
+void embedded_ports_detach(struct weft_embedded *e);
+
+/* --- embedded_loop_uv.c: who runs the loop. All but embedded_loop_lock need the lock. --- */
+
+/* These open and close the descriptors of the node's thread. The first returns false on failure. */
+bool embedded_loop_init(struct weft_embedded *e);
+void embedded_loop_close(struct weft_embedded *e);
+
+/* Stands in for as long as the node is in this phase. The lock is released during the waits. */
+void embedded_loop_stand_in(struct weft_embedded *e, enum phase phase);
+
+/* Makes a socket of a local program wake the node's thread, even while visits are expected. */
+void embedded_loop_watch_socket(void *owner, int fd);
+
+/* Keeps a visiting thread from receiving SIGPIPE until the turn ends. */
+void embedded_loop_block_sigpipe(struct weft_embedded *e);
+
+/* A handle's thread takes and releases the node's lock with these functions. The release wakes
+ * whoever has work because of the call, except for the handle itself, which settles later. */
+struct weft_embedded *embedded_loop_lock(struct embedded_port *port);
+void embedded_loop_unlock(struct embedded_port *port);
+
+/* Runs the loop once, if it is due or if the caller `wants_news` from the network. */
+void embedded_loop_visit(struct embedded_port *port, bool wants_news);
+
+/* Lets the node send what it has been given since the loop last ran. */
+void embedded_loop_end_turn(struct weft_embedded *e);
+
+/* These implement the functions of struct peer_port. */
+void embedded_loop_wait(struct embedded_port *port, int wake_fd, uint64_t until_ms);
+void embedded_loop_join(struct embedded_port *port, int loop_fd);
+void embedded_loop_settle(struct embedded_port *port);
+void embedded_loop_leave(struct embedded_port *port);

@@ -3,6 +3,7 @@
 #include "shuffle/link/tcp_uv.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -368,6 +369,7 @@ static void on_room(uv_write_t *request, int status)
     size_t bytes = conn->writing_bytes;
 
     conn->writing_bytes = 0;
+    self->slow_writes--;
     if (conn->link == 0 || self->closing) {
         return;
     }
@@ -379,6 +381,13 @@ static void on_room(uv_write_t *request, int status)
         mark_dirty(conn);
     }
     self->on_turn(self->owner);
+}
+
+static void report_slow_writes(const struct shuffle_tcp *self)
+{
+    if (self->slow_writes > 0 && self->on_slow_write != NULL) {
+        self->on_slow_write(self->owner);
+    }
 }
 
 /* Called when the socket buffer is full. Queues a write whose completion signals that there is room
@@ -400,9 +409,12 @@ static void wait_for_room(struct shuffle_tcp_conn *conn)
     conn->writing_bytes = bytes;
     conn->writing_ms = now_ms(conn->self);
     conn->writing.data = conn;
+    conn->self->slow_writes++;
+    report_slow_writes(conn->self);
     status = uv_write(&conn->writing, (uv_stream_t *)&conn->tcp, &buffer, 1, on_room);
     if (status != 0) {
         conn->writing_bytes = 0;
+        conn->self->slow_writes--;
         report_end(conn, status);
     }
 }
@@ -429,8 +441,8 @@ static bool hold_back(struct shuffle_tcp_conn *conn, size_t bytes)
     bool is_new = conn->held_bytes == 0;
     bool has_grown = bytes > conn->held_bytes;
 
-    if (bytes < HELD_MIN_BYTES || bytes >= HELD_MAX_BYTES || reaches_limit(conn, bytes) ||
-            self->held_bytes + bytes > HELD_ALL_BYTES ||
+    if (self->writes_at_once || bytes < HELD_MIN_BYTES || bytes >= HELD_MAX_BYTES ||
+            reaches_limit(conn, bytes) || self->held_bytes + bytes > HELD_ALL_BYTES ||
             (!is_new && conn->held_ms != now_ms(self)) ||
             (!has_grown && conn->held_turn != self->turn)) {
         conn->held_bytes = 0;
@@ -448,6 +460,25 @@ static bool hold_back(struct shuffle_tcp_conn *conn, size_t bytes)
     return true;
 }
 
+/* Works like uv_try_write, but raises no SIGPIPE. On Unix, a uv_buf_t may be used as an iovec. */
+static int try_write(const struct shuffle_tcp_conn *conn, uv_buf_t buffers[], unsigned count)
+{
+    /* The count is a size_t in glibc and an int in musl. */
+    const struct msghdr message = {.msg_iov = (void *)buffers, .msg_iovlen = (uint16_t)count};
+    ssize_t size;
+    int fd = -1;
+
+    if (!conn->is_connected || conn->writing_bytes > 0) {
+        return UV_EAGAIN;
+    }
+    (void)uv_fileno((const uv_handle_t *)&conn->tcp, &fd);
+    size = sendmsg(fd, &message, MSG_NOSIGNAL);
+    if (size < 0) {
+        return errno == EINTR || errno == ENOBUFS ? UV_EAGAIN : uv_translate_sys_error(errno);
+    }
+    return (int)size;
+}
+
 static void write_some(struct shuffle_tcp_conn *conn)
 {
     struct shuffle_tcp *self = conn->self;
@@ -460,7 +491,7 @@ static void write_some(struct shuffle_tcp_conn *conn)
     if (count == 0 || hold_back(conn, bytes)) {
         return;
     }
-    written = uv_try_write((uv_stream_t *)&conn->tcp, buffers, count);
+    written = try_write(conn, buffers, count);
     if (written < 0 && written != UV_EAGAIN) {
         if (!can_defer_write_error(conn, written)) {
             report_end(conn, written);
@@ -530,6 +561,7 @@ static void on_before_poll(uv_prepare_t *prepare)
     (void)uv_idle_stop(&self->more);
     self->turn++;
     self->turn_bytes = 0;
+    report_slow_writes(self);
     serve_pending(self, true);
     if (self->pending != NULL) {
         ask_for_more(self);

@@ -6,7 +6,7 @@
  * buffer, which is free again when `on_turn` returns.
  *
  * WRITE marks a connection as having output. At the end of each *turn*, or iteration of the event
- * loop, each marked connection writes up to 1 MiB with one `uv_try_write`. To coalesce writes, the
+ * loop, each marked connection writes up to 1 MiB with one `sendmsg`. To coalesce writes, the
  * adaptor delays output of less than 512 KiB for up to a millisecond, as long as more keeps being
  * added. If the socket buffer is full, the adaptor queues a small `uv_write`, whose completion
  * signals that there is room. On a slow connection, the unsent limit (shuffle/link/congestion.h)
@@ -19,7 +19,8 @@
  * is slow, a second attempt lets the kernel choose the source address. The first to succeed is
  * used, as in Happy Eyeballs (RFC 8305). The pool sees only one attempt.
  *
- * The owner must run the timer for the pool's deadlines, and the process must ignore SIGPIPE. */
+ * The owner must run the timer for the pool's deadlines. Unless it sets `on_slow_write`, the
+ * process must ignore SIGPIPE. */
 #pragma once
 
 #include <uv.h>
@@ -50,6 +51,11 @@ struct shuffle_tcp {
      * to refuse it, or another error if the peer is gone. NULL keeps all connections. */
     int (*check_peer)(void *owner, int fd, bool is_outgoing);
 
+    /* Called in each turn in which libuv may write, which can raise SIGPIPE. It may be NULL. */
+    void (*on_slow_write)(void *owner);
+
+    bool writes_at_once; /* Output is never delayed to coalesce writes. */
+
     uv_loop_t *loop;
     struct shuffle_pool *pool;
     struct shuffle_accept accept;
@@ -63,6 +69,7 @@ struct shuffle_tcp {
     uint32_t turn; /* counts loop turns */
     size_t turn_bytes; /* received in this turn */
     size_t held_bytes; /* the total output that is delayed to coalesce writes */
+    size_t slow_writes; /* The number of writes that wait for room. */
     struct shuffle_tcp_conn *conns[SHUFFLE_LINKS_MAX]; /* by link slot */
     /* The list of connections that have output to write or must resume reading. */
     struct shuffle_tcp_conn *pending;

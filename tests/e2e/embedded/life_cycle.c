@@ -221,6 +221,74 @@ TEST(signals_limits_and_core_dumps_stay_as_they_were)
     weft_embedded_stop(node);
 }
 
+/* The key's bytes follow a rule, so that the test itself needs no copy of them. */
+static bool begins_key(const uint8_t *memory)
+{
+    size_t raw = 0;
+
+    while (raw < 32 && memory[raw] == 7 * raw + 3) {
+        raw++;
+    }
+    for (size_t i = 0; raw < 32 && i < 64; i++) {
+        if (memory[i] != "0123456789abcdef"[((7 * (i / 2) + 3) >> (i % 2 == 0 ? 4 : 0)) & 15]) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Counts the pages that have a copy of the key, and that a core file includes or excludes. */
+static size_t count_keys(bool is_dumped)
+{
+    FILE *maps = fopen("/proc/self/smaps", "r");
+    int memory = open("/proc/self/mem", O_RDONLY);
+    unsigned long from = 0;
+    unsigned long to = 0;
+    size_t count = 0;
+    char line[512];
+
+    while (fgets(line, sizeof(line), maps) != NULL) {
+        char *end;
+        unsigned long number = strtoul(line, &end, 16);
+
+        if (*end == '-') {
+            from = number;
+            to = strtoul(end + 1, NULL, 16);
+        }
+        if (strncmp(line, "VmFlags:", 8) != 0 || strstr(line, " wr") == NULL ||
+                (strstr(line, " dd") == NULL) != is_dumped || to - from > 64 << 20) {
+            continue;
+        }
+        for (; from < to; from += 4096) {
+            uint8_t page[4096 + 64] = {0};
+            size_t at = 0;
+
+            (void)!pread(memory, page, sizeof(page), (off_t)from);
+            while (at < 4096 && !begins_key(page + at)) {
+                at++;
+            }
+            count += at < 4096;
+        }
+    }
+    assert_int_equal(fclose(maps) | close(memory), 0);
+    return count;
+}
+
+TEST(cluster_key_stays_out_of_core_files)
+{
+    int fd = open("secret.key", O_WRONLY | O_CREAT, 0600);
+    struct weft_embedded *node;
+
+    for (unsigned i = 0; i < 32; i++) {
+        assert_int_equal(dprintf(fd, "%02x", 7 * i + 3), 2);
+    }
+    assert_int_equal(close(fd), 0);
+    node = start(NULL, "security.key_file=secret.key");
+    assert_int_equal(count_keys(true), 0);
+    assert_int_not_equal(count_keys(false), 0);
+    weft_embedded_stop(node);
+}
+
 /* $ROUNDS is the number of repetitions. */
 TEST(starts_and_stops_leak_no_memory_thread_or_descriptor)
 {

@@ -1,0 +1,437 @@
+/* The connections of a handle to a node in its own process.
+ *
+ * They carry the same frames as a local socket, but have no buffers. A write passes its bytes to
+ * the node, and a read copies from the node's outbox. Shared memory is passed as a descriptor, as
+ * on a socket, so that the handle's mapping can outlive the node's. */
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "api/client_posix.h"
+#include "base/files/descriptor_posix.h"
+#include "clients/c/weft.h"
+#include "node/daemon/shared_memory_posix.h"
+#include "node/embedded/embedded_uv.h"
+
+enum {
+    PIECES_MAX = 64,
+};
+
+struct embedded_connection {
+    struct embedded_port *port;
+    struct ring ready_link;
+    uint64_t key;
+    uint32_t number; /* The client's number in the node, or LOCAL_NO_CLIENT after the end. */
+    unsigned events;
+    bool has_output;
+    bool is_reading; /* The node accepts input. */
+    int area_fd; /* The shared memory that the next read passes to the handle, or -1. */
+    struct byte_queue rest; /* The output that was unread when the node stopped. */
+};
+
+/* An event for the node, which may have to be passed on another stack. */
+struct delivery {
+    struct embedded_connection *connection;
+    struct bytes parts[2];
+    size_t accepted_bytes;
+};
+
+static bool is_open(const struct embedded_connection *c)
+{
+    return c->number != LOCAL_NO_CLIENT && c->port->node->process.phase == RUNNING;
+}
+
+static void set_ready(struct embedded_connection *c, bool is_ready)
+{
+    struct embedded_port *port = c->port;
+
+    if (is_ready == (c->ready_link.next != NULL)) {
+        return;
+    }
+    if (!is_ready) {
+        ring_remove(&c->ready_link);
+        port->ready_sources -= c->key != 0;
+        return;
+    }
+    ring_append(&port->ready, &c->ready_link);
+    port->ready_sources += c->key != 0;
+    if (port->news_link.next == NULL) {
+        ring_append(&port->node->news, &port->news_link);
+    }
+}
+
+static void update_readiness(struct embedded_connection *c)
+{
+    unsigned possible = PEER_IO_READABLE | PEER_IO_WRITABLE;
+
+    if (c->number != LOCAL_NO_CLIENT) {
+        possible = (c->has_output ? PEER_IO_READABLE : 0) | (c->is_reading ? PEER_IO_WRITABLE : 0);
+    }
+    set_ready(c, (c->events & possible) != 0);
+}
+
+static void detach(struct embedded_connection *c)
+{
+    c->port->node->connections[c->number] = NULL;
+    c->number = LOCAL_NO_CLIENT;
+}
+
+/* --- the node's side --- */
+
+void embedded_ports_perform(struct weft_embedded *e, const struct local_action *action)
+{
+    struct embedded_connection *c = e->connections[action->client];
+
+    if (c == NULL) {
+        return;
+    }
+    switch (action->type) {
+    case LOCAL_WRITE:
+        c->has_output = true;
+        break;
+    case LOCAL_READ:
+        c->is_reading = action->on;
+        break;
+    case LOCAL_CLOSE:
+        detach(c);
+        break;
+    }
+    update_readiness(c);
+}
+
+static uint8_t *map_area(void *owner, uint32_t number, size_t bytes)
+{
+    const struct weft_embedded *e = owner;
+    struct embedded_connection *c = e->connections[number];
+
+    if (c == NULL) {
+        return e->socket_areas.map(e->socket_areas.owner, number, bytes);
+    }
+    return c->area_fd >= 0 ? NULL : shared_memory_map(bytes, &c->area_fd);
+}
+
+void embedded_ports_init(struct weft_embedded *e)
+{
+    struct area_provider *provider = &e->process.node.local.areas.provider;
+
+    if (provider->map != NULL) {
+        e->socket_areas = *provider;
+        provider->owner = e;
+        provider->map = map_area;
+    }
+}
+
+/* Moves output from the node, and returns its size. */
+static size_t take_output(struct embedded_connection *c, uint8_t *to, size_t size)
+{
+    struct node *node = &c->port->node->process.node;
+    struct bytes pieces[PIECES_MAX];
+    size_t count = node_client_output(node, c->number, pieces, PIECES_MAX);
+    size_t taken = 0;
+
+    for (size_t i = 0; i < count && taken < size; i++) {
+        size_t part = MIN(pieces[i].size, size - taken);
+
+        memcpy(to + taken, pieces[i].data, part);
+        taken += part;
+    }
+    if (taken > 0) {
+        node_client_written(node, c->number, taken);
+        c->port->node->must_end_turn = true;
+    }
+    c->has_output = !outbox_is_empty(&node->local.clients[c->number].out);
+    return taken;
+}
+
+void embedded_ports_detach(struct weft_embedded *e)
+{
+    for (size_t i = 0; i < LOCAL_CLIENTS_MAX; i++) {
+        struct embedded_connection *c = e->connections[i];
+
+        if (c == NULL) {
+            continue;
+        }
+        do {
+            uint8_t *room = byte_queue_reserve(&c->rest, SHUFFLE_CLIENT_READ_MAX);
+
+            if (room == NULL) {
+                break;
+            }
+            c->rest.end += take_output(c, room, SHUFFLE_CLIENT_READ_MAX);
+        } while (c->has_output);
+        detach(c);
+        update_readiness(c);
+    }
+}
+
+/* --- the handle's side --- */
+
+static struct weft_embedded *enter(struct peer_port *client)
+{
+    client->is_unsettled = true;
+    return embedded_loop_lock(client->state);
+}
+
+static void deliver_connect(void *context)
+{
+    struct embedded_connection *c = context;
+    struct process *p = &c->port->node->process;
+    int number;
+
+    uv_update_time(&p->loop);
+    number = node_client_accepted(&p->node, uv_now(&p->loop));
+    if (number >= 0) {
+        c->number = (uint32_t)number;
+        c->port->node->connections[number] = c;
+    }
+    process_drain(p);
+}
+
+static int connect_directly(void *owner, struct peer_connection *connection, struct error *err)
+{
+    struct peer_port *client = owner;
+    struct embedded_connection *c = malloc(sizeof(*c));
+    struct weft_embedded *e;
+    int rc = WEFT_OK;
+
+    if (c == NULL) {
+        return error_set_text(err, PEER_NO_MEMORY, PEER_NO_MEMORY_TEXT);
+    }
+    *c = (struct embedded_connection){.port = client->state,
+            .key = connection->key,
+            .number = LOCAL_NO_CLIENT,
+            .events = PEER_IO_READABLE,
+            .is_reading = true,
+            .area_fd = -1};
+    e = enter(client);
+    if (e->process.phase != RUNNING) {
+        rc = error_set_text(err, PEER_NODE_DOWN, "the local node has stopped");
+    } else if (!node_has_client_room(&e->process.node)) {
+        rc = error_set_text(
+                err, WEFT_AGAIN, "the local node is not accepting connections at the moment");
+    } else {
+        spare_stack_call(&e->stack, deliver_connect, c);
+        update_readiness(c);
+        connection->fd = PEER_IO_NO_SOCKET;
+        connection->state = c;
+    }
+    embedded_loop_unlock(client->state);
+    if (rc != WEFT_OK) {
+        free(c);
+    }
+    return rc;
+}
+
+static void deliver_close(void *context)
+{
+    struct embedded_connection *c = context;
+    struct process *p = &c->port->node->process;
+    uint32_t number = c->number;
+
+    detach(c);
+    uv_update_time(&p->loop);
+    node_client_gone(&p->node, uv_now(&p->loop), number);
+    process_drain(p);
+}
+
+/* A forked child must not touch the node, which another thread may have been changing. */
+static void close_directly(void *owner, const struct peer_connection *connection)
+{
+    struct peer_port *client = owner;
+    struct embedded_connection *c = connection->state;
+    struct weft_embedded *e;
+
+    if (connection->area_fd >= 0) {
+        (void)close(connection->area_fd);
+    }
+    if (client->process != getpid()) {
+        return;
+    }
+    e = enter(client);
+    set_ready(c, false);
+    if (is_open(c)) {
+        spare_stack_call(&e->stack, deliver_close, c);
+        embedded_loop_end_turn(e);
+    } else if (c->number != LOCAL_NO_CLIENT) {
+        detach(c);
+    }
+    embedded_loop_unlock(client->state);
+    descriptor_close(&c->area_fd);
+    byte_queue_close(&c->rest);
+    free(c);
+}
+
+static ptrdiff_t read_rest(struct embedded_connection *c, uint8_t *to, size_t size)
+{
+    size = MIN(size, byte_queue_size(&c->rest));
+    if (size == 0) {
+        return -1;
+    }
+    memcpy(to, c->rest.data + c->rest.start, size);
+    c->rest.start += size;
+    return (ptrdiff_t)size;
+}
+
+static ptrdiff_t read_directly(
+        void *owner, struct peer_connection *connection, uint8_t *to, size_t size)
+{
+    struct embedded_connection *c = connection->state;
+    ptrdiff_t got;
+
+    (void)enter(owner);
+    got = c->number == LOCAL_NO_CLIENT ? read_rest(c, to, size)
+                                       : (ptrdiff_t)take_output(c, to, size);
+    if (got > 0 && connection->area_fd < 0) {
+        connection->area_fd = c->area_fd;
+        c->area_fd = -1;
+    }
+    update_readiness(c);
+    embedded_loop_unlock(c->port);
+    return got;
+}
+
+/* Passes as much to the node as it accepts, and returns that size. */
+static size_t feed(struct embedded_connection *c, struct bytes input)
+{
+    struct process *p = &c->port->node->process;
+    size_t done = 0;
+
+    while (done < input.size && c->is_reading && is_open(c)) {
+        size_t size;
+        uint8_t *room = local_room(&p->node.local, c->number, &size);
+        const uint8_t *from = input.data + done;
+
+        size = MIN(input.size - done, room != NULL ? size : SHUFFLE_CLIENT_READ_MAX);
+        if (room != NULL) {
+            from = memcpy(room, from, size);
+        }
+        node_client_received(&p->node, uv_now(&p->loop), c->number, bytes_of(from, size));
+        process_drain(p);
+        done += size;
+    }
+    return done;
+}
+
+static void deliver_input(void *context)
+{
+    struct delivery *d = context;
+
+    uv_update_time(&d->connection->port->node->process.loop);
+    d->accepted_bytes = feed(d->connection, d->parts[0]);
+    if (d->accepted_bytes == d->parts[0].size) {
+        d->accepted_bytes += feed(d->connection, d->parts[1]);
+    }
+}
+
+static ptrdiff_t write_directly(
+        void *owner, const struct peer_connection *connection, struct bytes head, struct bytes body)
+{
+    struct delivery d = {.connection = connection->state, .parts = {head, body}};
+    struct weft_embedded *e = enter(owner);
+    ptrdiff_t written = -1;
+
+    if (is_open(d.connection)) {
+        spare_stack_call(&e->stack, deliver_input, &d);
+        embedded_loop_end_turn(e);
+        embedded_loop_visit(d.connection->port, false);
+        written = (ptrdiff_t)d.accepted_bytes;
+    }
+    embedded_loop_unlock(d.connection->port);
+    return written;
+}
+
+static void watch_directly(void *owner, const struct peer_connection *connection, unsigned events)
+{
+    struct embedded_connection *c = connection->state;
+
+    (void)enter(owner);
+    c->events = events;
+    update_readiness(c);
+    embedded_loop_unlock(c->port);
+}
+
+/* Reported connections move to the end of the list, so that all get their turn. */
+static size_t poll_directly(void *owner, uint64_t *keys, size_t capacity)
+{
+    struct embedded_port *port = ((struct peer_port *)owner)->state;
+    struct ring *last;
+    size_t count = 0;
+
+    (void)enter(owner);
+    embedded_loop_visit(port, ring_is_empty(&port->ready));
+    last = port->ready.previous;
+    for (struct ring *link = &port->ready; link != last && count < capacity; count++) {
+        link = port->ready.next;
+        keys[count] = RING_ITEM(link, embedded_connection, ready_link)->key;
+        ring_remove(link);
+        ring_append(&port->ready, link);
+    }
+    embedded_loop_unlock(port);
+    return count;
+}
+
+static void wait_directly(struct peer_port *client, int wake_fd, uint64_t until_ms)
+{
+    if (wake_fd < 0) {
+        until_ms = MIN(until_ms, client_now_ms() + PEER_PORT_BLIND_MS);
+    }
+    (void)embedded_loop_lock(client->state);
+    embedded_loop_wait(client->state, wake_fd, until_ms);
+    embedded_loop_unlock(client->state);
+}
+
+static void join_loop(struct peer_port *client, int loop_fd)
+{
+    (void)enter(client);
+    embedded_loop_join(client->state, loop_fd);
+    embedded_loop_unlock(client->state);
+}
+
+static void settle(struct peer_port *client)
+{
+    client->is_unsettled = false;
+    (void)embedded_loop_lock(client->state);
+    embedded_loop_settle(client->state);
+    embedded_loop_unlock(client->state);
+}
+
+static void close_port(struct peer_port *client)
+{
+    struct embedded_port *port = client->state;
+
+    if (client->process == getpid()) {
+        (void)embedded_loop_lock(port);
+        embedded_loop_leave(port);
+        embedded_loop_unlock(port);
+        embedded_release(port->node);
+    }
+    descriptor_close(&client->fd);
+    free(port);
+}
+
+bool embedded_port_open(struct weft_embedded *e, struct peer_port *client)
+{
+    struct embedded_port *port = malloc(sizeof(*port));
+    int fd = port == NULL ? -1 : eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+
+    if (fd < 0) {
+        free(port);
+        return false;
+    }
+    e->users++;
+    *port = (struct embedded_port){.node = e, .client = client, .fd = fd, .loop_fd = -1};
+    ring_init(&port->ready);
+    client->state = port;
+    client->fd = fd;
+    client->io.connect = connect_directly;
+    client->io.close = close_directly;
+    client->io.read = read_directly;
+    client->io.write = write_directly;
+    client->io.watch = watch_directly;
+    client->io.poll = poll_directly;
+    client->wait = wait_directly;
+    client->join_loop = join_loop;
+    client->settle = settle;
+    client->close = close_port;
+    return true;
+}
