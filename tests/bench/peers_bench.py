@@ -7,7 +7,8 @@ All systems run peers/mesh.c or peers/mesh.py on loopback, in turns. libweft and
 python must be beside the program. The groups are the kinds of connection, and ZeroMQ uses CURVE
 where Weft encrypts. The group "eight" is an unencrypted mesh of eight peers, and all other groups
 have three. The group "unencrypted" also draws its rates in peers.svg, beside the program. The
-group "service" runs peers/service.py instead, on weft.aio and on zmq.asyncio.
+group "service" runs peers/service.py instead, on weft.aio and on zmq.asyncio. The rows "embedded"
+run the same C programs with a node inside each.
 """
 
 import contextlib
@@ -35,7 +36,7 @@ TUNED = {"MALLOC_MMAP_THRESHOLD_": str(32 << 20), "MALLOC_TRIM_THRESHOLD_": str(
          "MALLOC_TOP_PAD_": str(64 << 20)}
 SYSTEMS = {"Weft": ("peers", {}), "ZeroMQ": ("zeromq", {}),
            "bare TCP": ("tcp", {}), "tuned ZeroMQ": ("zeromq", TUNED),
-           "receiving thread": ("peers", {"RECEIVING_THREAD": "1"})}
+           "embedded": ("embedded", {}), "receiving thread": ("peers", {"RECEIVING_THREAD": "1"})}
 
 
 class Load(NamedTuple):
@@ -93,6 +94,8 @@ class Mesh:
                     "PYTHONPATH": f"{library}/python:{ROOT}/build/pyzmq:{ROOT}/build/asyncio"}
         self.env.pop("RECEIVING_THREAD", None)
         settings, self.nodes = {"gossip.interval": "500ms", **self.encryption()}, []
+        self.security = [f"{k}={v}" for k, v in settings.items() if k.startswith("security.")]
+        self.launcher = settings.get("launcher", [])
         for n in range(1, self.size + 1):
             self.env[f"LISTEN_{n}"], self.env[f"CONNECT_{n}"] = self.ports()
             addresses = {f"shuffle.{name}": f"127.0.0.1:{port}"
@@ -106,6 +109,8 @@ class Mesh:
         self.compile("zeromq", "mesh.c", "over_zeromq.c", "-lzmq")
         self.compile("peers", "mesh.c", "over_peers.c", f"-L{library}", "-lweft",
                      f"-Wl,-rpath,{library}")
+        self.compile("embedded", "mesh.c", "over_peers.c", ROOT / "tests/e2e/embedded/embed.c",
+                     f"-L{library}", "-lweft-embedded", "-lweft", f"-Wl,-rpath,{library}")
 
     def compile(self, name, *arguments):
         subprocess.run(["cc", "-O2", "-flto", "-pthread", f"-I{ROOT}", f"-DPROGRAMS={self.size}",
@@ -133,6 +138,15 @@ class Mesh:
             start(self.stack, [self.folder / "delay", outer, inner])
         return inner, outer
 
+    def new_embedded_cluster(self):
+        """Returns the environment with which each program starts a node of its own."""
+        ports = [self.ports()[0] for _ in self.nodes]
+        seeds = ",".join(f"127.0.0.1:{port}" for port in ports)
+        common = ["shuffle.bind=127.0.0.1:0", "log.level=error", f"cluster.seed={seeds}"]
+        return [{"WEFT_NODE_SOCKET": f"{node.socket}.embedded", "EMBED_1": " ".join(
+            [f"node.id={node.number}", f"gossip.bind=127.0.0.1:{port}", *common, *self.security])}
+                for node, port in zip(self.nodes, ports)]
+
     def measure(self, system, load):
         """Returns MB/s and processor seconds per GB, or microseconds of both for a round trip. For
         the word count, it returns thousands of words a second, and microseconds for a word."""
@@ -142,13 +156,16 @@ class Mesh:
             command = [sys.executable, SOURCES / "mesh.py", name,
                        "words" if load is WORD_COUNT else "records"]
         env = {**self.env, **tuning, "STAGE": secrets.token_hex(8)}
+        places = [{"WEFT_NODE_SOCKET": node.socket} for node in self.nodes]
+        if system == "embedded":
+            command, places = [*self.launcher, *command], self.new_embedded_cluster()
         nodes_began = self.node_seconds()
         with contextlib.ExitStack() as stack:
             programs = [
                 start(stack, [*command, node.number, *load[2:],
                               node.process.pid if name == "peers" else 0],
-                      env={**env, "WEFT_NODE_SOCKET": node.socket}, stdout=subprocess.PIPE)
-                for node in self.nodes]
+                      env={**env, **place}, stdout=subprocess.PIPE)
+                for node, place in zip(self.nodes, places)]
             assert not any(program.wait(TIMEOUT_S) for program in programs), f"{system} has failed"
             elapsed, used, *counts = zip(*(map(float, p.stdout.read().split()) for p in programs))
         if load.language == "C":
@@ -185,6 +202,8 @@ class Mesh:
             systems += ["bare TCP"] + ["tuned ZeroMQ"] * (load.record_bytes >= 64 << 10)
             if load.records == 0:
                 systems.append("receiving thread")
+        if self.group != "delayed" and load.language == "C":
+            systems.append("embedded")
         self.node_costs = []  # The seconds in which a node sends a gigabyte and receives another.
         results = [[self.measure(system, load) for system in systems] for _ in range(turns)]
         (rates, costs), *baselines = (tuple(zip(*column)) for column in zip(*results))
@@ -201,8 +220,12 @@ class Mesh:
         if self.node_costs:
             limit = 8 / statistics.median(self.node_costs)
             rows.tell(f"{name}, limit of one node", limit, "Gbit/s")
-        for system, (others, _) in zip(systems[2:], baselines[1:]):
-            if system == "receiving thread":
+        for system, (others, other_costs) in zip(systems[2:], baselines[1:]):
+            if system == "embedded":
+                rows.compare(f"{name}, embedded", units[0], "separate node", others, rates)
+                rows.compare(f"{name}, embedded, processor", units[1], "separate node", other_costs,
+                             costs)
+            elif system == "receiving thread":
                 rows.compare(f"{name}, {system}", units[0], "one thread", others, rates)
             else:
                 rows.compare(f"{name}, {system}", units[0], system, rates, others)
