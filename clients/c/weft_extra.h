@@ -217,12 +217,18 @@ void weft_peers_forget_losses(struct weft_peers *peers);
 typedef void weft_message_function(void *context, const struct weft_message *message);
 int weft_peers_drain_all(struct weft_peers *peers, weft_message_function *function, void *context);
 
+/* Declares that the program will not receive again, although it may still send. So that no sender
+ * waits forever, the peer leaves about a second later, as after weft_peers_leave. A peer that has
+ * never made a receive call stays in the list until a message is sent to it. */
+void weft_peers_stop_receiving(struct weft_peers *peers);
+
 struct weft_peers_status {
     uint64_t id; /* The id of the local node, or 0 if that has not answered yet. */
     uint64_t records; /* The number of messages that have reached the inbox. */
     const char *failure; /* Why the handle has failed for good, or NULL. It lives as long. */
     int is_leaving;
     int is_node_stopping;
+    int is_taken; /* The node has refused the handle, because the stage has another reader there. */
     int has_unsent; /* weft_peers_push may have something to transmit. */
 };
 

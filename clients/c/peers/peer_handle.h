@@ -24,6 +24,8 @@ struct peer_handle {
     uintptr_t receiver; /* The thread that made the latest receive call. */
     bool is_receiver_new; /* The receive call before that one came from another thread. */
     bool has_receiver_ended;
+    /* When the handle next receives in place of its program, or 0 if the program still does. */
+    uint64_t replace_ms;
     bool is_working; /* The latest receive call returned a record. */
     /* When the current stretch of work (peer_pace.h) began, or 0 if no work is being timed. */
     uint64_t work_began_ms;
@@ -89,8 +91,8 @@ bool peer_handle_advance(struct peer_handle *h);
 void peer_handle_catch_up(struct peer_handle *h);
 
 /* Does the background thread's work: writes buffered output, serves the sources' connections, and
- * reports progress. It does not read incoming messages. Returns the time at which it must run
- * again, or UINT64_MAX if no timer is needed. */
+ * reports progress. It reads incoming messages only if the program has stopped receiving. Returns
+ * the time at which it must run again, or UINT64_MAX if no timer is needed. */
 uint64_t peer_handle_tend(struct peer_handle *h);
 
 /* Returns WEFT_OK if the handle is attached, WEFT_AGAIN if it is attaching, or its failure code. */
@@ -132,6 +134,9 @@ void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread);
 
 /* Declares that a thread has ended, so that no blocked call waits for it to receive again. */
 void peer_handle_end_receiver(struct peer_handle *h, uintptr_t thread);
+
+/* Implements weft_peers_stop_receiving. */
+void peer_handle_stop_receiving(struct peer_handle *h);
 
 /* Starts to time the program's work afresh. A receive that may have waited ends with this. */
 void peer_handle_begin_work(struct peer_handle *h);
