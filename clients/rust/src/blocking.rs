@@ -68,8 +68,8 @@ impl Node {
 
     /// Makes this program the node's peer in `stage`, whose name has the characters `A-Za-z0-9._-`.
     ///
-    /// This fails if the node is not running, or if another program already receives the stage on
-    /// this node. The peer is closed when its receiver and all its senders have been dropped.
+    /// This fails with [`AlreadyExists`](ErrorKind::AlreadyExists) if the stage already has a reader
+    /// on this node. The peer is closed when its receiver and all its senders have been dropped.
     pub fn open(&self, stage: &str, options: Options) -> io::Result<(Sender, Receiver)> {
         let (handle, inbox) = Handle::open(self.path()?, stage, options)?;
         handle.caller().set_timeout(options.open_timeout_ms());
@@ -129,6 +129,12 @@ impl Node {
 pub struct Sender {
     handle: Arc<Handle>,
     id: u64,
+}
+
+impl Drop for Sender {
+    fn drop(&mut self) {
+        self.handle.note_panic();
+    }
 }
 
 impl Sender {
@@ -197,6 +203,10 @@ impl Sender {
 }
 
 /// The half of a peer that receives.
+///
+/// If it is dropped while a sender is kept, the peer leaves about a second later, so that sends to
+/// it fail instead of waiting forever. A peer that has never tried to receive stays in the list
+/// until a message is sent to it.
 #[derive(Debug)]
 pub struct Receiver {
     handle: Arc<Handle>,

@@ -38,10 +38,16 @@
 //! | `NotFound` | The other peer is absent, has left, or cannot be reached. |
 //! | `ConnectionReset` | A flush has found that messages may have been lost. |
 //! | `NotConnected` | The local node is not running yet, is stopping, or has stopped. `Node::wait` waits for it. |
+//! | `AlreadyExists` | `open` has found that the stage already has a reader on this node. |
 //! | `TimedOut` | The timeout has passed, or Weft has broken a deadlock. Receive, and try again. |
 //! | `InvalidInput` | An argument is invalid, or the call is not possible in this state. |
 //! | `OutOfMemory` | The process or the local node lacks memory or another resource. |
 //! | `Other` | The node has refused a request, or the peer's runtime has shut down. |
+//!
+//! # Panics and crashes
+//!
+//! If a panic drops a sender or the receiver, the node logs a crash when that peer is closed, and
+//! `weft stages` shows it. A successful flush after the panic prevents that.
 
 #![warn(missing_docs, missing_debug_implementations, clippy::undocumented_unsafe_blocks)]
 #![deny(unsafe_op_in_unsafe_fn)]

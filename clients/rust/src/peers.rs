@@ -2,9 +2,11 @@
 
 use std::ffi::{c_int, CStr, CString};
 use std::io::{self, ErrorKind};
+use std::mem::MaybeUninit;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::Arc;
 use std::task::Poll;
-use std::{fmt, ptr, slice, str};
+use std::{fmt, ptr, slice, str, thread};
 
 use crate::{sys, Barrier, Message, Options};
 
@@ -13,7 +15,11 @@ const DRAIN_CAPACITY: usize = 256;
 
 /// An open handle of libweft.
 #[derive(Debug)]
-pub(crate) struct Handle(*mut sys::weft_peers);
+pub(crate) struct Handle {
+    raw: *mut sys::weft_peers,
+    /// A panic has dropped a sender or the receiver, and no flush has succeeded since.
+    has_panicked: AtomicBool,
+}
 
 // SAFETY: A handle is not tied to the thread that has opened it.
 unsafe impl Send for Handle {}
@@ -31,7 +37,7 @@ impl Handle {
         // SAFETY: Both are C strings, which the library copies.
         let raw =
             unsafe { sys::weft_peers_open_with(path.as_ptr(), stage.as_ptr(), options.flags) };
-        let handle = Arc::new(Handle(raw));
+        let handle = Arc::new(Handle { raw, has_panicked: AtomicBool::new(false) });
         let inbox = Inbox {
             handle: handle.clone(),
             messages: Vec::with_capacity(DRAIN_CAPACITY),
@@ -41,15 +47,27 @@ impl Handle {
     }
 
     pub(crate) fn caller(&self) -> Caller<'_> {
-        Caller { raw: self.0, handle: self }
+        Caller { raw: self.raw, handle: self }
+    }
+
+    /// Each sender and receiver calls this when it is dropped, so that a panic counts as a crash.
+    pub(crate) fn note_panic(&self) {
+        if thread::panicking() {
+            self.has_panicked.store(true, Relaxed);
+        }
     }
 }
 
 impl Drop for Handle {
     fn drop(&mut self) {
+        if *self.has_panicked.get_mut() {
+            let ending = sys::WEFT_ENDING_CRASH | sys::WEFT_ENDING_ABORT;
+            // SAFETY: The handle is open, and no message is borrowed any more.
+            unsafe { sys::weft_peers_shut_down(self.raw, ending) }
+        }
         // SAFETY: Every `Caller` borrows the handle, and every task and message keeps it alive, so
         // nothing uses it any more.
-        unsafe { sys::weft_peers_close(self.0) }
+        unsafe { sys::weft_peers_close(self.raw) }
     }
 }
 
@@ -82,11 +100,26 @@ impl<'a> Caller<'a> {
         unsafe { sys::weft_peers_set_timeout(self.raw, timeout_ms) }
     }
 
+    fn is_taken(self) -> bool {
+        let mut status = MaybeUninit::uninit();
+        // SAFETY: `raw` may be called, and the call writes all of `status` even if it fails.
+        let status = unsafe {
+            sys::weft_peers_get_status(self.raw, status.as_mut_ptr());
+            status.assume_init()
+        };
+        status.is_taken != 0
+    }
+
     /// Waits until the node has accepted the handle, and returns the node's id.
     pub(crate) fn id(self) -> Poll<io::Result<u64>> {
         let mut id = 0;
         // SAFETY: `raw` may be called, and `id` is writable.
-        check(unsafe { sys::weft_peers_id(self.raw, &mut id) }).map_ok(|()| id)
+        match check(unsafe { sys::weft_peers_id(self.raw, &mut id) }) {
+            Poll::Ready(Err(error)) if self.is_taken() => {
+                Poll::Ready(Err(io::Error::new(ErrorKind::AlreadyExists, error.to_string())))
+            }
+            result => result.map_ok(|()| id),
+        }
     }
 
     pub(crate) fn list(self, wait: usize) -> Poll<io::Result<Vec<u64>>> {
@@ -137,9 +170,11 @@ impl<'a> Caller<'a> {
         result
     }
 
+    /// A successful flush shows that the program has survived any earlier panic.
     pub(crate) fn flush(self) -> Poll<io::Result<()>> {
         // SAFETY: `raw` may be called.
         check(unsafe { sys::weft_peers_flush(self.raw) })
+            .map_ok(|()| self.handle.has_panicked.store(false, Relaxed))
     }
 
     pub(crate) fn leave(self) -> Poll<io::Result<()>> {
@@ -250,6 +285,14 @@ impl Inbox {
             // prevents another receive, and keeps the handle open.
             (message.from, unsafe { decode(message) })
         })
+    }
+}
+
+impl Drop for Inbox {
+    fn drop(&mut self) {
+        self.handle.note_panic();
+        // SAFETY: Any thread may call the handle, and no message is borrowed any more.
+        unsafe { sys::weft_peers_stop_receiving(self.handle.raw) }
     }
 }
 

@@ -22,6 +22,8 @@ pub const WEFT_PEERS_WATCH: c_uint = 2;
 pub const WEFT_PEERS_PACE: c_uint = 4;
 pub const WEFT_PEERS_FAIR: c_uint = 8;
 pub const WEFT_TASK_OVERTAKE: c_uint = 1;
+pub const WEFT_ENDING_CRASH: c_uint = 1;
+pub const WEFT_ENDING_ABORT: c_uint = 2;
 
 pub const WEFT_LOG_DEBUG: c_uint = 0;
 pub const WEFT_LOG_INFO: c_uint = 1;
@@ -61,6 +63,17 @@ pub struct weft_message {
     pub from: u64,
     pub record: weft_record,
     pub barrier: weft_barrier,
+}
+
+#[repr(C)]
+pub struct weft_peers_status {
+    pub id: u64,
+    pub records: u64,
+    pub failure: *const c_char,
+    pub is_leaving: c_int,
+    pub is_node_stopping: c_int,
+    pub is_taken: c_int,
+    pub has_unsent: c_int,
 }
 
 #[repr(C)]
@@ -122,6 +135,9 @@ extern "C" {
     ) -> c_int;
     pub fn weft_peers_resume(peers: *mut weft_peers, node: u64);
     pub fn weft_peers_leave(peers: *mut weft_peers) -> c_int;
+    pub fn weft_peers_get_status(peers: *mut weft_peers, status: *mut weft_peers_status) -> c_int;
+    pub fn weft_peers_shut_down(peers: *mut weft_peers, ending: c_uint);
+    pub fn weft_peers_stop_receiving(peers: *mut weft_peers);
 
     pub fn weft_peers_open_task(
         peers: *mut weft_peers,

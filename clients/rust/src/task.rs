@@ -337,6 +337,7 @@ impl Task {
 
 impl Drop for Task {
     fn drop(&mut self) {
+        self.shared().handle.note_panic();
         // SAFETY: The task is open, and is not used again. Its context and handle still exist.
         unsafe { sys::weft_peers_close(self.raw) };
         self.shared().driver.notify_woken();

@@ -227,7 +227,7 @@ impl Sender {
     }
 }
 
-/// The half of a peer that receives.
+/// The half of a peer that receives. Dropping it has the effect that [`blocking::Receiver`] describes.
 #[derive(Debug)]
 pub struct Receiver {
     task: Task,

@@ -135,7 +135,7 @@ fn failures_have_their_kind_and_weft_s_text() {
     expect(absent.get(0, "key").unwrap_err(), ErrorKind::NotConnected, "no node");
     expect(node.open("a b", options()).unwrap_err(), ErrorKind::InvalidInput, "name of a stage");
     let (tx, mut rx) = node.open("stage", Options::new().timeout(Duration::ZERO)).unwrap();
-    expect(node.open("stage", options()).unwrap_err(), ErrorKind::NotConnected, "stage");
+    expect(node.open("stage", options()).unwrap_err(), ErrorKind::AlreadyExists, "stage");
     expect(rx.recv().unwrap_err(), ErrorKind::TimedOut, "no message");
     expect(tx.list(usize::MAX).unwrap_err(), ErrorKind::TimedOut, "has only 1");
 }
@@ -149,6 +149,40 @@ fn wait_ends_when_the_node_has_started() {
     let waiting = thread::spawn(move || node.wait(LIMIT).and_then(|()| node.id()));
     cluster.start_node(7, &[]);
     assert_eq!(waiting.join().unwrap().unwrap(), 7);
+}
+
+#[test]
+fn peer_without_a_receiver_leaves_unless_it_only_sends() {
+    let cluster = Cluster::start(3);
+    let [(tx, _rx), (_kept, mut used), (mere_sender, _)] = open_all(&cluster, options());
+    used.drain_available().unwrap().count();
+    drop(used);
+    eventually(|| (tx.list(1).unwrap() == [1, 3]).then_some(()));
+
+    let error = eventually(|| tx.send_to(3, &[0; 1 << 20]).err());
+    assert_eq!(error.kind(), ErrorKind::NotFound);
+    tx.flush().unwrap();
+    mere_sender.send_to(1, b"still sending").unwrap();
+    mere_sender.flush().unwrap();
+}
+
+#[test]
+fn panic_is_a_crash_unless_a_flush_follows() {
+    let cluster = Cluster::start(1);
+    for stage in ["survivor", "victim"] {
+        let (tx, _rx) = Node::at(cluster.socket(1)).open(stage, options()).unwrap();
+        let clone = tx.clone();
+        thread::spawn(move || clone.list(1).map(|_| panic!("on purpose"))).join().unwrap_err();
+        if stage == "survivor" {
+            tx.flush().unwrap();
+        }
+    }
+
+    let has_crashed = |stage| {
+        cluster.logged(1).lines().any(|line| line.contains(stage) && line.contains("crash"))
+    };
+    eventually(|| has_crashed("victim").then_some(()));
+    assert!(!has_crashed("survivor"));
 }
 
 #[test]

@@ -101,14 +101,18 @@ async fn send_to_an_idle_peer_does_not_wait_for_the_own_busy_receiver() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn send_waits_for_a_stalled_receiver_until_that_receiver_is_dropped() {
-    async fn flood(cluster: &Cluster, stage: &str) -> (JoinHandle<io::Result<()>>, Receiver) {
+    async fn flood(
+        cluster: &Cluster,
+        stage: &str,
+        count: usize,
+    ) -> (JoinHandle<io::Result<()>>, Receiver) {
         let [(mut tx, mut rx)] = open_all(cluster, stage, options()).await;
         for _ in 0..2 {
             tx.send_to(1, b"first").await.unwrap();
             assert_eq!(next(&mut rx).await.1, Message::Record(b"first"));
         }
         let sending = tokio::spawn(async move {
-            for _ in 0..5 * PLENTY {
+            for _ in 0..count {
                 tx.send_to(1, &FILLER).await?;
             }
             Ok(())
@@ -117,11 +121,12 @@ async fn send_waits_for_a_stalled_receiver_until_that_receiver_is_dropped() {
     }
 
     let cluster = Cluster::start(1);
-    let (mut sending, mut stalled) = flood(&cluster, "stalled").await;
+    let (mut sending, mut stalled) = flood(&cluster, "stalled", 5 * PLENTY).await;
     assert!(timeout(Duration::from_secs(3), &mut sending).await.is_err());
-    let (failing, dropped) = flood(&cluster, "dropped").await;
+    // The blocked calls of other handles also fill this inbox, which can then hold 128 MiB.
+    let (failing, dropped) = flood(&cluster, "dropped", 10 * PLENTY).await;
     drop(dropped);
-    assert_eq!(failing.await.unwrap().unwrap_err().kind(), ErrorKind::TimedOut);
+    assert_eq!(failing.await.unwrap().unwrap_err().kind(), ErrorKind::NotFound);
     receive_records(&mut stalled, 5 * PLENTY).await;
     sending.await.unwrap().unwrap();
 }
@@ -353,7 +358,7 @@ async fn timeout_of_the_calls_does_not_limit_open() {
     cluster.thaw(1);
     let (_tx, mut rx) = opening.await.unwrap();
     assert_eq!(rx.recv().await.unwrap_err().kind(), ErrorKind::TimedOut);
-    assert_eq!(node.open("stage", options()).await.unwrap_err().kind(), ErrorKind::NotConnected);
+    assert_eq!(node.open("stage", options()).await.unwrap_err().kind(), ErrorKind::AlreadyExists);
 }
 
 #[tokio::test]
