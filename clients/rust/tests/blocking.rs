@@ -7,7 +7,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use support::{eventually, options, Cluster, LIMIT};
+use support::{eventually, options, start_either, Cluster, LIMIT};
 use weft::blocking::{Node, Receiver, Sender};
 use weft::{Barrier, Message, Options};
 
@@ -30,7 +30,7 @@ fn next(rx: &mut Receiver) -> (u64, Message<'_>) {
 
 #[test]
 fn messages_arrive_in_order_with_their_sender() {
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let [(tx, _), (_, mut rx)] = open_all(&cluster, options());
     let barrier = Barrier { checkpoint: 1, epoch: 2, flags: u64::MAX };
     let large = vec![7; 1 << 20];
@@ -46,7 +46,7 @@ fn messages_arrive_in_order_with_their_sender() {
 
 #[test]
 fn one_connection_serves_many_sends() {
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let [(tx, _), (_, mut rx)] = open_all(&cluster, options());
     let mut exchange = |number: u32| {
         tx.send_to(2, &number.to_le_bytes()).unwrap();
@@ -59,10 +59,10 @@ fn one_connection_serves_many_sends() {
 
 #[test]
 fn entries_and_addresses_are_found_in_the_kv_store() {
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let [first, second] = [1, 2].map(|id| Node::at(cluster.socket(id)));
 
-    let address = eventually(|| first.get(2, "shuffle:addr").unwrap());
+    let address = eventually(|| first.get(2, "shuffle:addr").ok().flatten());
     assert_eq!(address, cluster.address(2, "shuffle"));
 
     second.set("role:größe", "a \"large\" one").unwrap();
@@ -90,7 +90,7 @@ fn registered_address_replaces_an_advertised_one_that_is_wrong() {
 
 #[test]
 fn unknown_peer_is_not_found_and_still_lacks_the_barrier() {
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     let [(tx, mut rx)] = open_all(&cluster, options());
     let mut unsent = vec![99, 1];
 
@@ -125,7 +125,7 @@ fn peer_is_reached_again_after_it_restarts_at_a_new_address() {
 
 #[test]
 fn failures_have_their_kind_and_weft_s_text() {
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     let (node, absent) = (Node::at(cluster.socket(1)), Node::at(cluster.socket(2)));
     let expect = |error: std::io::Error, kind, text| {
         assert!(error.kind() == kind && error.to_string().contains(text), "{error:?}");
@@ -153,7 +153,7 @@ fn wait_ends_when_the_node_has_started() {
 
 #[test]
 fn peer_without_a_receiver_leaves_unless_it_only_sends() {
-    let cluster = Cluster::start(3);
+    let cluster = start_either(3);
     let [(tx, _rx), (_kept, mut used), (mere_sender, _)] = open_all(&cluster, options());
     used.drain_available().unwrap().count();
     drop(used);
@@ -187,7 +187,7 @@ fn panic_is_a_crash_unless_a_flush_follows() {
 
 #[test]
 fn each_thread_gets_its_own_error() {
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     let [(tx, _)] = open_all(&cluster, options());
     let oversized = vec![0; (16 << 20) + 8];
 
@@ -206,7 +206,7 @@ fn each_thread_gets_its_own_error() {
 
 #[test]
 fn peer_that_has_finished_causes_no_reset() {
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let [(tx, mut notices), (other, mut rx)] = open_all(&cluster, options());
     tx.send_to(2, b"farewell").unwrap();
     next(&mut rx);
@@ -222,7 +222,7 @@ fn peer_that_has_finished_causes_no_reset() {
 
 #[test]
 fn drain_keeps_the_messages_that_were_not_taken() {
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     let [(tx, mut rx)] = open_all(&cluster, options());
     assert_eq!(rx.drain_available().unwrap().len(), 0);
     for number in 0..300u16 {
@@ -238,7 +238,7 @@ fn drain_keeps_the_messages_that_were_not_taken() {
 
 #[test]
 fn peer_that_leaves_receives_everything_and_is_seen_to_leave() {
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let (tx, mut changes) = open(&cluster, 1, options().watch(true));
     assert_eq!(next(&mut changes), (1, Message::Joined));
     let (leaver, mut rx) = open(&cluster, 2, options().pace(true));
@@ -313,7 +313,7 @@ with weft.connect(sys.argv[1]).peers("stage", align=True) as peers:
         kinds.append(peers.recv().kind)
     print(kinds.count("record"))
 "#;
-    let cluster = Cluster::start(3);
+    let cluster = start_either(3);
     let mut python = Command::new("python3");
     python.args(["-B", "-c", PYTHON]);
     python.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../../build/release/python"));

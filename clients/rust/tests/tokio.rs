@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use support::{eventually, options, Cluster};
+use support::{eventually, options, start_either, Cluster};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::{yield_now, JoinHandle, JoinSet};
 use tokio::time::timeout;
@@ -76,7 +76,7 @@ async fn assert_pending(mut call: Pin<&mut impl Future>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_send_18_mb_to_each_other_before_they_receive() {
-    let cluster = Cluster::start(3);
+    let cluster = start_either(3);
     let mut peers = JoinSet::new();
     for (mut tx, mut rx) in open_all::<3>(&cluster, "stage", options()).await {
         peers.spawn(async move {
@@ -92,7 +92,7 @@ async fn peers_send_18_mb_to_each_other_before_they_receive() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn send_to_an_idle_peer_does_not_wait_for_the_own_busy_receiver() {
-    let cluster = Cluster::start(3);
+    let cluster = start_either(3);
     let [(mut tx, _busy), (_, mut idle), (mut flooder, _)] =
         open_all(&cluster, "stage", options()).await;
     fill_buffers(&mut flooder, 1).await;
@@ -120,7 +120,7 @@ async fn send_waits_for_a_stalled_receiver_until_that_receiver_is_dropped() {
         (sending, rx)
     }
 
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     let (mut sending, mut stalled) = flood(&cluster, "stalled", 5 * PLENTY).await;
     assert!(timeout(Duration::from_secs(3), &mut sending).await.is_err());
     // The blocked calls of other handles also fill this inbox, which can then hold 128 MiB.
@@ -133,7 +133,7 @@ async fn send_waits_for_a_stalled_receiver_until_that_receiver_is_dropped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_task_is_told_that_its_record_was_lost() {
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let [(tx, _), unread] = open_all(&cluster, "stage", options()).await;
     let (mut senders, mut flushes) = (JoinSet::new(), JoinSet::new());
     for mut tx in vec![tx; 8] {
@@ -157,7 +157,7 @@ async fn every_task_is_told_that_its_record_was_lost() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn flush_ends_while_other_tasks_keep_sending() {
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let [(mut tx, _), (_, mut rx)] = open_all(&cluster, "stage", options()).await;
     let mut endless = JoinSet::new();
     for mut tx in vec![tx.clone(); 4] {
@@ -173,7 +173,7 @@ async fn flush_ends_while_other_tasks_keep_sending() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_task_gets_its_own_error() {
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     let [(tx, _)] = open_all(&cluster, "stage", options()).await;
     let mut tasks = JoinSet::new();
     for (absent, mut tx) in (70..).zip(vec![tx; 8]) {
@@ -193,7 +193,7 @@ async fn dropped_calls_send_and_receive_nothing() {
     const TASKS: u8 = 8;
     const RECORDS: u8 = 200;
 
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let [(mut tx, _), (_, mut rx)] = open_all(&cluster, "stage", options()).await;
     let backlog = fill_buffers(&mut tx, 2).await;
     assert_pending(pin!(tx.send_to(2, &[0xff; 30_000]))).await;
@@ -232,7 +232,7 @@ async fn dropped_calls_send_and_receive_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dropped_fan_out_leaves_the_nodes_that_lack_the_barrier() {
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let [(mut tx, mut own)] = open_all(&cluster, "stage", options()).await;
     let (mut unsent, barrier) = (vec![2, 1], Barrier::new(5));
 
@@ -259,7 +259,7 @@ async fn leak(call: impl Future) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leaked_call_ends_with_the_next_call() {
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let [(mut tx, _), (_, mut rx)] = open_all(&cluster, "stage", options()).await;
     leak(rx.recv()).await;
     assert_eq!(rx.drain_available().unwrap().len(), 0);
@@ -278,7 +278,7 @@ async fn leaked_call_ends_with_the_next_call() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn relay_through_two_stages_finishes() {
-    let cluster = Cluster::start(3);
+    let cluster = start_either(3);
     let [(mut source, _), (_, mut input), _] = open_all(&cluster, "first", options()).await;
     let [_, (mut output, _), (_, mut sink)] = open_all(&cluster, "second", options()).await;
     let relay = tokio::spawn(async move {
@@ -304,7 +304,7 @@ async fn cross_two_stages(mut tx: Sender, node: u64, mut rx: Receiver) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cycle_through_two_stages_finishes() {
-    let cluster = Cluster::start(2);
+    let cluster = start_either(2);
     let [(forth, _), (_, at_2)] = open_all(&cluster, "forth", options()).await;
     let [(_, at_1), (back, _)] = open_all(&cluster, "back", options()).await;
     let other = tokio::spawn(cross_two_stages(back, 1, at_2));
@@ -314,7 +314,7 @@ async fn cycle_through_two_stages_finishes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn paused_sender_is_heard_again_after_a_resume() {
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     let [(mut tx, mut rx)] = open_all(&cluster, "stage", options().align(true)).await;
     tx.fan_out_barrier(&mut vec![1], Barrier::new(1)).await.unwrap();
     tx.send_to(1, b"after").await.unwrap();
@@ -363,7 +363,7 @@ async fn timeout_of_the_calls_does_not_limit_open() {
 
 #[tokio::test]
 async fn task_that_works_on_each_record_yields_as_early_as_with_a_channel() {
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     let [(mut tx, mut rx)] = open_all(&cluster, "stage", options()).await;
     for _ in 0..1000 {
         tx.send_to(1, b"job").await.unwrap();
@@ -382,7 +382,7 @@ async fn task_that_works_on_each_record_yields_as_early_as_with_a_channel() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stage_can_be_opened_right_after_its_peer_was_dropped() {
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     for _ in 0..500 {
         Node::at(cluster.socket(1)).open("stage", options()).await.unwrap();
     }
@@ -390,7 +390,7 @@ async fn stage_can_be_opened_right_after_its_peer_was_dropped() {
 
 #[test]
 fn parts_can_be_dropped_in_every_order() {
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     for permutation in 0..24 {
         let (runtime, stage) = (runtime(), format!("stage-{permutation}"));
         let [(mut tx, mut rx)] = runtime.block_on(open_all(&cluster, &stage, options()));
@@ -415,7 +415,7 @@ fn parts_can_be_dropped_in_every_order() {
 
 #[test]
 fn calls_fail_instead_of_waiting_after_the_runtime_has_shut_down() {
-    let cluster = Cluster::start(1);
+    let cluster = start_either(1);
     let (first, second) = (runtime(), runtime());
     let [(tx, mut rx)] = first.block_on(open_all(&cluster, "stage", Options::new()));
     let mut pending = Box::pin(rx.recv());
@@ -440,7 +440,7 @@ fn waker_may_drop_a_sender() {
         }
     }
 
-    let (cluster, runtime) = (Cluster::start(1), runtime());
+    let (cluster, runtime) = (start_either(1), runtime());
     let [(mut tx, mut rx)] = runtime.block_on(open_all(&cluster, "stage", options()));
     let dropper = Arc::new(Dropper(Mutex::new(Some(tx.clone())), AtomicBool::new(false)));
     let waker = Waker::from(dropper.clone());

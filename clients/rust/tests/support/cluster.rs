@@ -6,6 +6,8 @@ pub struct Cluster {
     directory: std::path::PathBuf,
     nodes: std::collections::BTreeMap<u64, std::process::Child>,
     seed: Option<String>,
+    /// Nodes in this process, which stop when they are dropped.
+    embedded: Vec<Box<dyn Send + Sync>>,
 }
 
 #[allow(dead_code)]
@@ -17,7 +19,7 @@ impl Cluster {
         let number = CLUSTERS.fetch_add(1, Ordering::Relaxed);
         let directory = std::env::temp_dir().join(format!("weft-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&directory).unwrap();
-        let mut cluster = Cluster { directory, nodes: Default::default(), seed: None };
+        let mut cluster = Cluster { directory, nodes: Default::default(), seed: None, embedded: vec![] };
         (1..=size).for_each(|id| cluster.start_node(id, &[]));
         cluster
     }
@@ -67,11 +69,17 @@ impl Cluster {
         self.run_script(id, "kill -CONT $0");
     }
 
-    /// Runs a shell script, in which `$0` is the id of the node's process.
+    /// Runs a shell script for each child of `weft run`, one of which is the node. `$0` is its id.
     fn run_script(&self, id: u64, script: &str) {
-        let mut shell = std::process::Command::new("timeout");
-        shell.args(["60", "sh", "-c", script, &self.nodes[&id].id().to_string()]);
-        assert!(shell.status().unwrap().success());
+        let parent = format!("\nPPid:\t{}\n", self.nodes[&id].id());
+        for process in std::fs::read_dir("/proc").unwrap().flatten() {
+            let status = std::fs::read_to_string(process.path().join("status"));
+            if status.is_ok_and(|status| status.contains(&parent)) {
+                let mut shell = std::process::Command::new("timeout");
+                shell.args(["60", "sh", "-c", script]).arg(process.file_name());
+                assert!(shell.status().unwrap().success());
+            }
+        }
     }
 
     pub fn kill_node(&mut self, id: u64) {

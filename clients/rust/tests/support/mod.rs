@@ -12,6 +12,28 @@ include!("cluster.rs");
 /// How long a test waits for something that should happen within seconds.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
+/// Starts embedded nodes if the variable `TEST_EMBEDDED` is set, and otherwise separate ones.
+pub fn start_either(size: u64) -> Cluster {
+    #[cfg(feature = "embedded")]
+    if std::env::var_os("TEST_EMBEDDED").is_some() {
+        let mut cluster = Cluster::start(0);
+        for id in 1..=size {
+            let settings = weft::Settings::loopback()
+                .set("node.id", id)
+                .set("node.socket", cluster.socket(id).display())
+                .set("cluster.seed", cluster.seed.as_deref().unwrap_or_default())
+                .set("gossip.interval", "100ms")
+                .set("gossip.phi", 100)
+                .set("log.level", "error");
+            let node = weft::blocking::Node::start(settings).unwrap();
+            cluster.seed.get_or_insert(node.gossip_address().to_string());
+            cluster.embedded.push(Box::new(node));
+        }
+        return cluster;
+    }
+    Cluster::start(size)
+}
+
 /// Options with which a test fails instead of hanging.
 pub fn options() -> Options {
     Options::new().timeout(LIMIT)
