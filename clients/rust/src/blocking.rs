@@ -68,8 +68,9 @@ impl Node {
 
     /// Makes this program the node's peer in `stage`, whose name has the characters `A-Za-z0-9._-`.
     ///
-    /// This fails with [`AlreadyExists`](ErrorKind::AlreadyExists) if the stage already has a reader
-    /// on this node. The peer is closed when its receiver and all its senders have been dropped.
+    /// This fails with [`AlreadyExists`](ErrorKind::AlreadyExists) if the stage already has a
+    /// reader on this node. The peer is closed when its receiver and all its senders have been
+    /// dropped.
     pub fn open(&self, stage: &str, options: Options) -> io::Result<(Sender, Receiver)> {
         let (handle, inbox) = Handle::open(self.path()?, stage, options)?;
         handle.caller().set_timeout(options.open_timeout_ms());

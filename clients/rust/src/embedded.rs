@@ -212,8 +212,8 @@ impl Running {
         let list = Vec::from_iter(values.iter().map(|value| value.as_ptr()).chain([ptr::null()]));
         let function = logger.as_ref().map(|_| log as sys::weft_log_function);
         let context = logger.as_ref().map_or(ptr::null(), Arc::as_ptr).cast_mut().cast();
-        // SAFETY: `file` is null or a C string, and `list` has C strings up to its null. The library
-        // copies them. `Running` owns the context, and drops it only after the stop.
+        // SAFETY: `file` is null or a C string, and `list` has C strings up to its null. The
+        // library copies them. `Running` owns the context, and drops it only after the stop.
         let raw = unsafe { sys::weft_embedded_start_with(file, list.as_ptr(), function, context) };
         let running = Running { raw, _logger: logger };
 

@@ -32,12 +32,13 @@
 //! # Errors
 //!
 //! Each [`std::io::Error`] contains Weft's explanation. Only `NotConnected` is final for a peer.
+//! After that error, `Node::wait` waits for the node, and you can open the stage again.
 //!
 //! | Kind | Cause |
 //! |---|---|
 //! | `NotFound` | The other peer is absent, has left, or cannot be reached. |
 //! | `ConnectionReset` | A flush has found that messages may have been lost. |
-//! | `NotConnected` | The local node is not running yet, is stopping, or has stopped. `Node::wait` waits for it. |
+//! | `NotConnected` | The local node is not running yet, is stopping, or has stopped. |
 //! | `AlreadyExists` | `open` has found that the stage already has a reader on this node. |
 //! | `TimedOut` | The timeout has passed, or Weft has broken a deadlock. Receive, and try again. |
 //! | `InvalidInput` | An argument is invalid, or the call is not possible in this state. |

@@ -227,7 +227,8 @@ impl Sender {
     }
 }
 
-/// The half of a peer that receives. Dropping it has the effect that [`blocking::Receiver`] describes.
+/// The half of a peer that receives. Dropping it has the effect that [`blocking::Receiver`]
+/// describes.
 #[derive(Debug)]
 pub struct Receiver {
     task: Task,

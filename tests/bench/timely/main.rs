@@ -5,8 +5,8 @@
 //!
 //! TCP reads the addresses of the processes from the file `hosts`, and Weft needs none. An embedded
 //! node takes its settings from the environment. The process reports to the benchmark through the
-//! files `ready`, `result` and `done` in the folder INDEX. It begins the job when its standard input
-//! ends.
+//! files `ready`, `result` and `done` in the folder INDEX. It begins the job when its standard
+//! input ends.
 
 mod adaptor;
 mod jobs;

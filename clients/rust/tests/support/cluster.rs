@@ -19,7 +19,8 @@ impl Cluster {
         let number = CLUSTERS.fetch_add(1, Ordering::Relaxed);
         let directory = std::env::temp_dir().join(format!("weft-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&directory).unwrap();
-        let mut cluster = Cluster { directory, nodes: Default::default(), seed: None, embedded: vec![] };
+        let mut cluster =
+            Cluster { directory, nodes: Default::default(), seed: None, embedded: vec![] };
         (1..=size).for_each(|id| cluster.start_node(id, &[]));
         cluster
     }
@@ -62,7 +63,10 @@ impl Cluster {
 
     /// Returns when the node has been frozen.
     pub fn freeze(&self, id: u64) {
-        self.run_script(id, "kill -STOP $0 && until grep -q '^State:.T' /proc/$0/status; do :; done");
+        self.run_script(
+            id,
+            "kill -STOP $0 && until grep -q '^State:.T' /proc/$0/status; do :; done",
+        );
     }
 
     pub fn thaw(&self, id: u64) {
