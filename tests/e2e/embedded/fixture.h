@@ -3,7 +3,6 @@
 
 #include "tests/cmocka.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdbool.h>
@@ -12,6 +11,7 @@
 
 #include "clients/c/weft.h"
 #include "node/embedded/weft_embedded.h"
+#include "tests/e2e/support/resources.h"
 
 enum {
     LIMIT_MS = 60000,
@@ -23,13 +23,6 @@ enum {
             fail_msg("%s", weft_peers_error(handle));                                              \
         }                                                                                          \
     } while (0)
-
-/* Repeats a check until it holds. */
-#define await(condition)                                                                           \
-    for (int waited_ms = 0; !(condition); waited_ms++) {                                           \
-        assert_true(waited_ms < LIMIT_MS);                                                         \
-        (void)poll(NULL, 0, 1);                                                                    \
-    }
 
 /* `seed` and the two further settings may be NULL. */
 static inline struct weft_embedded *try_start(
@@ -83,18 +76,3 @@ static inline void expect_text(struct weft_peers *at, const char *text)
     assert_int_equal(message.record.size, strlen(text));
     assert_memory_equal(message.record.data, text, message.record.size);
 }
-
-static inline size_t count_entries(const char *path)
-{
-    DIR *directory = opendir(path);
-    size_t count = 0;
-
-    while (directory != NULL && readdir(directory) != NULL) {
-        count++;
-    }
-    assert_true(directory != NULL && closedir(directory) == 0);
-    return count;
-}
-
-#define DESCRIPTORS count_entries("/proc/self/fd")
-#define THREADS count_entries("/proc/self/task")

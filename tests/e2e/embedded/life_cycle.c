@@ -2,7 +2,6 @@
 #include "tests/e2e/embedded/fixture.h"
 
 #include <fcntl.h>
-#include <malloc.h>
 #include <signal.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -294,16 +293,17 @@ TEST(starts_and_stops_leak_no_memory_thread_or_descriptor)
 {
     const char *rounds = getenv("ROUNDS");
     size_t descriptors;
-    size_t threads = THREADS;
+    size_t threads = THREADS_OF_PROCESS;
     size_t bytes;
 
     use_three_nodes();
     descriptors = DESCRIPTORS;
-    bytes = mallinfo2().uordblks + mallinfo2().hblkhd;
+    bytes = HEAP_BYTES;
     for (long i = rounds == NULL ? 5 : strtol(rounds, NULL, 10); i > 0; i--) {
         use_three_nodes();
     }
     assert_int_equal(DESCRIPTORS, descriptors);
-    await(THREADS <= threads); /* A thread stays listed for a moment after it has been joined. */
-    assert_in_range(mallinfo2().uordblks + mallinfo2().hblkhd, 0, bytes + (64 << 10));
+    await(THREADS_OF_PROCESS <=
+            threads); /* A thread stays listed for a moment after it has been joined. */
+    assert_in_range(HEAP_BYTES, 0, bytes + (64 << 10));
 }

@@ -12,9 +12,10 @@
 #include "base/macros.h"
 #include "clients/c/weft.h"
 
-/* Every key could be the id of a node, so the waker is recognized by an event that is the same as
- * EPOLLIN for a local socket, but that no connection asks for. */
-#define WAKER_EVENT EPOLLRDNORM
+/* Every key could be the id of a node, so the waker is recognized by its events. It alone reports
+ * EPOLLIN without EPOLLRDNORM. */
+#define SOCKET_INPUT (EPOLLIN | EPOLLRDNORM)
+#define WAKER_INPUT EPOLLIN
 
 struct waiting {
     bool has_waker; /* The descriptor that interrupts a wait is in the epoll set. */
@@ -27,7 +28,7 @@ struct waiting {
 static int connect_socket(void *owner, struct peer_connection *c, struct error *err)
 {
     const struct peer_port *port = owner;
-    struct epoll_event event = {.events = EPOLLIN, .data.u64 = c->key};
+    struct epoll_event event = {.events = SOCKET_INPUT, .data.u64 = c->key};
     struct client client;
     int rc = client_connect_or_advise(&client, port->path, err);
 
@@ -120,7 +121,7 @@ static void watch_socket(void *owner, const struct peer_connection *c, unsigned 
     struct epoll_event event = {.events = 0, .data.u64 = c->key};
 
     if ((events & PEER_IO_READABLE) != 0) {
-        event.events |= EPOLLIN;
+        event.events |= SOCKET_INPUT;
     }
     if ((events & PEER_IO_WRITABLE) != 0) {
         event.events |= EPOLLOUT;
@@ -138,7 +139,7 @@ static size_t wait_for_keys(const struct peer_port *port, uint64_t *keys, int ti
     size_t found = 0;
 
     for (int i = 0; i < count && found < PEER_IO_POLL_MAX; i++) {
-        if ((events[i].events & WAKER_EVENT) == 0) {
+        if (events[i].events != WAKER_INPUT) {
             keys[found++] = events[i].data.u64;
         }
     }
@@ -150,7 +151,7 @@ static void wait_for_sockets(struct peer_port *port, int wake_fd, uint64_t until
     struct waiting *w = port->state;
 
     if (!w->has_waker && wake_fd >= 0) {
-        struct epoll_event event = {.events = WAKER_EVENT};
+        struct epoll_event event = {.events = WAKER_INPUT};
 
         w->has_waker = epoll_ctl(port->fd, EPOLL_CTL_ADD, wake_fd, &event) == 0;
     }

@@ -8,6 +8,7 @@
 
 #include "base/macros.h"
 #include "shuffle/wire/peer_frames.h"
+#include "tests/e2e/support/resources.h"
 
 enum {
     THREADS = 4,
@@ -239,6 +240,84 @@ PEERS_TEST(forked_child_cannot_use_the_handle_and_does_not_disturb_it)
     assert_int_equal(status, 0);
     say(1, 2, "after");
     expect_text(2, 1, "after");
+}
+
+static void *receive_until_shut_down(void *handle)
+{
+    struct weft_message message;
+
+    return weft_peers_recv(handle, &message) == WEFT_ERROR ? NULL : handle;
+}
+
+/* No socket has an event, so only the other thread can end the wait. */
+PEERS_TEST(thread_that_waits_without_a_timeout_is_woken_by_another)
+{
+    pthread_t thread;
+    void *failed;
+
+    weft_peers_set_timeout(peer[1], -1);
+    assert_int_equal(pthread_create(&thread, NULL, receive_until_shut_down, peer[1]), 0);
+    (void)poll(NULL, 0, 100);
+    weft_peers_shut_down(peer[1], 0);
+    assert_int_equal(pthread_join(thread, &failed), 0);
+    assert_null(failed);
+}
+
+/* Opens a handle on node 1 that sends to itself, in an event loop or with calls that sleep. */
+static struct weft_peers *use_stage(int number, bool has_loop)
+{
+    struct weft_peers *handle;
+    struct weft_message message;
+    struct pollfd event = {.fd = -1, .events = POLLIN};
+
+    (void)snprintf(stage, sizeof(stage), "query-%d", number);
+    handle = open_on(1);
+    if (has_loop) {
+        event.fd = weft_peers_poll(handle).fd;
+        weft_peers_set_timeout(handle, 0);
+    }
+    while (weft_peers_send_to(handle, 1, "row", 3) == WEFT_AGAIN) {
+        assert_int_equal(poll(&event, 1, LIMIT_MS), 1);
+    }
+    while (weft_peers_recv(handle, &message) == WEFT_AGAIN) {
+        assert_int_equal(poll(&event, 1, LIMIT_MS), 1);
+    }
+    assert_int_equal(message.record.size, 3);
+    return handle;
+}
+
+PEERS_TEST(handles_share_one_thread_and_need_few_descriptors)
+{
+    struct weft_peers *handles[40];
+    size_t threads = THREADS_OF_PROCESS;
+    size_t descriptors = DESCRIPTORS;
+
+    for (size_t i = 0; i < COUNT_OF(handles); i++) {
+        handles[i] = use_stage((int)i, i % 2 == 0);
+    }
+    assert_in_range(THREADS_OF_PROCESS, 0, threads);
+    /* Each pair of handles may need nine. An embedded node may meanwhile open a few connections. */
+    assert_in_range(DESCRIPTORS, 0, descriptors + 9 * COUNT_OF(handles) / 2 + 12);
+    for (size_t i = 0; i < COUNT_OF(handles); i++) {
+        weft_peers_close(handles[i]);
+    }
+}
+
+/* The heap and the descriptors of an embedded node would blur the figures. */
+TEST(thousand_finished_stages_leave_nothing_in_the_program)
+{
+    size_t threads = THREADS_OF_PROCESS;
+    size_t descriptors = DESCRIPTORS;
+    size_t bytes = HEAP_BYTES;
+
+    for (int i = 0; i < 1000; i++) {
+        weft_peers_close(use_stage(100 + i, i % 2 == 0));
+    }
+    await(THREADS_OF_PROCESS <= threads);
+    if (getenv("EMBED_3") == NULL) {
+        assert_int_equal(DESCRIPTORS, descriptors);
+        assert_in_range(HEAP_BYTES, 0, bytes + (16 << 10));
+    }
 }
 
 TEST(handle_without_a_node_or_a_valid_stage_fails_every_call)
