@@ -310,13 +310,7 @@ static bool fill_and_close(int fd, const char *text)
 /* Reports errno. `what` describes the contents of the file. */
 static int fail_to_save(const char *what, struct error *err)
 {
-    int reason = errno;
-    char why[64];
-
-    if (strerror_r(reason, why, sizeof(why)) != 0) { /* Unlike strerror, this is thread-safe. */
-        (void)snprintf(why, sizeof(why), "error %d", reason);
-    }
-    return error_set(err, ERR_IO, "cannot save %s: %s", what, why);
+    return error_set(err, ERR_IO, "cannot save %s: %s", what, strerror(errno));
 }
 
 /* Replaces a file atomically. `is_replaced` is set once the rename has happened, even if syncing
