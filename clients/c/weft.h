@@ -213,7 +213,8 @@ int weft_peers_list(
 uint64_t weft_peers_owner(const uint64_t *nodes, size_t count, const void *key, size_t size);
 
 /* Sends a copy of a record of up to 16 MiB to a node, which may be the local one. Unless the result
- * is WEFT_OK, nothing was sent. A busy stream collects small records for up to 2 ms.
+ * is WEFT_OK, nothing was sent. A busy stream collects small records for up to 2 ms, or for longer
+ * while more than 40 handles of the process are busy.
  *
  * The call waits while that peer is too far behind. A peer that is unknown, dead or not started is
  * awaited for three seconds, and one that cannot be reached for thirty. Sends to it then fail at

@@ -23,6 +23,9 @@ enum {
     BULK_BYTES = 64 << 10,
     QUIET_DEBT_MS = 4,
     DEBT_MAX_MS = 1000,
+    /* Writing costs about as much for one record as for a hundred. If many handles are busy, each
+     * therefore waits this long for every one of them, or the program would do little but write. */
+    BUSY_SHARE_US = 50,
     EVENTS_MAX = 64,
 };
 
@@ -52,6 +55,7 @@ struct tender {
     struct slot *slots;
     size_t slots_count;
     const struct background *current; /* The handle that the thread is tending, or NULL. */
+    size_t busy_count; /* The number of busy handles when the thread last went to sleep. */
     uint64_t sleeps_until_us; /* 0 unless the thread sleeps and has not been woken. */
     bool must_exit;
     _Atomic uint64_t quiet_ms;
@@ -99,8 +103,10 @@ static uint64_t now_us(void)
 /* A full wait ends with a whole millisecond, so that one wake-up serves many busy handles. */
 static void begin_linger(struct slot *s)
 {
+    uint64_t share_us = s->is_busy ? BUSY_SHARE_US * tender.busy_count : 0;
+
     s->is_resting = false;
-    s->due_us = now_us() + (uint64_t)s->linger_us;
+    s->due_us = now_us() + MAX((uint64_t)s->linger_us, share_us);
     if (s->linger_us == FULL_LINGER_US) {
         s->due_us -= s->due_us % 1000;
     }
@@ -236,8 +242,10 @@ static void sleep_until_due(void)
     struct timespec timeout;
     int count = 0;
 
+    tender.busy_count = 0;
     for (size_t i = 0; i < tender.slots_count; i++) {
         due_us = MIN(due_us, tender.slots[i].due_us);
+        tender.busy_count += tender.slots[i].is_busy;
     }
     wait_us = due_us - MIN(due_us, wait_us);
     timeout = (struct timespec){(time_t)(wait_us / 1000000), (long)(wait_us % 1000000) * 1000};
