@@ -214,11 +214,10 @@ static int connect_directly(void *owner, struct peer_connection *connection, str
         update_readiness(c);
         connection->fd = PEER_IO_NO_SOCKET;
         connection->state = c;
+        c = NULL;
     }
     embedded_loop_unlock(client->state);
-    if (rc != WEFT_OK) {
-        free(c);
-    }
+    free(c);
     return rc;
 }
 

@@ -11,6 +11,8 @@ from support import BUILD
 from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.ports import free_port
 
+EXACT_HEAP = {"GLIBC_TUNABLES": "glibc.malloc.tcache_count=0:glibc.malloc.arena_max=1"}
+
 
 def environment_of(*nodes):
     """Returns the variables with which embed.c starts these nodes of a cluster."""
@@ -25,11 +27,9 @@ def environment_of(*nodes):
 
 
 class Programs(ClusterTest):
-    build = BUILD
-
     def run_file(self, program, name, timeout=10 * LIMIT_S, **env):
         inherited = {k: v for k, v in os.environ.items() if not k.startswith("WEFT_")}
-        subprocess.run([f"{self.build}/tests/{program}", name], env={**inherited, **env},
+        subprocess.run([f"{BUILD}/tests/{program}", name], env={**inherited, **env},
                        cwd=self.cluster.dir, check=True, timeout=timeout)
 
     def run_peers(self, name, embedded, **settings):
@@ -46,7 +46,7 @@ class Programs(ClusterTest):
 
 class InC(Programs):
     def test_life_cycle(self):
-        self.run_file("embedded_c", "life_cycle")
+        self.run_file("embedded_c", "life_cycle", **EXACT_HEAP)
 
     def test_visits(self):
         self.run_file("embedded_c", "visits")
@@ -66,7 +66,7 @@ class ManyStarts(Programs):
     usual_seconds = 300
 
     def test_thousand_starts_and_stops_leak_nothing(self):
-        self.run_file("embedded_c", "life_cycle", 30 * LIMIT_S, ROUNDS="1000")
+        self.run_file("embedded_c", "life_cycle", 30 * LIMIT_S, ROUNDS="1000", **EXACT_HEAP)
 
 
 class PeersOnEmbeddedNodes(Programs):

@@ -288,7 +288,7 @@ TEST(cluster_key_stays_out_of_core_files)
     weft_embedded_stop(node);
 }
 
-/* $ROUNDS is the number of repetitions. */
+/* $ROUNDS is the number of repetitions. The caches of malloc must be off, or they count as used. */
 TEST(starts_and_stops_leak_no_memory_thread_or_descriptor)
 {
     const char *rounds = getenv("ROUNDS");
@@ -305,5 +305,5 @@ TEST(starts_and_stops_leak_no_memory_thread_or_descriptor)
     assert_int_equal(DESCRIPTORS, descriptors);
     await(THREADS_OF_PROCESS <=
             threads); /* A thread stays listed for a moment after it has been joined. */
-    assert_in_range(HEAP_BYTES, 0, bytes + (64 << 10));
+    assert_in_range(HEAP_BYTES, 0, bytes + (4 << 10));
 }
