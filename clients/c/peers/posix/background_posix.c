@@ -26,6 +26,7 @@ enum {
     /* Writing costs about as much for one record as for a hundred. If many handles are busy, each
      * therefore waits this long for every one of them, or the program would do little but write. */
     BUSY_SHARE_US = 50,
+    LOCK_WAIT_NS = 1000000,
     EVENTS_MAX = 64,
 };
 
@@ -216,19 +217,38 @@ static void tend(struct background *b)
     b->port->is_tending = false;
 }
 
+/* A handle that stays locked, for example by a slow function of the program, must not hold up the
+ * others. */
+static bool lock_handle(const struct background *b)
+{
+    struct timespec until;
+
+    (void)clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_nsec += LOCK_WAIT_NS;
+    until.tv_sec += until.tv_nsec / 1000000000;
+    until.tv_nsec %= 1000000000;
+    return pthread_mutex_timedlock(b->mutex, &until) == 0;
+}
+
 /* Releases the thread's lock meanwhile, so the table may move. */
 static void tend_slot(size_t slot)
 {
     struct background *b = tender.slots[slot].handle;
+    bool is_locked;
 
     tender.current = b;
     (void)pthread_mutex_unlock(&tender.mutex);
-    (void)pthread_mutex_lock(b->mutex);
-    if (b->state != BACKGROUND_STOPPED) {
-        tend(b);
+    is_locked = lock_handle(b);
+    if (is_locked) {
+        if (b->state != BACKGROUND_STOPPED) {
+            tend(b);
+        }
+        (void)pthread_mutex_unlock(b->mutex);
     }
-    (void)pthread_mutex_unlock(b->mutex);
     (void)pthread_mutex_lock(&tender.mutex);
+    if (!is_locked && tender.slots[slot].handle == b) {
+        tender.slots[slot].due_us = now_us() + FULL_LINGER_US;
+    }
     tender.current = NULL;
     (void)pthread_cond_broadcast(&tender.tended);
 }

@@ -263,6 +263,39 @@ PEERS_TEST(thread_that_waits_without_a_timeout_is_woken_by_another)
     assert_null(failed);
 }
 
+/* Only the background thread transmits the end of each burst. The bursts continue until the report
+ * of the locked handle has been due. */
+static void *send_bursts(void *unused)
+{
+    for (int burst = 0; burst < 12; burst++) {
+        (void)poll(NULL, 0, 100);
+        for (int i = 0; i < 50; i++) {
+            say(2, 3, "row");
+        }
+        for (int i = 0; i < 50; i++) {
+            expect_text(3, 2, "row");
+        }
+    }
+    return unused;
+}
+
+static void wait_for_bursts(void *has_waited, const struct weft_message *message)
+{
+    pthread_t thread;
+
+    assert_int_equal(pthread_create(&thread, NULL, send_bursts, NULL), 0);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    *(bool *)has_waited = true;
+}
+
+PEERS_TEST(locked_handle_does_not_hold_up_the_records_of_others)
+{
+    bool has_waited = false;
+
+    say(1, 1, "lock");
+    await(weft_peers_drain_all(peer[1], wait_for_bursts, &has_waited) == WEFT_OK && has_waited);
+}
+
 /* Opens a handle on node 1 that sends to itself, in an event loop or with calls that sleep. */
 static struct weft_peers *use_stage(int number, bool has_loop)
 {
