@@ -1,4 +1,5 @@
 /* The list of a process's embedded nodes, and what happens to them at a fork and at the exit. */
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -9,6 +10,8 @@
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): forks have no context. */
 static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct weft_embedded *list;
+static bool has_used_pool; /* A node has given work to libuv's thread pool. */
+static bool has_lost_pool; /* That was before a fork, and this is the child. */
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
 
 static void lock_all(void)
@@ -47,8 +50,40 @@ static void abandon_all(void)
             store_close(&e->process.store);
         }
     }
-    unlock_all();
+    (void)pthread_mutex_unlock(&list_mutex);
     list = NULL;
+    has_lost_pool = has_used_pool;
+}
+
+static void do_nothing(uv_work_t *work)
+{
+    (void)work;
+}
+
+/* libuv's destructor joins the threads of its pool, and crashes in a child, which lacks them. A job
+ * makes libuv start new ones. */
+static void renew_pool(void)
+{
+    uv_loop_t loop;
+    uv_work_t work;
+
+    if (has_lost_pool && uv_loop_init(&loop) == 0) {
+        (void)uv_queue_work(&loop, &work, do_nothing, NULL);
+        (void)uv_run(&loop, UV_RUN_DEFAULT);
+        (void)uv_loop_close(&loop);
+    }
+}
+
+static bool needs_pool(const struct conf *conf)
+{
+    struct addr literal;
+
+    for (size_t i = 0; i < conf->cluster.seed.count; i++) {
+        if (!addr_parse_host(bytes_text(conf->cluster.seed.items[i].host), &literal)) {
+            return true;
+        }
+    }
+    return conf->node.data_dir[0] != '\0';
 }
 
 static int open_port(struct peer_port *port)
@@ -69,6 +104,7 @@ static int open_port(struct peer_port *port)
 static void prepare_process(void)
 {
     (void)pthread_atfork(lock_all, unlock_all, abandon_all);
+    (void)atexit(renew_pool);
     (void)weft_internal_register_port(PEER_PORT_VERSION, open_port);
 }
 
@@ -79,6 +115,7 @@ void embedded_list_add(struct weft_embedded *e)
     (void)pthread_once(&once, prepare_process);
     (void)pthread_mutex_lock(&list_mutex);
     LIST_APPEND(weft_embedded, &list, e, next);
+    has_used_pool |= needs_pool(&e->conf);
     (void)pthread_mutex_unlock(&list_mutex);
 }
 

@@ -9,6 +9,7 @@
 
 #include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
+#include "clients/c/thread_posix.h"
 #include "clients/c/weft.h"
 #include "node/daemon/shared_memory_posix.h"
 #include "node/embedded/embedded_uv.h"
@@ -394,6 +395,13 @@ static void settle(struct peer_port *client)
     embedded_loop_unlock(client->state);
 }
 
+static bool is_usable(struct peer_port *client)
+{
+    const struct embedded_port *port = client->state;
+
+    return thread_lock_briefly(&port->node->lock) && pthread_mutex_unlock(&port->node->lock) == 0;
+}
+
 static void close_port(struct peer_port *client)
 {
     struct embedded_port *port = client->state;
@@ -431,6 +439,7 @@ bool embedded_port_open(struct weft_embedded *e, struct peer_port *client)
     client->wait = wait_directly;
     client->join_loop = join_loop;
     client->settle = settle;
+    client->is_usable = is_usable;
     client->close = close_port;
     return true;
 }

@@ -181,6 +181,18 @@ class BesideSeparateNode(ClusterTest):
         self.assertEqual(self.embedded.process.wait(LIMIT_S), 0)
         self.assertFalse(os.path.exists(self.embedded.socket))
 
+    def test_exit_in_the_middle_of_a_call_does_not_hang(self):
+        self.start_pair({"EXIT_WITHOUT_STOP": "1", "LSAN_OPTIONS": "detect_leaks=0"})
+        self.order(b"hello")
+        self.peers.send_to(2, b"die")
+        self.assertEqual(self.embedded.process.wait(LIMIT_S), 7)
+
+    def test_forked_child_can_exit(self):
+        self.start_pair({"LSAN_OPTIONS": "detect_leaks=0"})
+        self.order(b"fork")
+        self.assertEqual(self.embedded.process.stdout.readline(), b"0\n")
+        self.order(b"hello")
+
     def test_changed_keys_are_stored(self):
         self.start_pair(**{"security.key_file": self.key_file()})
         self.order(b"hello")

@@ -5,7 +5,9 @@
  *
  *   compute   Stays away from Weft until a line arrives on standard input.
  *   flood     Sends until its receiver is lost, and prints the number of the error.
- *   exit      Sends ten records, and exits with an open handle. */
+ *   exit      Sends ten records, and exits with an open handle.
+ *   die       Exits in the middle of the node's next write, as a signal handler might.
+ *   fork      Prints the status of a child that calls exit(). */
 #include <assert.h>
 #include <errno.h>
 #include <poll.h>
@@ -14,8 +16,36 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "clients/c/weft.h"
+
+static _Thread_local bool must_die;
+
+/* This function replaces that of libc for the libraries too. */
+__attribute__((visibility("default"))) ssize_t sendmsg(
+        int fd, const struct msghdr *message, int flags)
+{
+    if (must_die) {
+        must_die = false;
+        exit(7);
+    }
+    return syscall(SYS_sendmsg, fd, message, flags);
+}
+
+static void fork_and_wait(void)
+{
+    int status;
+
+    if (fork() == 0) {
+        exit(0);
+    }
+    assert(wait(&status) > 0);
+    (void)printf("%d\n", status);
+}
 
 static bool is_order(const struct weft_message *message, const char *order)
 {
@@ -40,6 +70,11 @@ static void obey(struct weft_peers *peers, const struct weft_message *m)
     if (is_order(m, "compute")) {
         assert(getchar() == '\n');
     } else if (is_order(m, "flood")) {
+        flood(peers, m->from);
+    } else if (is_order(m, "fork")) {
+        fork_and_wait();
+    } else if (is_order(m, "die")) {
+        must_die = true;
         flood(peers, m->from);
     } else if (is_order(m, "exit")) {
         for (int i = 0; i < 10; i++) {

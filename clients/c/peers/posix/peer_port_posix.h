@@ -33,6 +33,9 @@ struct peer_port {
     /* The handle calls this before it releases its lock, if `is_unsettled` is set. */
     void (*settle)(struct peer_port *port);
     bool is_unsettled;
+    /* Returns false if the other functions would block for ever, because a signal handler has
+     * interrupted one of them and calls exit(). It may be NULL. */
+    bool (*is_usable)(struct peer_port *port);
     /* Frees the port, whose connections have been closed. A forked child may call this too. */
     void (*close)(struct peer_port *port);
 
