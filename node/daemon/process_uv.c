@@ -489,9 +489,11 @@ bool process_close(struct process *p)
 {
     p->phase = CLOSING;
     log_flush_repeats(&p->log);
-    if (p->has_loop && close_loop(p)) {
-        p->has_loop = false;
-        store_close(&p->store);
+    if (p->has_loop) {
+        p->has_loop = !close_loop(p);
+        if (p->store_writer.count == 0) {
+            store_close(&p->store);
+        }
     }
     if (p->has_node) {
         node_close(&p->node);

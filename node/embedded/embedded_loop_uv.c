@@ -246,7 +246,8 @@ bool embedded_loop_init(struct weft_embedded *e)
     e->timer_ms = UINT64_MAX;
     e->watcher = EMBEDDED_STAND_IN;
     /* With edge-triggered events, the first two descriptors need not be read. */
-    return change_set(e->epoll_fd, EPOLL_CTL_ADD, e->wake_fd, EPOLLIN | EPOLLET) &&
+    return e->epoll_fd >= 0 && e->timer_fd >= 0 &&
+           change_set(e->epoll_fd, EPOLL_CTL_ADD, e->wake_fd, EPOLLIN | EPOLLET) &&
            change_set(e->epoll_fd, EPOLL_CTL_ADD, e->timer_fd, EPOLLIN | EPOLLET) &&
            change_set(e->epoll_fd, EPOLL_CTL_ADD, uv_backend_fd(&e->process.loop), EPOLLIN) &&
            spare_stack_init(&e->stack);

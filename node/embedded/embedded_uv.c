@@ -2,6 +2,7 @@
 #include "node/embedded/embedded_uv.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -12,6 +13,7 @@
 
 enum {
     MESSAGES_MAX = 1024, /* Further log messages are dropped until the queue has been passed on. */
+    START_DESCRIPTORS = 20, /* A node needs fewer than this many to start. */
     STOP_MARGIN_MS = 1000,
 };
 
@@ -128,6 +130,24 @@ static void on_first_work(uv_work_t *work)
     (void)work;
 }
 
+/* libuv aborts if it lacks descriptors for its first loop. */
+static int check_descriptors(const struct weft_embedded *e, struct error *err)
+{
+    int copies[START_DESCRIPTORS];
+    int code = 0;
+
+    for (size_t i = 0; i < START_DESCRIPTORS; i++) {
+        copies[i] = fcntl(e->wake_fd, F_DUPFD_CLOEXEC, 0);
+        if (copies[i] < 0) {
+            code = error_set_system(err, ERR_FULL, errno, "cannot start a node");
+        }
+    }
+    for (size_t i = 0; i < START_DESCRIPTORS; i++) {
+        descriptor_close(&copies[i]);
+    }
+    return code;
+}
+
 /* Returns when the node has stopped. The caller holds the lock. */
 static void run_node(struct weft_embedded *e)
 {
@@ -136,8 +156,11 @@ static void run_node(struct weft_embedded *e)
             .on_local = on_local,
             .on_socket = embedded_loop_watch_socket};
     struct process *p = &e->process;
-    int code = process_open(p, &e->conf, &host, &p->failure);
+    int code = check_descriptors(e, &p->failure);
 
+    if (code == 0) {
+        code = process_open(p, &e->conf, &host, &p->failure);
+    }
     if (code == 0 && !embedded_loop_init(e)) {
         code = error_set_system(&p->failure, ERR_IO, errno, "cannot start an event loop");
     }

@@ -53,6 +53,28 @@ static void use_three_nodes(void)
     }
 }
 
+/* This test comes first, because libuv opens further descriptors for its first loop. */
+TEST(lack_of_descriptors_is_reported)
+{
+    struct rlimit usual;
+    bool has_started = false;
+
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &usual), 0);
+    for (rlim_t count = 3; !has_started; count++) {
+        struct weft_embedded *node;
+
+        assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){count, usual.rlim_max}), 0);
+        node = try_start(NULL, NULL, NULL);
+        assert_int_equal(setrlimit(RLIMIT_NOFILE, &usual), 0);
+        has_started = weft_embedded_error(node) == NULL;
+        if (!has_started) {
+            assert_int_equal(errno, ENOMEM);
+            assert_contains(weft_embedded_error(node), "open files");
+        }
+        weft_embedded_stop(node);
+    }
+}
+
 TEST(mistakes_in_the_settings_are_all_reported)
 {
     struct weft_embedded *node = try_start(NULL, "gossip.intervall=1s", "gossip.fanout=0");
