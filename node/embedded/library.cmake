@@ -6,6 +6,11 @@
 #
 # Both are made from one object, into which the node is linked and optimized in advance. As in
 # packaging/archive.cmake, all of its symbols but the public functions then become local.
+if(WEFT_UV_VERSION VERSION_LESS 1.44)
+    message(STATUS "The embedded node is left out: it needs libuv 1.44 or later")
+    return()
+endif()
+
 set(embedded_object ${PROJECT_BINARY_DIR}/libweft-embedded.o)
 set(embedded_archive ${PROJECT_BINARY_DIR}/libweft-embedded.a)
 set(embedded_parts weft_node_adaptors weft_node weft_agreement weft_gossip_adaptors weft_gossip

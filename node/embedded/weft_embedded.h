@@ -43,11 +43,13 @@ enum weft_log_level {
 
 /* Receives one message of the node's log, without a time or a line feed. It is called on the node's
  * own thread, from the start until weft_embedded_stop returns. It must return quickly, and must not
- * call Weft. */
+ * call Weft. The start and the stop wait for it, so it must not need a lock that their caller
+ * holds. */
 typedef void weft_log_function(void *context, enum weft_log_level level, const char *message);
 
-/* Starts a node, and returns once its sockets are open. The node then joins its cluster in the
- * background. It logs to standard error.
+/* Starts a node, and returns once its sockets are open. That normally takes a millisecond, but
+ * the call waits up to ten seconds for a missing bind address, and five for the names of seeds. The
+ * node then joins its cluster in the background. It logs to standard error.
  *
  * The settings come from the INI file, from the WEFT_ variables of the environment, and from
  * `settings`, each of which overrides the sources before it. If `file` is NULL, the file is the one

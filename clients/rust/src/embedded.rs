@@ -53,6 +53,9 @@ impl Settings {
     ///
     /// The function runs on the node's own thread. It must return quickly, and must not use Weft.
     /// If it panics, the process aborts.
+    ///
+    /// Starting and stopping the node wait for the function, so it must not need a lock that their
+    /// caller holds.
     pub fn log(self, function: impl Fn(LogLevel, &str) + Send + Sync + 'static) -> Settings {
         Settings { logger: Some(Arc::new(Logger(Box::new(function)))), ..self }
     }

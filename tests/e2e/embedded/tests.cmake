@@ -1,5 +1,5 @@
 # The programs of the tests of embedded nodes. Every end-to-end test builds peers_c, and so these.
-if(NOT TARGET peers_c)
+if(NOT TARGET peers_c OR NOT TARGET libweft_embedded)
     return()
 endif()
 set(folder ${CMAKE_CURRENT_LIST_DIR})
