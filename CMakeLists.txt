@@ -252,7 +252,7 @@ if(NOT WEFT_SHARED)
     install(FILES ${PROJECT_BINARY_DIR}/weft.pc
         DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT libweft-dev)
     include(packaging/archive.cmake)
-    include(node/embedded/library.cmake)
+    include(embedded/library.cmake)
 endif()
 
 if(WEFT_TESTS STREQUAL AUTO)

@@ -5,7 +5,7 @@
  * the timer is set.
  *
  * This code changes nothing for the rest of the process, and does not run the loop. Both are left
- * to its *host*, which is either `weft run` (daemon_uv.h) or the library of node/embedded:
+ * to its *host*, which is either `weft run` (daemon_uv.h) or an embedded node (embedded_uv.h):
  *
  *     process_open, process_start
  *     run the loop, and call process_end_turn before each wait, until the phase is CLOSING

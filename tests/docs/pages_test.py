@@ -12,7 +12,7 @@ import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-SOURCES = ("agreement", "api", "base", "cli", "clients", "conf", "gossip", "kv", "node",
+SOURCES = ("agreement", "api", "base", "cli", "clients", "conf", "embedded", "gossip", "kv", "node",
            "packaging", "shuffle", "sim", "tests")
 
 NAME = re.compile(  # of a file, of a type, or of a function or table

@@ -84,7 +84,7 @@ ARROWS = {
     "node/core": ["node/core/requests"],
     "node/http": ["node/core"],
     "node/daemon": ["base/files", "node/http"],
-    "node/embedded": ["clients/c/peers/posix", "node/daemon"],
+    "embedded": ["clients/c/peers/posix", "node/daemon"],
     "sim": ["node/core"],
     "sim/scenario": ["sim"],
     "cli/formats": ["base/text", "shuffle/wire"],

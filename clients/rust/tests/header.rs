@@ -46,7 +46,7 @@ fn declarations_agree_with_the_header() {
     c += concat!(
         "#include \"",
         env!("CARGO_MANIFEST_DIR"),
-        "/../../node/embedded/weft_embedded.h\"\n"
+        "/../../embedded/weft_embedded.h\"\n"
     );
     let mut conditions = Vec::new();
     let same = |a: &str, b: &str| format!("__builtin_types_compatible_p({a}, {b})");

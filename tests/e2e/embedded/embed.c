@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/embedded/weft_embedded.h"
+#include "embedded/weft_embedded.h"
 
 enum {
     NODES_MAX = 8,

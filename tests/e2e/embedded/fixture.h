@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "clients/c/weft.h"
-#include "node/embedded/weft_embedded.h"
+#include "embedded/weft_embedded.h"
 #include "tests/e2e/support/resources.h"
 
 enum {

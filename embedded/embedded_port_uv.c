@@ -12,7 +12,7 @@
 #include "clients/c/thread_posix.h"
 #include "clients/c/weft.h"
 #include "node/daemon/shared_memory_posix.h"
-#include "node/embedded/embedded_uv.h"
+#include "embedded/embedded_uv.h"
 
 enum {
     PIECES_MAX = 64,

@@ -19,7 +19,7 @@
 
 #include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
-#include "node/embedded/embedded_uv.h"
+#include "embedded/embedded_uv.h"
 
 enum {
     AWAY_MS = 2,

@@ -1,6 +1,6 @@
 #define _GNU_SOURCE /* pthread_getattr_np */
 
-#include "node/embedded/spare_stack_posix.h"
+#include "embedded/spare_stack_posix.h"
 
 #include <pthread.h>
 #include <stdint.h>

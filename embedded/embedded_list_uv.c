@@ -5,7 +5,7 @@
 
 #include "base/list.h"
 #include "clients/c/thread_posix.h"
-#include "node/embedded/embedded_uv.h"
+#include "embedded/embedded_uv.h"
 
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): forks have no context. */
 static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;

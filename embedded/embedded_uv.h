@@ -21,8 +21,8 @@
 #include "base/ring.h"
 #include "clients/c/peers/posix/peer_port_posix.h"
 #include "node/daemon/process_uv.h"
-#include "node/embedded/spare_stack_posix.h"
-#include "node/embedded/weft_embedded.h"
+#include "embedded/spare_stack_posix.h"
+#include "embedded/weft_embedded.h"
 
 /*  STARTING ──► RUNNING ──► STOPPED, also directly from STARTING */
 enum embedded_state {

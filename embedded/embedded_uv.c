@@ -1,5 +1,5 @@
 /* The life cycle and the log of an embedded node. */
-#include "node/embedded/embedded_uv.h"
+#include "embedded/embedded_uv.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -9,7 +9,7 @@
 
 #include "base/files/descriptor_posix.h"
 #include "clients/c/thread_posix.h"
-#include "node/embedded/settings_posix.h"
+#include "embedded/settings_posix.h"
 
 enum {
     MESSAGES_MAX = 1024, /* Further log messages are dropped until the queue has been passed on. */

@@ -13,7 +13,9 @@ endif()
 
 set(embedded_object ${PROJECT_BINARY_DIR}/libweft-embedded.o)
 set(embedded_archive ${PROJECT_BINARY_DIR}/libweft-embedded.a)
-set(embedded_parts weft_node_adaptors weft_node weft_agreement weft_gossip_adaptors weft_gossip
+weft_folder(embedded ADAPTORS weft_node_adaptors weft_clients_c_adaptors)
+set(embedded_parts weft_embedded_adaptors
+    weft_node_adaptors weft_node weft_agreement weft_gossip_adaptors weft_gossip
     weft_kv weft_api_adaptors weft_api weft_shuffle_adaptors weft_shuffle weft_conf_adaptors
     weft_conf weft_base_adaptors weft_base)
 list(TRANSFORM embedded_parts REPLACE "(.+)" "$<TARGET_FILE:\\1>" OUTPUT_VARIABLE embedded_inputs)
@@ -52,7 +54,7 @@ add_dependencies(libweft_embedded libweft_embedded_archive)
 set_target_properties(libweft_embedded PROPERTIES OUTPUT_NAME weft-embedded LINKER_LANGUAGE C
     VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR})
 target_include_directories(libweft_embedded INTERFACE
-    ${PROJECT_SOURCE_DIR}/clients/c ${PROJECT_SOURCE_DIR}/node/embedded)
+    ${PROJECT_SOURCE_DIR}/clients/c ${PROJECT_SOURCE_DIR}/embedded)
 target_link_libraries(libweft_embedded PUBLIC libweft PRIVATE weft_flags ${CMAKE_DL_LIBS})
 target_link_options(libweft_embedded PRIVATE LINKER:-z,nodelete
     LINKER:--version-script=${PROJECT_SOURCE_DIR}/clients/c/libweft.map)
@@ -65,16 +67,16 @@ list(JOIN embedded_flags " " embedded_flags)
 
 set(embedded_libdir "\${pcfiledir}/..")
 set(embedded_includedir "\${pcfiledir}/${up}${CMAKE_INSTALL_INCLUDEDIR}")
-configure_file(node/embedded/weft-embedded.pc.in weft-embedded.pc @ONLY)
+configure_file(embedded/weft-embedded.pc.in weft-embedded.pc @ONLY)
 set(embedded_libdir ${PROJECT_BINARY_DIR})
-set(embedded_includedir ${PROJECT_SOURCE_DIR}/node/embedded)
-configure_file(node/embedded/weft-embedded.pc.in weft-embedded-uninstalled.pc @ONLY)
+set(embedded_includedir ${PROJECT_SOURCE_DIR}/embedded)
+configure_file(embedded/weft-embedded.pc.in weft-embedded-uninstalled.pc @ONLY)
 
 install(TARGETS libweft_embedded LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}
     COMPONENT libweft-embedded0 NAMELINK_COMPONENT libweft-embedded-dev)
 install(FILES ${embedded_archive} DESTINATION ${CMAKE_INSTALL_LIBDIR}
     COMPONENT libweft-embedded-dev)
-install(FILES node/embedded/weft_embedded.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}
+install(FILES embedded/weft_embedded.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}
     COMPONENT libweft-embedded-dev)
 install(FILES ${PROJECT_BINARY_DIR}/weft-embedded.pc
     DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT libweft-embedded-dev)

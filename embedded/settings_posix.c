@@ -1,4 +1,4 @@
-#include "node/embedded/settings_posix.h"
+#include "embedded/settings_posix.h"
 
 #include <inttypes.h>
 #include <limits.h>
