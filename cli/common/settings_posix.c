@@ -1,7 +1,6 @@
 #include "cli/common/settings_posix.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,8 +11,6 @@
 #include "api/socket_path_posix.h"
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
-#include "conf/key_file_posix.h"
-#include "conf/text.h"
 #include "conf/value.h"
 
 static const char system_file[] = "/etc/weft/weft.ini";
@@ -23,35 +20,15 @@ extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
 /* Returns the path of the settings file, or NULL if there is none. */
 static const char *choose_file(const struct cli *cli, char path[static PATH_MAX])
 {
-    const char *variable = getenv("WEFT_CONFIG");
-    struct bytes text = bytes_text(variable == NULL ? "" : variable);
-
     if (cli->flag[CLI_CONFIG].given) {
         return cli->flag[CLI_CONFIG].text;
     }
-    (void)conf_text_unquote(&text, NULL); /* If unquoting fails, the quotes are part of the path. */
-    if (text.size > 0) {
-        (void)snprintf(path, PATH_MAX, "%.*s", (int)text.size, (const char *)text.data);
+    if (conf_env_file(path, PATH_MAX) != NULL) {
         return path;
     }
     /* If the system refuses to look for the file, reading it reports the error. */
     return access(system_file, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR) ? system_file
                                                                                    : NULL;
-}
-
-/* systemd passes the files of LoadCredential= in a directory of its own. */
-static void use_credential(const char *name, char file[static CONF_DIR_BYTES])
-{
-    const char *directory = getenv("CREDENTIALS_DIRECTORY");
-    char path[PATH_MAX];
-
-    if (file[0] != '\0' || directory == NULL) {
-        return;
-    }
-    (void)snprintf(path, sizeof(path), "%s/%s", directory, name);
-    if (strlen(path) < CONF_DIR_BYTES && access(path, F_OK) == 0) {
-        memcpy(file, path, strlen(path) + 1);
-    }
 }
 
 struct settings *settings_open(const struct cli *cli, const char *file)
@@ -78,26 +55,8 @@ struct settings *settings_open(const struct cli *cli, const char *file)
         (void)snprintf(text, sizeof(text), "node.socket=%s", cli->flag[CLI_SOCKET].text);
         conf_set(conf, text, &s->report);
     }
-    use_credential("weft.key", conf->security.key_file);
-    use_credential("weft.token", conf->admin.token_file);
+    conf_use_credentials(conf);
     return s;
-}
-
-void settings_check_key_file(struct settings *settings)
-{
-    const struct conf *conf = &settings->conf;
-    struct keyring ring;
-    struct error err;
-
-    if (conf->security.key_file[0] == '\0') {
-        return;
-    }
-    if (keyring_init(&ring, bytes_text(conf->cluster.name), &err) != 0 ||
-            key_file_read(AT_FDCWD, conf->security.key_file, &ring, &err) != 0) {
-        conf_report_setting(&settings->report, conf, conf_find("security", "key_file"), 0,
-                "\"%s\" %s", conf->security.key_file, err.text);
-    }
-    keyring_close(&ring);
 }
 
 void settings_close(struct settings *settings)

@@ -19,10 +19,6 @@ struct settings {
 struct settings *settings_open(const struct cli *cli, const char *file);
 void settings_close(struct settings *settings);
 
-/* Adds an error to the report if the cluster key file cannot be used. The file must be readable
- * only by the node's own user. */
-void settings_check_key_file(struct settings *settings);
-
 /* Prints the errors on standard error. Returns CLI_EXIT_CONFIG if there are any. */
 int settings_check(const struct settings *settings);
 
