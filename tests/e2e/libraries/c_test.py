@@ -278,7 +278,8 @@ class Header(unittest.TestCase):
                                  os.path.join(BUILD, "libweft.so")],
                                 check=True, capture_output=True, text=True).stdout
         exported = {line.split("@")[0] for line in listed.splitlines() if " T " in line}
-        self.assertEqual(exported, described)
+        # Only the library of the embedded node calls this function.
+        self.assertEqual(exported, described | {"weft_internal_register_port"})
 
     def test_library_needs_only_the_c_library(self):
         listed = subprocess.run(["readelf", "--dynamic", os.path.join(BUILD, "libweft.so")],

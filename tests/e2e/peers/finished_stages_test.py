@@ -21,5 +21,5 @@ class FinishedStages(ClusterTest):
             raise KeyError
         with one.peers("open"):
             two.peers("open").close()
-            wait_until("the finished stages are gone", lambda: listed(nodes[1]) == ["crashed", "open"])
+            wait_until("only two stages remain", lambda: listed(nodes[1]) == ["crashed", "open"])
         self.assertEqual(len(nodes[0].json("stages", "q49")["stages"]), 1)

@@ -40,7 +40,8 @@ C = r"""
         getchar(); /* The thread sends the records meanwhile. */
         assert(weft_source_poll(s).events & POLLOUT);
         assert(weft_source_advance(s) == WEFT_OK && weft_source_poll(s).events == POLLIN);
-        assert(weft_source_abandon(s, UINT64_MAX) == WEFT_ERROR && weft_sources_await() == WEFT_ERROR);
+        assert(weft_source_abandon(s, UINT64_MAX) == WEFT_ERROR);
+        assert(weft_sources_await() == WEFT_ERROR);
         weft_source_stop(s, "no yarn");
         assert(weft_source_advance(s) == WEFT_ERROR && errno == EIO);
         weft_source_close(s);
