@@ -1,5 +1,6 @@
 /* A stack for callers whose own is too small. The node may need a few hundred KiB, which a
- * coroutine often lacks. Switching stacks takes system calls, so a thread with room uses its own. */
+ * coroutine often lacks. Switching stacks takes system calls, so a thread with room uses its
+ * own. */
 #pragma once
 
 #include <stdbool.h>

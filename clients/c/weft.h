@@ -605,8 +605,8 @@ int weft_source_has_ended(const struct weft_source *source);
  * On an exactly-once stage, the records of an unfinished source first get ten seconds to be
  * committed, unless the timeout is 0. So do those of any source that is still open at exit. If they
  * remain unconfirmed, the process prints the reason at exit, and exits with 1. None of this applies
- * to a source that has failed, or whose latest call has returned WEFT_AGAIN. weft_source_abandon and
- * WEFT_SOURCE_CONFIRMS change these rules. */
+ * to a source that has failed, or whose latest call has returned WEFT_AGAIN. weft_source_abandon
+ * and WEFT_SOURCE_CONFIRMS change these rules. */
 void weft_source_close(struct weft_source *source);
 
 /* Returns the reason for the last WEFT_ERROR or WEFT_AGAIN. It is valid until the next call. */
@@ -818,7 +818,8 @@ int weft_node_id(struct weft_node *node, uint64_t *id);
 /* Makes the local node try this IP address and port of the node `id`, such as "192.0.2.7:7742",
  * before the address in that node's KV entry shuffle:addr. This works like the setting
  * shuffle.peer, and lasts until the local node stops or the id is registered again. Unlike the
- * setting, it also introduces the two nodes, so they need no common seed (docs/reference/peers.md). */
+ * setting, it also introduces the two nodes, so they need no common seed
+ * (docs/reference/peers.md). */
 int weft_node_register_peer(struct weft_node *node, uint64_t id, const char *address);
 
 struct weft_member {

@@ -357,8 +357,8 @@ struct weft_source_progress weft_source_progress(const struct weft_source *sourc
 void weft_source_stop(struct weft_source *source, const char *error);
 
 /* Declares that the program has left the source open by mistake, and awaits the commit of its first
- * `records` records within its timeout. The result is WEFT_OK if none of them is in doubt. The event
- * function may be called, and the source remains usable.
+ * `records` records within its timeout. The result is WEFT_OK if none of them is in doubt. The
+ * event function may be called, and the source remains usable.
  *
  * weft_source_close and the exit then no longer wait. If one of them remains unconfirmed, for any
  * reason, the process exits with 1. weft_source_finish and weft_source_stop revoke that. */

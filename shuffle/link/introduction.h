@@ -4,8 +4,8 @@
  *
  *   Hello, INTRODUCE ►   ◄ Close
  *
- * INTRODUCE contains a greeting, which the accepting side checks like GREET, except that it is meant
- * for any generation. It also contains the sender's gossip address and commit history. The
+ * INTRODUCE contains a greeting, which the accepting side checks like GREET, except that it is
+ * meant for any generation. It also contains the sender's gossip address and commit history. The
  * accepting node's owner then decides whether to gossip with that address. LaminarDB and Weft 0.15
  * close the connection without an answer. */
 #pragma once

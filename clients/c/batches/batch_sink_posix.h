@@ -62,7 +62,8 @@ struct batch_sink {
     char *path; /* The path of the batch directory. */
     /* The program has already processed the batches up to this epoch. */
     uint64_t after;
-    bool asks_after; /* The thread waits in BATCH_SINK_LOCKED whenever it has locked the directory. */
+    /* The thread waits in BATCH_SINK_LOCKED whenever it has locked the directory. */
+    bool asks_after;
     bool is_after_stored; /* `after` is the result of the program's function. */
     uint32_t sources; /* The input ends after this many sources, or never if this is 0. */
     char *names; /* The names of those sources, or NULL. */

@@ -41,7 +41,8 @@ struct storage_sink {
     struct client status; /* The connection that tells the node why the sink is detached. */
 };
 
-/* Completes the initialization, after the owner has set its fields and initialized the committer. */
+/* Completes the initialization, after the owner has set its fields and initialized the
+ * committer. */
 void storage_sink_init(struct storage_sink *s);
 
 /* Returns 0 at the end of the input, WEFT_END if the storage has stopped the sink, or a negative

@@ -14,8 +14,8 @@
 #define NATIVE_FAST(function) (PyCFunction)(void (*)(void))(function), METH_FASTCALL
 
 /* As the first statement of a method, this gives a free-threaded Python the protection of the GIL
- * for one object, until the method returns. Like the GIL, it is suspended while the method blocks or
- * runs Python code. */
+ * for one object, until the method returns. Like the GIL, it is suspended while the method blocks
+ * or runs Python code. */
 #ifdef Py_GIL_DISABLED
 #define NATIVE_EXCLUSIVE(object)                                                                   \
     __attribute__((cleanup(PyCriticalSection_End))) PyCriticalSection exclusive;                   \
