@@ -407,7 +407,7 @@ static void remove_finished_stages(struct node *n)
             latest = MAX(latest, s->peer_run.sink_number);
         }
     }
-    for (struct shuffle_stage *s = n->streams.stages; s->next != NULL; s = next) {
+    for (struct shuffle_stage *s = n->streams.stages; s != NULL; s = next) {
         next = s->next;
         if (n->now_ms >= s->peer_run.closed_ms + NODE_FINISHED_STAGE_MS &&
                 s->peer_run.sink_number != latest && node_stage_is_finished(n, s)) {

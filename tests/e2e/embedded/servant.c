@@ -104,8 +104,10 @@ int main(int count, char **arguments)
         if (rc == WEFT_OK && message.kind == WEFT_MESSAGE_RECORD) {
             obey(peers, &message);
         }
-        for (is_woken = rc == WEFT_OK; !is_woken; (void)weft_peers_serve(peers)) {
+        is_woken = rc == WEFT_OK;
+        while (!is_woken) {
             (void)poll(&event, 1, -1);
+            (void)weft_peers_serve(peers);
         }
     }
     weft_peers_close(task);
