@@ -1,14 +1,17 @@
-# An encrypted cluster of three nodes, and an application that adds up orders in PostgreSQL.
+# An encrypted cluster of three nodes.
 #   docker compose up -d
+#   docker compose exec a weft members
 #   docker compose run --rm secrets token    prints the token for http://127.0.0.1:7743
-#   docker compose exec a weft stages
-# docs/sources-and-sinks/compose.md explains this file, and how to run your own application.
+#
+# The profile `metrics` adds Prometheus and Grafana. The profile `orders` adds an application that
+# adds up orders in PostgreSQL, which docs/sources-and-sinks/compose.md explains.
 
 x-node: &node
   depends_on:
     secrets: {condition: service_completed_successfully}
 
 x-program: &program
+  profiles: [orders]
   image: weft-orders
   pull_policy: never # The service `producer-a` builds the image for all programs.
   restart: unless-stopped
@@ -38,6 +41,7 @@ services:
 
   # This single server holds the only copy of the orders. Production needs a replicated database.
   postgres:
+    profiles: [orders]
     image: weft-postgres
     pull_policy: never
     build:
@@ -84,7 +88,6 @@ services:
     depends_on: [c, postgres]
     volumes: ["c-socket:/run/weft", "postgres-password:/run/database:ro"]
 
-  # These start only with `--profile metrics`.
   prometheus:
     profiles: [metrics]
     extends: {file: docker/compose.yaml, service: prometheus}

@@ -1,4 +1,5 @@
-# The three nodes of nodes.yaml, without the example application. In the root of the source tree:
+# The three nodes of nodes.yaml, in a project whose volumes are separate from those of
+# ../compose.yaml. In the root of the source tree:
 #   docker compose -f docker/compose.yaml up -d
 #   docker compose -f docker/compose.yaml exec a weft members
 # With `--profile metrics` before `up`, Prometheus (http://127.0.0.1:9090) and Grafana

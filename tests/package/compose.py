@@ -127,6 +127,10 @@ class Project(unittest.TestCase):
 
 
 class Stack(Project):
+    def setUp(self) -> None:
+        super().setUp()
+        self.variables["COMPOSE_PROFILES"] = "orders"
+
     def totals(self):
         rows = self.execute("postgres", "psql", "-AtU", "shop", "-c", "TABLE totals").split()
         return {name: (int(orders), int(cents))
@@ -279,6 +283,13 @@ class Stack(Project):
         self.check_console(self.token())
         self.restart_nodes()
         self.check_totals()
+
+    def test_only_the_nodes_start_without_a_profile(self) -> None:
+        del self.variables["COMPOSE_PROFILES"]
+        self.compose("up", "--detach")
+        self.execute("a", "weft", "members", "--wait", "3", "--timeout", "60s")
+        for service in ("postgres", *PRODUCERS, *WORKERS):
+            self.assertEqual(self.container(service), "", service)
 
     def test_nodes_use_the_settings_file(self):
         settings = self.tree / "docker/weft.ini"
@@ -633,6 +644,7 @@ SMOKE_TESTS = [
     "Peers.test_update_replaces_programs_that_hang",
     "Auctions.smoke_test_copies_publish_results",
     "Counters.test_totals_are_exact_through_restarts",
+    "Stack.test_only_the_nodes_start_without_a_profile",
     "Stack.test_nodes_use_the_settings_file",
     "Stack.test_existing_key_and_token_are_used",
     "Stack.test_each_image_is_built_by_one_service",
