@@ -2,12 +2,8 @@
 # which folders may depend on which, and tests/layers enforces the same rules.
 cmake_minimum_required(VERSION 3.25)
 
-# The version is defined in the Python package, which has to be installable without the rest of
-# the tree. The program and the Debian packages omit the wheels' "+cluster" suffix.
-set(version_file ${CMAKE_CURRENT_SOURCE_DIR}/clients/python/src/weft/__init__.py)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${version_file})
-file(STRINGS ${version_file} version REGEX "^__version__ = ")
-string(REGEX MATCH "[0-9]+\\.[0-9]+\\.[0-9]+" version "${version}")
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS VERSION)
+file(STRINGS VERSION version)
 project(weft VERSION ${version} LANGUAGES C
     DESCRIPTION "A cluster node: gossip, shuffle and barriers in one executable")
 

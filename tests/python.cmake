@@ -94,6 +94,9 @@ script_test(clients_pick_policy_python unit/clients/pick_policy_test.py)
 # ./dev must install only what a command lacks.
 script_test(prerequisites install/prerequisites_test.py)
 
+# All packages must have the same version.
+script_test(version install/version_test.py)
+
 # The static executable must accept any libsodium that is new enough and passes its own tests.
 script_test(static_libsodium static/libsodium_test.py)
 

@@ -10,7 +10,7 @@ const OLDEST_LIBRARY: &str = "0.16";
 
 /// What the node is built from, relative to the root of the source tree.
 const SOURCES: &str =
-    "CMakeLists.txt agreement api base clients/c conf embedded gossip kv node shuffle";
+    "CMakeLists.txt VERSION agreement api base clients/c conf embedded gossip kv node shuffle";
 
 /// The parts of the C library, which the program links itself.
 const C_LIBRARY: [&str; 4] = ["dl", "m", "pthread", "rt"];

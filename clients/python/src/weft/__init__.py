@@ -92,7 +92,7 @@ from ._sinks.sink import Sink
 from ._sources.producer import Producer
 from ._sources.source import Source
 
-# This is the version of all of Weft: CMake and the wheels read it from here. The name "weft" on
+# This number repeats the file VERSION, and the wheels read it from here. The name "weft" on
 # PyPI belongs to another project. PyPI rejects local versions such as "+cluster", so a requirement
 # written by `pip freeze` can never install that project by mistake.
 __version__ = "0.16.0+cluster"
