@@ -64,7 +64,8 @@ services:
     <<: *program
     build:
       context: .
-      dockerfile: docs/examples/orders/Dockerfile
+      dockerfile: docker/python/Dockerfile
+      target: orders
     command: python3 /app/producer.py
     depends_on: [a]
     volumes: ["a-socket:/run/weft"]

@@ -118,7 +118,7 @@ spec:
       containers:
         # Replace these two containers with your own programs.
         - name: worker
-          image: weft-orders # built with docs/examples/orders/Dockerfile, in your registry
+          image: weft-orders # built with docker/python/Dockerfile, in your registry
           imagePullPolicy: IfNotPresent
           command: [python3, /app/worker.py]
           env:
