@@ -8,9 +8,7 @@
  * out, the process exits (see xmalloc.h): a decision that has been made cannot be dropped. */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "base/bytes.h"
 
 struct actions_block;
 
@@ -33,6 +31,11 @@ void actions_close(struct actions *q);
 /* Copies bytes that an action is about to refer to, and returns the copy, aligned to 8 bytes. The
  * copy is valid until the first actions_copy after the queue has run empty. */
 void *actions_copy(struct actions *q, const void *data, size_t size);
+
+static inline struct bytes actions_copy_bytes(struct actions *q, struct bytes b)
+{
+    return bytes_of(actions_copy(q, b.data, b.size), b.size);
+}
 
 /* Appends an uninitialized item. The caller must fill it in before the next call on the queue. */
 void *actions_push(struct actions *q);

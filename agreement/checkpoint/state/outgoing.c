@@ -15,17 +15,12 @@ static const char *keep_text(struct checkpoint *c, const char *text)
     return text == NULL ? NULL : actions_copy(&c->actions, text, strlen(text) + 1);
 }
 
-static void keep_bytes(struct actions *q, struct bytes *bytes)
-{
-    bytes->data = actions_copy(q, bytes->data, bytes->size);
-}
-
 static void keep_order(struct actions *q, struct shuffle_cut_order *o)
 {
     struct bytes *rotate = actions_copy(q, o->rotate, o->rotate_count * sizeof(*rotate));
 
     for (size_t i = 0; i < o->rotate_count; i++) {
-        keep_bytes(q, &rotate[i]);
+        rotate[i] = actions_copy_bytes(q, rotate[i]);
     }
     o->rotate = rotate;
     o->members = actions_copy(q, o->members, o->members_count * sizeof(*o->members));
@@ -38,8 +33,8 @@ static void keep_placements(struct actions *q, struct shuffle_cut_outcome *o)
             actions_copy(q, o->placements, o->placements_count * sizeof(*placements));
 
     for (size_t i = 0; i < o->placements_count; i++) {
-        keep_bytes(q, &placements[i].stage);
-        keep_bytes(q, &placements[i].sinks.packed);
+        placements[i].stage = actions_copy_bytes(q, placements[i].stage);
+        placements[i].sinks.packed = actions_copy_bytes(q, placements[i].sinks.packed);
     }
     o->placements = placements;
 }

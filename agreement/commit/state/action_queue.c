@@ -2,17 +2,12 @@
 
 #include <string.h>
 
-static struct bytes copy_bytes(struct commit *c, struct bytes bytes)
-{
-    return bytes_of(actions_copy(&c->actions, bytes.data, bytes.size), bytes.size);
-}
-
 static const struct bytes *copy_stages(struct commit *c, const struct bytes *stages, size_t count)
 {
     struct bytes *copy = actions_copy(&c->actions, stages, count * sizeof(*copy));
 
     for (size_t i = 0; i < count; i++) {
-        copy[i] = copy_bytes(c, copy[i]);
+        copy[i] = actions_copy_bytes(&c->actions, copy[i]);
     }
     return copy;
 }
@@ -23,8 +18,8 @@ static const struct stage_reason *copy_waits(
     struct stage_reason *copy = actions_copy(&c->actions, waits, count * sizeof(*copy));
 
     for (size_t i = 0; i < count; i++) {
-        copy[i].stage = copy_bytes(c, copy[i].stage);
-        copy[i].text = copy_bytes(c, copy[i].text);
+        copy[i].stage = actions_copy_bytes(&c->actions, copy[i].stage);
+        copy[i].text = actions_copy_bytes(&c->actions, copy[i].text);
     }
     return copy;
 }
@@ -35,9 +30,9 @@ static struct epoch_value copy_value(struct commit *c, struct epoch_value value)
             &c->actions, value.placements, value.placements_count * sizeof(*placements));
 
     for (size_t i = 0; i < value.placements_count; i++) {
-        placements[i].stage = copy_bytes(c, placements[i].stage);
-        placements[i].sinks.packed = copy_bytes(c, placements[i].sinks.packed);
-        placements[i].sinks.owners = copy_bytes(c, placements[i].sinks.owners);
+        placements[i].stage = actions_copy_bytes(&c->actions, placements[i].stage);
+        placements[i].sinks.packed = actions_copy_bytes(&c->actions, placements[i].sinks.packed);
+        placements[i].sinks.owners = actions_copy_bytes(&c->actions, placements[i].sinks.owners);
     }
     value.placements = placements;
     value.skipped_stages = copy_waits(c, value.skipped_stages, value.skipped_stages_count);
@@ -76,7 +71,7 @@ void commit_action_queue_push(struct commit *c, struct commit_action action)
         action.text = actions_copy(&c->actions, action.text, strlen(action.text) + 1);
     }
     if (action.write.data.size > 0) {
-        action.write.data = copy_bytes(c, action.write.data);
+        action.write.data = actions_copy_bytes(&c->actions, action.write.data);
     }
     *(struct commit_action *)actions_push(&c->actions) = action;
 }

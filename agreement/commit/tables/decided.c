@@ -96,9 +96,9 @@ const struct shuffle_name *commit_copy_name(struct actions *queue, const struct 
         return NULL;
     }
     copy = actions_copy(queue, name, sizeof(*name));
-    copy->stage.data = actions_copy(queue, name->stage.data, name->stage.size);
-    copy->name.data = actions_copy(queue, name->name.data, name->name.size);
-    copy->position.data = actions_copy(queue, name->position.data, name->position.size);
+    copy->stage = actions_copy_bytes(queue, name->stage);
+    copy->name = actions_copy_bytes(queue, name->name);
+    copy->position = actions_copy_bytes(queue, name->position);
     return copy;
 }
 
