@@ -30,10 +30,23 @@ int error_set_text(struct error *err, int code, const char *text)
     return code;
 }
 
-int error_set_system(struct error *err, int code, int system_error, const char *format, ...)
+void error_append(struct error *err, const char *format, ...)
 {
     va_list args;
     size_t used;
+
+    if (err == NULL) {
+        return;
+    }
+    used = strlen(err->text);
+    va_start(args, format);
+    (void)vsnprintf(err->text + used, sizeof(err->text) - used, format, args);
+    va_end(args);
+}
+
+int error_set_system(struct error *err, int code, int system_error, const char *format, ...)
+{
+    va_list args;
 
     if (err == NULL) {
         return code;
@@ -41,8 +54,7 @@ int error_set_system(struct error *err, int code, int system_error, const char *
     va_start(args, format);
     (void)vsnprintf(err->text, sizeof(err->text), format, args);
     va_end(args);
-    used = strlen(err->text);
-    (void)snprintf(err->text + used, sizeof(err->text) - used, ": %s", strerror(system_error));
+    error_append(err, ": %s", strerror(system_error));
     err->system_error = system_error;
     return code;
 }
@@ -51,7 +63,6 @@ int error_prefix(struct error *err, int code, const char *format, ...)
 {
     struct error joined;
     va_list args;
-    size_t used;
 
     if (err == NULL) {
         return code;
@@ -59,8 +70,7 @@ int error_prefix(struct error *err, int code, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(joined.text, sizeof(joined.text), format, args);
     va_end(args);
-    used = strlen(joined.text);
-    (void)snprintf(joined.text + used, sizeof(joined.text) - used, "%s", err->text);
+    error_append(&joined, "%s", err->text);
     memcpy(err->text, joined.text, sizeof(err->text));
     return code;
 }

@@ -30,6 +30,9 @@ int error_set(struct error *err, int code, const char *format, ...)
 int error_set_system(struct error *err, int code, int system_error, const char *format, ...)
         __attribute__((format(printf, 4, 5)));
 
+/* Appends to the message in `err`, unless `err` is NULL. */
+void error_append(struct error *err, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
 /* Puts a prefix in front of the message in `err`, such as "weft.ini:12: ". Returns
  * `code`. */
 int error_prefix(struct error *err, int code, const char *format, ...)

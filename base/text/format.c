@@ -1,6 +1,7 @@
 #include "base/text/format.h"
 
 #include <assert.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -87,6 +88,16 @@ const char *format_us(uint64_t us, char text[static FORMAT_TEXT_BYTES])
         return with_unit(us, 1000, "ms", text);
     }
     return format_ms(us / 1000, text);
+}
+
+void format_append(char *text, size_t capacity, const char *format, ...)
+{
+    size_t used = strlen(text);
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(text + used, capacity - used, format, args);
+    va_end(args);
 }
 
 size_t format_control_size(struct bytes text, unsigned *code)

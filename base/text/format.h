@@ -14,6 +14,10 @@ const char *format_bytes(uint64_t size_bytes, char text[static FORMAT_TEXT_BYTES
 const char *format_ms(uint64_t ms, char text[static FORMAT_TEXT_BYTES]); /* 250 ms, 4.2 s, 3m 05s */
 const char *format_us(uint64_t us, char text[static FORMAT_TEXT_BYTES]); /* 85 us, 1.2 ms */
 
+/* Appends to the string `text`, whose buffer has `capacity` bytes, and truncates if necessary. */
+void format_append(char *text, size_t capacity, const char *format, ...)
+        __attribute__((format(printf, 3, 4)));
+
 /* If the text begins with a control character, stores its code point and returns its size, and
  * otherwise returns 0. Control characters are C0, DEL and C1, and the Unicode characters that break
  * a line or reorder the text around them. The text must not be empty. */
