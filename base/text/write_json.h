@@ -1,4 +1,4 @@
-/* Writes JSON without allocation. */
+/* Writes JSON into a fixed buffer, for the paths on which json-c would allocate for every value. */
 #pragma once
 
 #include "base/error.h"
