@@ -12,6 +12,7 @@ COPIES = {
     "clients/rust/Cargo.lock": r'^name = "weft"\nversion = "(.*)"$',
     "clients/rust/Cargo.toml": r'^version = "(.*)"$',
     "packaging/debian/changelog": r"^weft \((.*)\)",
+    "tests/bench/timely/Cargo.lock": r'^name = "weft"\nversion = "(.*)"$',
 }
 
 
