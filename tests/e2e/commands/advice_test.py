@@ -27,6 +27,7 @@ from support.cluster import (
 from support.machine import needs
 from support.ports import free_port
 from support.process import Process
+from support.users import as_user, public_weft
 
 DONE, NO, USAGE, NO_NODE, CONFIG = 0, 1, 2, 3, 78
 RIGHT = "the configuration is valid"
@@ -730,12 +731,10 @@ class OtherUsers(Advice):
 
     def setUp(self):
         super().setUp()
-        os.chmod(self.cluster.dir, 0o755)
-        self.weft = shutil.copy(WEFT, self.cluster.dir)
+        self.weft = public_weft(self.cluster)
 
     def service(self, **settings):
-        owner = ["setpriv", "--reuid", str(OWNER), "--regid", str(OWNER), "--clear-groups"]
-        node = self.cluster.node(1, weft=self.weft, launcher=owner, **settings)
+        node = self.cluster.node(1, weft=self.weft, launcher=as_user(OWNER), **settings)
         os.chown(node.dir, OWNER, OWNER)
         return node
 
@@ -797,11 +796,11 @@ class OtherUsers(Advice):
                    "> /etc/weft/weft.ini && ")
         credential = (f"mkdir -m 700 /etc/credstore && cp {self.key_file()} /etc/credstore/weft.key"
                       " && chmod 600 /etc/credstore/weft.key && ")
-        alice = f"setpriv --reuid {OWNER} --regid {OWNER} --clear-groups "
+        alice = " ".join(as_user(OWNER))
         for command, code in ((f"{self.weft} check-config", CONFIG),
                               (f"{credential}{self.weft} check-config", DONE),
                               (f"{credential}{self.weft} health", NO_NODE),
-                              (f"{credential}{alice}{self.weft} health", NO_NODE)):
+                              (f"{credential}{alice} {self.weft} health", NO_NODE)):
             result = subprocess.run(["unshare", "--mount", "sh", "-c", machine + command],
                                     capture_output=True, timeout=60, check=False)
             self.assertEqual(result.returncode, code, result)
@@ -845,10 +844,10 @@ class OtherUsers(Advice):
         os.chmod(node.dir, 0o700)
         node.settings["node.socket_group"] = OWNER
         node.start()
-        friend = ["setpriv", "--reuid", "45672", "--regid", str(OWNER), "--clear-groups"]
+        friend = as_user(45672, primary_group=OWNER)
         self.assertIn("give them access, or set node.socket", node.log())
         os.chmod(node.dir, 0o711)
-        stranger = [word.replace(str(OWNER), "45672") for word in friend]
+        stranger = as_user(45672)
         said = subprocess.run([*stranger, *node.command("health")], check=False, timeout=30,
                               capture_output=True).stderr.decode()
         self.assertIn("run this as the node's user, as a member of its node.socket_group", said)
@@ -912,7 +911,7 @@ class OtherUsers(Advice):
         for command in re.search("run (chgrp .*) and (chmod .*) on it", said).groups():
             shell(f"{command} {token}")
         self.assertEqual(on_machine(f"{self.weft} check-config {settings}")[0], DONE)
-        alice = f"setpriv --reuid {OWNER} --regid {OWNER} --clear-groups env -u XDG_RUNTIME_DIR"
+        alice = " ".join([*as_user(OWNER), "env", "-u", "XDG_RUNTIME_DIR"])
         start = (f"{self.weft} run -s gossip.bind=127.0.0.1:0 -s shuffle.bind=127.0.0.1:0 "
                  f"-s admin.bind= -s node.socket_group={OWNER} 2>/dev/null & node=$!; "
                  f"{self.weft} health --timeout 20s >/dev/null; ")

@@ -1,7 +1,6 @@
 """`weft run -- PROGRAM` and `weft dev -- PROGRAM`, in the namespaces of dev_test.py."""
 
 import os
-import pathlib
 import signal
 import socket
 import sys
@@ -9,7 +8,7 @@ import time
 
 from commands import dev_test
 from support.cluster import LIMIT_S, wait_until
-from support.process import is_running
+from support.process import children, is_running
 
 setUpModule = dev_test.setUpModule
 
@@ -29,11 +28,6 @@ SLEEP = ("--", "sh", "-c", "echo listening; exec sleep 600")
 AS_PROCESS_1 = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc")
 # Leaves an orphan behind, and waits until process 1 has reaped it.
 ORPHAN = "pid=$(sleep 0.1 >/dev/null & echo $!); while [ -e /proc/$pid ]; do sleep 0.02; done"
-
-
-def children(pid):
-    """Returns the children of a process, the oldest first."""
-    return list(map(int, pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split()))
 
 
 class ProgramTest(dev_test.DevTest):

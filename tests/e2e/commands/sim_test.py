@@ -13,7 +13,7 @@ import unittest
 
 import support
 from support.cluster import REPEAT, WEFT
-from support.process import Process
+from support.process import Process, children
 
 ROOT = pathlib.Path(support.ROOT)
 SAMPLES = sorted((ROOT / "conf").glob("sim-*.ini"))
@@ -171,12 +171,11 @@ class SimTest(unittest.TestCase):
 
     @staticmethod
     def child_of(pid):
-        children = pathlib.Path(f"/proc/{pid}/task/{pid}/children")
         deadline = time.monotonic() + 30
         while time.monotonic() < deadline:
-            found = children.read_text(encoding="ascii").split()
+            found = children(pid)
             if found:
-                return int(found[0])
+                return found[0]
             time.sleep(0.02)
         raise AssertionError("weft sim has started no run")
 

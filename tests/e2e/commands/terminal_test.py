@@ -14,7 +14,7 @@ import time
 
 from support.cluster import LIMIT_S, WEFT, ClusterTest, agree, wait_until
 from support.machine import needs
-from support.process import is_running
+from support.process import children, is_running
 
 
 class Terminal:
@@ -51,11 +51,6 @@ class Terminal:
                 os.kill(self.pid, signal.SIGKILL)
             self.code = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
         return self.code
-
-
-def children(pid):
-    with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as f:
-        return [int(child) for child in f.read().split()]
 
 
 def caught(outer):

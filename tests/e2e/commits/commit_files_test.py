@@ -18,6 +18,7 @@ from support.files import (
 from support.flow import Flow
 from support.process import freeze
 from support.programs import DONE, NO, joined
+from support.users import public_weft
 
 
 class CommittedFiles(Files):
@@ -264,7 +265,7 @@ class LittleMemory(Files):
 class UnusableDirectories(Files):
     def test_a_directory_that_is_not_writable_is_reported(self):
         os.mkdir(self.dirs[0], 0o555)
-        os.chmod(self.cluster.dir, 0o755)
+        self.nodes[0].weft = public_weft(self.cluster)
         user = {"user": 65534} if os.geteuid() == 0 else {}
         result = self.nodes[0].run(
             "recv", self.stage(), "--commit-to", self.dirs[0], **user)

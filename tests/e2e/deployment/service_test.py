@@ -6,8 +6,9 @@ import signal
 import socket
 import subprocess
 
-from support.cluster import WEFT, ClusterTest, wait_until
+from support.cluster import ClusterTest, wait_until
 from support.machine import needs
+from support.users import as_user, public_weft
 
 OK, NO, NO_NODE, CONFIG = 0, 1, 3, 78
 OWNER, FRIEND, FAKE_PEER = 45671, 45672, 45673  # users without names
@@ -129,22 +130,15 @@ class LateNode(ClusterTest):
             self.assertIn(b"(waited ", result.stderr)
 
 
-def user(number, *groups):
-    """What makes a command that of another user."""
-    groups = ["--groups", ",".join(map(str, groups))] if groups else ["--clear-groups"]
-    return ["setpriv", "--reuid", str(number), "--regid", str(number), *groups]
-
-
 @needs("users")
 class OtherUsers(ClusterTest):
     def setUp(self):
         super().setUp()
-        os.chmod(self.cluster.dir, 0o755)
-        self.weft = shutil.copy(WEFT, self.cluster.dir)  # readable for all users
+        self.weft = public_weft(self.cluster)
 
     def start(self, path, *groups, **settings):
         node = self.cluster.node(
-            1, weft=self.weft, launcher=["env", "-u", "XDG_RUNTIME_DIR", *user(OWNER, *groups)],
+            1, weft=self.weft, launcher=["env", "-u", "XDG_RUNTIME_DIR", *as_user(OWNER, *groups)],
             **{"node.socket": path, **settings})
         node.socket = path or f"/tmp/weft-{OWNER}/weft.sock"
         return node
@@ -154,10 +148,10 @@ class OtherUsers(ClusterTest):
                               timeout=30, check=False).returncode
 
     def expect(self, node, friend):
-        self.assertEqual(self.health(node, *user(OWNER)), OK)
+        self.assertEqual(self.health(node, *as_user(OWNER)), OK)
         self.assertEqual(self.health(node), OK)
-        self.assertEqual(self.health(node, *user(FRIEND, GROUP)), friend)
-        self.assertEqual(self.health(node, *user(FAKE_PEER)), NO_NODE)
+        self.assertEqual(self.health(node, *as_user(FRIEND, GROUP)), friend)
+        self.assertEqual(self.health(node, *as_user(FAKE_PEER)), NO_NODE)
 
     def test_programs_of_the_group_may_attach(self):
         directory = self.path("run")
@@ -166,11 +160,11 @@ class OtherUsers(ClusterTest):
         node = self.start(f"{directory}/s", GROUP, **{"node.socket_group": GROUP}).start()
         self.expect(node, OK)
         self.assertEqual(os.stat(node.socket).st_mode & 0o777, 0o660)
-        container = [*user(FRIEND, GROUP), "unshare", "--user"]  # where neither has a name
+        container = [*as_user(FRIEND, GROUP), "unshare", "--user"]  # where neither has a name
         if subprocess.run([*container, "true"], check=False, capture_output=True).returncode == 0:
             self.assertEqual(self.health(node, *container), OK)
         os.unlink(node.socket)
-        wait_until("it is back", lambda: self.health(node, *user(FRIEND, GROUP)) == OK)
+        wait_until("it is back", lambda: self.health(node, *as_user(FRIEND, GROUP)) == OK)
 
     def test_the_directory_that_the_node_makes_lets_them_through(self):
         self.addCleanup(shutil.rmtree, f"/tmp/weft-{OWNER}", True)
@@ -184,7 +178,7 @@ class OtherUsers(ClusterTest):
         script = 'mount -t tmpfs etc /etc && mkdir -m "$0" /etc/weft && exec "$@"'
         for mode, code in (("755", OK), ("700", CONFIG)):
             result = subprocess.run(
-                ["unshare", "--mount", "sh", "-c", script, mode, *user(FAKE_PEER),
+                ["unshare", "--mount", "sh", "-c", script, mode, *as_user(FAKE_PEER),
                  self.weft, "check-config"],
                 capture_output=True, timeout=30, check=False)
             self.assertEqual(result.returncode, code, result)

@@ -1,7 +1,6 @@
 """Large records, which the nodes do not copy, arrive intact whatever happens around them."""
 
 import os
-import pathlib
 import signal
 import subprocess
 
@@ -11,6 +10,7 @@ from support.ciphers import WITH_AEGIS
 from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.machine import needs
 from support.ports import free_port
+from support.process import areas, mappings
 from support.programs import FAST
 from support.proxy import TcpProxy
 from support.released import V0_15, released_libweft, released_weft
@@ -18,10 +18,6 @@ from support.released import V0_15, released_libweft, released_weft
 SOURCE = os.path.join(ROOT, "tests/e2e/peers/distinct_records.c")
 # With this budget, the areas fit but their extensions do not, and the windows stay small.
 SMALL_BUDGET = {"shuffle.memory_budget": "24MiB", "shuffle.max_frame": "2MiB"}
-
-
-def has_mapped(program, name):
-    return name in pathlib.Path(f"/proc/{program.pid}/maps").read_text(encoding="utf-8")
 
 
 class Peers(ClusterTest):
@@ -110,8 +106,8 @@ class Mixed(Peers):
             ({}, SMALL_BUDGET, {"shuffle.shared_memory": "no"}), 1)]
         programs = self.await_warm([self.start(node, "check", "3") for node in nodes])
         for program in programs[:2]:
-            wait_until("the program has an area", lambda p=program: has_mapped(p, "weft-area"))
-        self.assertFalse(has_mapped(programs[2], "weft-area"))
+            wait_until("the program has an area", lambda p=program: areas(p.pid))
+        self.assertEqual(areas(programs[2].pid), 0)
         self.finish(programs)
 
     @needs(V0_15)
@@ -123,6 +119,6 @@ class Mixed(Peers):
         agree(nodes, [1, 2, 3, 4])
         programs = self.await_warm([self.start(node, "check", "4", **library)
                                     for node, library in zip(nodes, [older, {}] * 2)])
-        self.assertEqual([has_mapped(program, "/older/libweft.so") for program in programs],
+        self.assertEqual([mappings(each.pid, "/older/libweft.so") > 0 for each in programs],
                          [True, False] * 2)
         self.finish(programs)

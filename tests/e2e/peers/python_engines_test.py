@@ -190,11 +190,6 @@ class DeadNode(ClusterTest, Handles):
         self.assertRaises(weft.StreamError, idle.recv)
         idle.flush()
 
-    def open_in(self, stage, node):
-        peers = weft.connect(node.socket).peers(stage, LIMIT_S)
-        self.addCleanup(peers.close)
-        return peers
-
 
 class Stress(ClusterTest):
     slots = 3

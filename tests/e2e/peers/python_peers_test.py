@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import itertools
 import os
-import pathlib
 import signal
 import sys
 import threading
@@ -15,6 +14,7 @@ import weft.aio
 from support import PYTHON_LIBRARY
 from support.cluster import LIMIT_S, ClusterTest, wait_until
 from support.peers import Handles, records
+from support.process import areas
 from support.programs import FAST, Shared, words
 from weft import Barrier, Message
 
@@ -138,7 +138,7 @@ class Sharing(Shared, Handles):
 
     def test_ctrl_c_at_any_line_is_as_harmless_with_shared_memory(self):
         self.interrupt_each_line(100_000, lambda _: None)
-        self.assertIn("weft-area", pathlib.Path("/proc/self/maps").read_text(encoding="utf-8"))
+        self.assertGreater(areas(os.getpid()), 0)
 
     def interrupt_each_line(self, size, flush):
         peers, interrupted = self.open(self.nodes[0]), set()

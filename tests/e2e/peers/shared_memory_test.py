@@ -1,7 +1,6 @@
 """Busy peers that share memory with their nodes, misuse it, or cannot have it."""
 
 import os
-import pathlib
 import re
 import socket
 import subprocess
@@ -12,6 +11,7 @@ from support.c_programs import build
 from support.cluster import LIMIT_S, ClusterTest, seeded, wait_until
 from support.machine import needs
 from support.peers import Handles, records
+from support.process import areas
 from support.programs import FAST
 
 # This peer returns each record. For one that begins with "fork", it also starts a child, which
@@ -116,10 +116,6 @@ FORKS = r"""
         return 0;
     }
 """
-
-
-def areas(pid):
-    return pathlib.Path(f"/proc/{pid}/maps").read_text(encoding="utf-8").count("weft-area")
 
 
 class Busy(ClusterTest, Handles):

@@ -24,11 +24,6 @@ class StalledReceivers(ClusterTest, Handles):
 
     usual_seconds = 40
 
-    def open_in(self, stage, node):
-        peers = weft.connect(node.socket).peers(stage, LIMIT_S)
-        self.addCleanup(peers.close)
-        return peers
-
     def await_stall(self, node, stage):
         def row():
             return next((row for row in node.json("stages")["stages"]

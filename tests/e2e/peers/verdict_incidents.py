@@ -16,6 +16,7 @@ import time
 from support import PYTHON_LIBRARY
 from support.admin import ask
 from support.cluster import LIMIT_S, Cluster, wait_until
+from support.process import children
 
 PROGRAMS = pathlib.Path(__file__).with_name("verdict_programs.py")
 GOSSIP_PORT, SHUFFLE_PORT = 7741, 7742
@@ -29,8 +30,8 @@ def processes_of(pid):
     """Returns a process and all of its descendants."""
     found = [pid]
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        for child in pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split():
-            found += processes_of(int(child))
+        for child in children(pid):
+            found += processes_of(child)
     return found
 
 

@@ -2,19 +2,14 @@
 two minutes, and runs only by name: tests/e2e/run.py postgres.http_endpoint_full"""
 
 from postgres import http_endpoint_test
+from support.postgres_workers import DefaultGossipTest
 from support.process import freeze
 
 
-class FullService(http_endpoint_test.Service):
+class FullService(http_endpoint_test.Service, DefaultGossipTest):
     requests_per_second = 100
     step_requests, migration_requests, broken_requests = 200, 500, 6000
     send_timeout_s = 10
-
-    def start_node(self, number, **settings):
-        node = self.cluster.node(number, **{"node.data_dir": self.path(f"data{number}"),
-                                            "checkpoint.expect": 3, **settings})
-        del node.settings["gossip.interval"], node.settings["gossip.phi"]
-        return node.start()
 
     def lose_machine(self):
         """A lost machine closes no connection, so its node and worker first fall silent."""

@@ -16,7 +16,7 @@ import time
 from support import ROOT
 from support.pages import saved_file
 from support.ports import free_port
-from support.postgres_workers import PostgresTest, Worker, python
+from support.postgres_workers import DefaultGossipTest, Worker, python
 from support.process import freeze
 
 PAGE = "docs/sources-and-sinks/remote-calls.md"
@@ -47,14 +47,8 @@ def open_source(node):
         "payments", key=lambda line: json.loads(line)["customer"])
 
 
-class Scoring(PostgresTest):
+class Scoring(DefaultGossipTest):
     nodes_count = 3
-
-    def start_node(self, number, **settings):
-        node = self.cluster.node(number, **{"node.data_dir": self.path(f"data{number}"),
-                                            "checkpoint.expect": 3, **settings})
-        del node.settings["gossip.interval"], node.settings["gossip.phi"]
-        return node.start()
 
     def setUp(self):
         super().setUp()

@@ -10,11 +10,12 @@ import subprocess
 
 from support import machine
 from support.admin import ask, port_of, served
-from support.cluster import LIMIT_S, WEFT, ClusterTest, agree, wait_until
+from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.machine import needs
 from support.ports import free_port
 from support.process import freeze
 from support.released import V0_15, released_weft
+from support.users import as_user, public_weft
 
 ROOT, OWNER, FRIEND, STRANGER = 0, 45671, 45672, 45673
 GROUP = 45680  # The user database of these tests lists OWNER and FRIEND as its members.
@@ -35,9 +36,8 @@ def setUpModule():
         machine.isolate_mounts()
 
 
-def as_user(user):
-    groups = f"--groups={GROUP}" if user in (OWNER, FRIEND) else "--clear-groups"
-    return ["setpriv", f"--reuid={user}", f"--regid={user}", groups]
+def log_in(user):
+    return as_user(user, GROUP) if user in (OWNER, FRIEND) else as_user(user)
 
 
 def refusal_of(user):
@@ -48,8 +48,7 @@ def refusal_of(user):
 class UsersTest(ClusterTest):
     def setUp(self):
         super().setUp()
-        os.chmod(self.cluster.dir, 0o755)
-        self.weft = shutil.copy(WEFT, self.cluster.dir)  # All users can execute this copy.
+        self.weft = public_weft(self.cluster)
         self.extend("/etc/passwd", "".join(f"u{user}:x:{user}:{user}::/:/bin/sh\n"
                                            for user in (OWNER, FRIEND, STRANGER)))
         self.extend("/etc/group", f"loom:x:{GROUP}:u{OWNER},u{FRIEND}\n")
@@ -63,7 +62,7 @@ class UsersTest(ClusterTest):
 
     def start(self, number, user, *launcher, **settings):
         node = self.cluster.node(number, **{
-            "weft": self.weft, "launcher": [*as_user(user), *launcher], "admin.bind": "",
+            "weft": self.weft, "launcher": [*log_in(user), *launcher], "admin.bind": "",
             "cluster.new": "yes", **settings})
         os.chown(node.dir, user, user)
         node.settings.setdefault("node.data_dir", os.path.join(node.dir, "data"))
@@ -76,7 +75,7 @@ class UsersTest(ClusterTest):
 
     def request(self, user, *request):
         """Returns the status and the body of the answer."""
-        command = [*as_user(user), "/usr/bin/python3", "-c", REQUEST, *request]
+        command = [*log_in(user), "/usr/bin/python3", "-c", REQUEST, *request]
         status, body = subprocess.check_output(command, text=True).split(" ", 1)
         return int(status), body
 
@@ -103,7 +102,7 @@ class Nodes(UsersTest):
 
     def test_connection_from_another_user_is_closed(self):
         node = self.start(1, OWNER)
-        command = [*as_user(STRANGER), "/usr/bin/python3", "-c", REQUEST,
+        command = [*log_in(STRANGER), "/usr/bin/python3", "-c", REQUEST,
                    node.info()["shuffle"]["addr"], "GET", "/"]
         self.assertEqual(subprocess.run(command, capture_output=True, check=False).returncode, 1)
         self.assertIn(refusal_of(STRANGER), node.log())
@@ -212,7 +211,7 @@ class Http(UsersTest):
         address = f"127.0.0.1:{free_port()}"
         self.spawn(node, "recv", "orders", "--commit-to", self.path("out"), "--follow")
         listener = self.start_process(
-            [*as_user(user), *node.command("send", "orders", "--listen", address)],
+            [*log_in(user), *node.command("send", "orders", "--listen", address)],
             stderr=self.enterContext(open(self.path("listener.log"), "wb")))
         wait_until("it listens", lambda: "0A" in self.states_of(address))
         return listener, address
@@ -236,7 +235,7 @@ class Http(UsersTest):
         listener, address = self.listen(self.start(1, OWNER), OWNER)
         self.assertEqual(self.request(OWNER, address, "POST", "/", "first")[0], 200)
         freeze(listener)
-        subprocess.run([*as_user(STRANGER), "/usr/bin/python3", "-c",
+        subprocess.run([*log_in(STRANGER), "/usr/bin/python3", "-c",
                         REQUEST.split("answer =")[0], address, "POST", "/", "closed"], check=True)
         listener.send_signal(signal.SIGCONT)
         log = pathlib.Path(self.path("listener.log"))

@@ -16,6 +16,7 @@ import time
 from support.cluster import REPEAT, seeded, wait_until
 from support.faults import FaultDeck
 from support.machine import needs, program
+from support.nginx import nginx_command
 from support.ports import free_port
 from support.postgres_workers import STAGE, PostgresTest
 from support.process import freeze
@@ -23,21 +24,10 @@ from support.process import freeze
 SECONDS = float(os.environ.pop("WEFT_SECONDS", 15 * REPEAT))
 USERS = 7
 NGINX = """\
-daemon off;
-master_process off; # root's workers would have another user
-pid nginx.pid;
-events {{}}
-http {{
     log_format short '$arg_user $arg_number [$time_local] "$request" $status';
     access_log access.log short;
     keepalive_requests 1000000;
-    client_body_temp_path body;
-    proxy_temp_path proxy;
-    fastcgi_temp_path fastcgi;
-    uwsgi_temp_path uwsgi;
-    scgi_temp_path scgi;
     server {{ listen 127.0.0.1:{port}; return 204; }}
-}}
 """
 LOGROTATE = """\
 {log} {{
@@ -61,9 +51,8 @@ class RotatedAccessLog(PostgresTest):
 
     def start_nginx(self):
         self.port = free_port()
-        self.path("nginx.conf", NGINX.format(port=self.port))
-        nginx = self.start_process([program("nginx"), "-p", self.cluster.dir, "-e", "stderr", "-c",
-                                    "nginx.conf"], stdin=subprocess.DEVNULL)
+        nginx = self.start_process(nginx_command(self.cluster.dir, NGINX.format(port=self.port)),
+                                   stdin=subprocess.DEVNULL)
         self.path("logrotate.conf", LOGROTATE.format(log=self.path("access.log"), pid=nginx.pid))
 
         def listens():

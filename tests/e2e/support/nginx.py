@@ -13,13 +13,16 @@ master_process off; # root's workers would have another user
 pid nginx.pid;
 events {{}}
 http {{
-    gzip on;
-    access_log off;
     client_body_temp_path body;
     proxy_temp_path proxy;
     fastcgi_temp_path fastcgi;
     uwsgi_temp_path uwsgi;
     scgi_temp_path scgi;
+{settings}}}
+"""
+PROXY = """\
+    gzip on;
+    access_log off;
     server {{
         listen 127.0.0.1:{port};
         location /weft/ {{
@@ -27,8 +30,15 @@ http {{
             {lines}
         }}
     }}
-}}
 """
+
+
+def nginx_command(directory: str, settings: str) -> list[str]:
+    """Writes a configuration with these settings of the block `http`, and returns the command that
+    runs it. nginx then keeps all of its files in the directory."""
+    with open(os.path.join(directory, "nginx.conf"), "w", encoding="utf-8") as f:
+        f.write(CONFIG.format(settings=settings))
+    return [program("nginx"), "-p", directory, "-e", "stderr", "-c", "nginx.conf"]
 
 
 class Nginx:
@@ -36,13 +46,11 @@ class Nginx:
 
     def __init__(self, directory, target, lines=""):
         self.port = free_port()
-        with open(os.path.join(directory, "nginx.conf"), "w", encoding="utf-8") as f:
-            f.write(CONFIG.format(port=self.port, target=target, lines=lines))
+        command = nginx_command(directory, PROXY.format(port=self.port, target=target, lines=lines))
         self.log_path = os.path.join(directory, "nginx.log")
         with open(self.log_path, "wb") as log:
             self.process = subprocess.Popen(
-                [program("nginx"), "-p", directory, "-e", "stderr", "-c", "nginx.conf"],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         wait_until("nginx runs", self.is_running)
 
     def is_running(self):

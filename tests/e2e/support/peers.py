@@ -34,7 +34,10 @@ def send_until_held(peers, node, record):
 
 class Handles(Stories):
     def open(self, node, **options):
-        peers = weft.connect(node.socket).peers(self.stage(), LIMIT_S, **options)
+        return self.open_in(self.stage(), node, **options)
+
+    def open_in(self, stage, node, **options):
+        peers = weft.connect(node.socket).peers(stage, LIMIT_S, **options)
         self.addCleanup(peers.close)
         return peers
 

@@ -155,6 +155,16 @@ class PostgresTest(ClusterTest):
         return re.search(pattern, worker.log().splitlines()[-1])
 
 
+class DefaultGossipTest(PostgresTest):
+    """Its nodes detect failures as slowly as in production, which measurements need."""
+
+    def start_node(self, number, **settings):
+        node = self.cluster.node(number, **{"node.data_dir": self.data_dir(number),
+                                            "checkpoint.expect": self.nodes_count, **settings})
+        del node.settings["gossip.interval"], node.settings["gossip.phi"]
+        return node.start()
+
+
 class SharedPostgresTest(PostgresTest):
     """One server and one node for all tests of a class. Each test has a stage of its own, and
     begins with a database that contains only the table `lines`."""

@@ -1,6 +1,7 @@
 """Child processes, and signals that fail a test if they come too late."""
 
 import os
+import pathlib
 import signal
 import subprocess
 
@@ -36,6 +37,21 @@ def is_running(pid):
         return False
     state, threads = fields[0], int(fields[17])
     return state != b"Z" or threads > 1
+
+
+def children(pid: int) -> list[int]:
+    """Returns the children of a process's main thread, the oldest first."""
+    return list(map(int, pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_bytes().split()))
+
+
+def mappings(pid: int, name: str) -> int:
+    """Returns how many ranges of a process's memory belong to a file with `name` in its path."""
+    return pathlib.Path(f"/proc/{pid}/maps").read_text(encoding="utf-8").count(name)
+
+
+def areas(pid: int) -> int:
+    """Returns how many areas of shared memory a node or its program has mapped."""
+    return mappings(pid, "weft-area")
 
 
 def freeze(process):
