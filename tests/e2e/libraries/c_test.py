@@ -18,6 +18,7 @@ from support.cluster import (
     wait_until,
 )
 from support.machine import needs
+from support.pages import saved_file
 from support.process import Process, freeze
 
 MEMORY_KIB = 16 * 1024  # that a source may take while its sink is full
@@ -250,12 +251,13 @@ class CLibrary(SharedClusterTest):
 
     def test_examples_of_the_reference_run_as_printed(self):
         sink = build_sink_example(self.cluster.dir)
-        source = build_example(self.cluster.dir, "docs/reference/c.md")
+        source = build(os.path.join(self.cluster.dir, "loom"),
+                       saved_file("clients/c/README.md", "loom.c"))
         environment = {**os.environ, "WEFT_NODE_SOCKET": self.nodes[0].socket}
         reading = Process([sink], env=environment, stdout=subprocess.PIPE)
         subprocess.run([source], env=environment, check=True, timeout=60)
         self.assertEqual(reading.communicate(timeout=60)[0], b"loom\n")
-        listing = build_example(self.cluster.dir, "docs/reference/c.md", 1)
+        listing = build_example(self.cluster.dir, "docs/reference/c.md")
         self.assertRegex(subprocess.check_output([listing], env=environment, text=True, timeout=60),
                          r"^service/api = 10.0.0.5:8080\n(.+ is active\n){3}$")
 
