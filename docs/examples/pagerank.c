@@ -2,7 +2,11 @@
  *
  * Each member owns some of the vertices. In each step, it sends shares of their scores along their
  * edges, adds up the shares that it receives, and saves a snapshot. Scores are integers, so the
- * result depends neither on the order of the records nor on the number of members. */
+ * result depends neither on the order of the records nor on the number of members.
+ *
+ * Each line of the input is a directed edge: two vertex numbers with whitespace, a comma or a
+ * semicolon between them. Every number from 0 to the highest one in the file is a vertex. Comments
+ * begin with # or %. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>

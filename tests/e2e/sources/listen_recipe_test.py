@@ -16,7 +16,6 @@ from concurrent.futures import ThreadPoolExecutor
 from support import ROOT
 from support.cluster import LIMIT_S, REPEAT, ClusterTest, agree, seeded, wait_until
 from support.machine import needs, program
-from support.pages import saved_file
 from support.ports import free_port
 
 PAGE = "docs/sources-and-sinks/other-languages.md"
@@ -43,7 +42,8 @@ class Recipe(ClusterTest):
         super().setUp()
         self.ports = {"8000": free_port(), "8080": free_port()}
         for name in "endpoint.mjs", "worker.mjs":
-            self.path(name, self.with_ports(saved_file(PAGE, name)))
+            code = pathlib.Path(ROOT, "docs/examples/checkouts", name).read_text(encoding="utf-8")
+            self.path(name, self.with_ports(code))
         self.inbox = pathlib.Path(self.path("inbox"))
         self.running = {}
 

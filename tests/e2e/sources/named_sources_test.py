@@ -4,7 +4,8 @@ import os
 import sys
 
 import weft
-from support.c_programs import build_example
+from support import ROOT
+from support.c_programs import compile_sources
 from support.cluster import agree, seeded, wait_until
 from support.faults import FaultDeck
 from support.files import Files, count_lines, final_names, lines_in, unfinished_names
@@ -139,4 +140,5 @@ class NamedProgramInC(NamedProgram):
 
     def setUp(self):
         super().setUp()
-        self.command = [build_example(self.cluster.dir, PAGE, 0)]
+        example = os.path.join(ROOT, "docs/examples/resume_by_count.c")
+        self.command = [compile_sources(self.path("resume"), example)]

@@ -13,11 +13,10 @@ TOTALS = os.path.join(BUILD, "tests/totals")
 HEADER = os.path.join(ROOT, "clients", "c", "weft.h")
 
 
-def build_example(directory, path, number=0):
-    """The program with this number in a README, as it is printed there."""
+def build_example(directory, path):
+    """The first complete program of a page, as it is printed there."""
     with open(os.path.join(ROOT, path), encoding="utf-8") as f:
-        examples = re.finditer(r"^    #include(.*\n    |.*\n\n    )*.*\n", f.read(), re.MULTILINE)
-        code = [found[0] for found in examples][number]
+        code = re.search(r"^    #include(.*\n    |.*\n\n    )*.*\n", f.read(), re.MULTILINE)[0]
     return build(os.path.join(directory, path.replace("/", "-")), code)
 
 
