@@ -1,4 +1,4 @@
-#include "clients/python/native/batches/batch_file_posix.h"
+#include "clients/python/native/batch_file_posix.h"
 
 #include <stdbool.h>
 

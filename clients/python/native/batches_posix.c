@@ -3,7 +3,7 @@
  * Its calls may wait for the disk, so they release the GIL, and a mutex admits one at a time. No
  * Python code runs while the mutex is held, so neither a signal handler nor a thread that Python
  * stops at exit can deadlock on it. */
-#include "clients/python/native/batches/batch_file_posix.h"
+#include "clients/python/native/batch_file_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>
