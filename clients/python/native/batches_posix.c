@@ -1,267 +1,184 @@
-/* The type Batches.
- *
- * Its calls may wait for the disk, so they release the GIL, and a mutex admits one at a time. No
- * Python code runs while the mutex is held, so neither a signal handler nor a thread that Python
- * stops at exit can deadlock on it. */
-#include "clients/python/native/batch_file_posix.h"
+/* The type Batches. Its calls may wait for the disk, so they release the GIL. */
+#include "clients/python/native/binding_posix.h"
 
-#include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <poll.h>
-#include <pthread.h>
-#include <stdbool.h>
-#include <stdio.h>
 
 #include "base/files/descriptor_posix.h"
 
-#pragma GCC diagnostic ignored "-Wpedantic" /* Python's slots store functions as `void *`. */
-
 struct native_batches {
-    PyObject ob_base;
-    pid_t process;
-    /* A copy of the batches' descriptor, for which a thread may wait while they are stopped. */
-    int fd;
-    pthread_mutex_t mutex; /* Protects `batches`. */
+    /* Its descriptor is a copy, for which a thread may wait while the batches are stopped. */
+    struct native_object base;
     struct weft_batches *batches; /* NULL once a forked child has closed them. */
+    PyObject *error_of;
 };
-
-/* One call of the C library, with a copy of the text that it has returned. */
-struct batches_call {
-    struct native_batches *owner;
-    struct weft_batches *batches;
-    bool is_locked;
-    PyThreadState *state; /* NULL if the call holds the GIL. */
-    char text[PATH_MAX];
-};
-
-/* A forked child never locks the mutex, which may be held by a thread that it lacks. */
-static void begin_batches_call(struct batches_call *call, PyObject *self, bool may_wait)
-{
-    struct native_batches *b = (struct native_batches *)self;
-
-    call->owner = b;
-    call->batches = b->batches;
-    call->is_locked = b->process == getpid();
-    call->state = NULL;
-    if (call->is_locked && (may_wait || pthread_mutex_trylock(&b->mutex) != 0)) {
-        call->state = PyEval_SaveThread();
-        (void)pthread_mutex_lock(&b->mutex);
-    }
-}
-
-static void end_batches_call(struct batches_call *call, const char *text)
-{
-    (void)snprintf(call->text, sizeof(call->text), "%s", text);
-    if (call->is_locked) {
-        (void)pthread_mutex_unlock(&call->owner->mutex);
-    }
-    if (call->state != NULL) {
-        PyEval_RestoreThread(call->state);
-    }
-}
-
-/* Returns None, or the message of an error. */
-static PyObject *end_with_result(struct batches_call *call, int rc)
-{
-    end_batches_call(call, rc == WEFT_OK ? "" : weft_batches_error(call->batches));
-    return rc == WEFT_OK ? Py_NewRef(Py_None) : native_text(call->text);
-}
 
 /* --- life cycle --- */
 
-static PyObject *raise_open_error(struct native_batches *b)
+static void stop(struct native_batches *b)
 {
-    if (errno == EINVAL) {
-        PyErr_Format(PyExc_ValueError, "%s", weft_batches_error(b->batches));
-    } else {
-        PyErr_SetFromErrno(PyExc_OSError);
+    if (native_is_inherited(&b->base)) {
+        weft_batches_close(b->batches);
+        b->batches = NULL;
+    } else if (b->batches != NULL) {
+        PyThreadState *state = native_go_away(&b->base);
+
+        weft_batches_stop(b->batches);
+        native_come_back(&b->base, state);
     }
-    Py_DECREF(b);
-    return NULL;
 }
 
-static PyObject *open_batch_reader(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
+/* Events and reports of failures outlast the method `close`, so the batches are only stopped. */
+static void release_batches(void *self)
 {
+    struct native_batches *b = self;
+
+    stop(b);
+    descriptor_close(&b->base.fd);
+}
+
+static void free_batches(struct native_batches *b)
+{
+    weft_batches_close(b->batches);
+    b->batches = NULL;
+    native_dealloc((PyObject *)b);
+}
+
+static PyObject *new_batches(PyTypeObject *type, PyObject *arguments, PyObject *Py_UNUSED(keywords))
+{
+    struct native_batches *b = native_new(type, arguments, release_batches);
     struct weft_batches_options o = {.sources = 0};
     unsigned long long max_bytes;
-    unsigned long long after;
-    struct native_batches *b;
     const char *directory;
     const char *stage;
     const char *path;
+    int fd;
 
-    (void)keywords;
-    if (!PyArg_ParseTuple(arguments, "ysyIz(II)IKpK", &path, &stage, &directory, &o.sources,
-                &o.names, &o.partition, &o.partitions, &o.interval_ms, &after, &o.asks_after,
-                &max_bytes)) {
+    if (b == NULL || !PyArg_ParseTuple(arguments, "ysyIz(II)IKpKO", &path, &stage, &directory,
+                             &o.sources, &o.names, &o.partition, &o.partitions, &o.interval_ms,
+                             &o.after, &o.asks_after, &max_bytes, &b->error_of)) {
+        Py_XDECREF((PyObject *)b);
         return NULL;
     }
-    b = (struct native_batches *)PyType_GenericAlloc(type, 0);
-    if (b == NULL) {
-        return NULL;
-    }
-    o.after = after;
-    b->process = getpid();
-    (void)pthread_mutex_init(&b->mutex, NULL);
     b->batches = weft_batches_open_with(path, stage, directory, &o);
     weft_batches_set_max_bytes(b->batches, max_bytes);
     weft_batches_set_timeout(b->batches, 0);
-    b->fd = weft_batches_poll(b->batches).fd;
-    if (b->fd >= 0) {
-        b->fd = fcntl(b->fd, F_DUPFD_CLOEXEC, 0);
+    fd = weft_batches_poll(b->batches).fd;
+    b->base.fd = fd < 0 ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    if (b->base.fd < 0) {
+        (void)(errno == EINVAL
+                        ? PyErr_Format(PyExc_ValueError, "%s", weft_batches_error(b->batches))
+                        : PyErr_SetFromErrno(PyExc_OSError));
+        Py_CLEAR(b);
     }
-    return b->fd >= 0 ? (PyObject *)b : raise_open_error(b);
+    return (PyObject *)b;
 }
 
-static void free_batch_reader(PyObject *self)
+static PyObject *stop_batches(struct native_batches *b, PyObject *Py_UNUSED(nothing))
 {
-    struct native_batches *b = (struct native_batches *)self;
+    NATIVE_EXCLUSIVE(b);
 
-    weft_batches_close(b->batches);
-    descriptor_close(&b->fd);
-    native_free_instance(self);
+    stop(b);
+    Py_RETURN_NONE;
 }
 
-static PyObject *stop_batches(PyObject *self, PyObject *nothing)
+static PyObject *poll_batches(struct native_batches *b, PyObject *Py_UNUSED(nothing))
 {
-    NATIVE_EXCLUSIVE(self);
-    struct batches_call call;
+    NATIVE_LOCK(native_lock_of(&b->base));
 
-    (void)nothing;
-    begin_batches_call(&call, self, true);
-    if (call.is_locked) {
-        weft_batches_stop(call.batches);
-    } else {
-        weft_batches_close(call.batches);
-        call.owner->batches = NULL;
-    }
-    return end_with_result(&call, WEFT_OK);
-}
-
-static PyObject *close_batches(PyObject *self, PyObject *nothing)
-{
-    PyObject *result = stop_batches(self, nothing);
-    NATIVE_EXCLUSIVE(self);
-
-    descriptor_close(&((struct native_batches *)self)->fd);
-    return result;
-}
-
-static PyObject *poll_batches(PyObject *self, PyObject *nothing)
-{
-    NATIVE_EXCLUSIVE(self);
-
-    (void)nothing;
-    return native_poll((struct weft_poll){((struct native_batches *)self)->fd, POLLIN});
+    return native_poll((struct weft_poll){b->base.fd, POLLIN});
 }
 
 /* --- batches --- */
 
-static PyObject *next_batch(PyObject *self, PyObject *nothing)
+/* Ends a call that has released the GIL. Returns None, or raises the error of the batches. */
+static PyObject *come_back(struct native_batches *b, PyThreadState *state, int rc)
 {
-    NATIVE_EXCLUSIVE(self);
-    struct batches_call call;
+    native_come_back(&b->base, state);
+    return rc == WEFT_OK ? Py_NewRef(Py_None)
+                         : native_fail(b->error_of, EIO, weft_batches_error(b->batches));
+}
+
+static PyObject *next_batch(struct native_batches *b, PyObject *Py_UNUSED(nothing))
+{
+    NATIVE_EXCLUSIVE(b);
+    PyThreadState *state = native_go_away(&b->base);
     uint64_t number = 0;
-    int has_ended;
-    int rc;
+    int rc = weft_batches_next(b->batches, &number);
+    int has_ended = weft_batches_has_ended(b->batches);
 
-    (void)nothing;
-    begin_batches_call(&call, self, true);
-    rc = weft_batches_next(call.batches, &number);
-    has_ended = weft_batches_has_ended(call.batches);
-    if (has_ended) {
-        number = weft_batches_received(call.batches);
-    }
-    end_batches_call(&call, rc == WEFT_OK ? "" : weft_batches_error(call.batches));
-    return Py_BuildValue("iNKN", rc, PyBool_FromLong(has_ended), (unsigned long long)number,
-            native_text(call.text));
+    native_come_back(&b->base, state);
+    return Py_BuildValue("iNKN", rc, PyBool_FromLong(has_ended),
+            (unsigned long long)(has_ended ? weft_batches_received(b->batches) : number),
+            native_text(weft_batches_error(b->batches)));
 }
 
-static PyObject *find_batch_file(PyObject *self, PyObject *argument)
+static PyObject *find_batch_file(struct native_batches *b, PyObject *index)
 {
-    NATIVE_EXCLUSIVE(self);
-    struct batches_call call;
-    unsigned int index;
-    const char *path;
+    NATIVE_EXCLUSIVE(b);
+    const char *path = weft_batches_file(b->batches, PyLong_AsSize_t(index));
 
-    if (!PyArg_Parse(argument, "I", &index)) {
-        return NULL;
-    }
-    begin_batches_call(&call, self, false);
-    path = weft_batches_file(call.batches, index);
-    end_batches_call(&call, path == NULL ? "" : path);
-    return PyUnicode_DecodeFSDefault(call.text);
+    return PyErr_Occurred() != NULL ? NULL : PyUnicode_DecodeFSDefault(path == NULL ? "" : path);
 }
 
-static PyObject *finish_batch(PyObject *self, PyObject *is_processed)
+static PyObject *finish_batch(struct native_batches *b, PyObject *is_processed)
 {
-    NATIVE_EXCLUSIVE(self);
-    struct batches_call call;
+    NATIVE_EXCLUSIVE(b);
+    PyThreadState *state = native_go_away(&b->base);
 
-    begin_batches_call(&call, self, is_processed == Py_True);
-    return end_with_result(&call, weft_batches_finish(call.batches, is_processed == Py_True));
+    return come_back(b, state, weft_batches_finish(b->batches, is_processed == Py_True));
 }
 
-static PyObject *set_after(PyObject *self, PyObject *argument)
+static PyObject *set_after(struct native_batches *b, PyObject *argument)
 {
-    NATIVE_EXCLUSIVE(self);
-    struct batches_call call;
+    NATIVE_EXCLUSIVE(b);
     unsigned long long after;
+    PyThreadState *state;
 
     if (!PyArg_Parse(argument, "K", &after)) {
         return NULL;
     }
-    begin_batches_call(&call, self, true);
-    return end_with_result(&call, weft_batches_set_after(call.batches, after));
+    state = native_go_away(&b->base);
+    return come_back(b, state, weft_batches_set_after(b->batches, after));
 }
 
-static PyObject *next_batch_event(PyObject *self, PyObject *nothing)
+static PyObject *next_batch_event(struct native_batches *b, PyObject *Py_UNUSED(nothing))
 {
-    NATIVE_EXCLUSIVE(self);
-    struct weft_event event = {.text = ""};
-    struct batches_call call;
-    int rc;
+    NATIVE_EXCLUSIVE(b);
+    struct weft_event event;
 
-    (void)nothing;
-    begin_batches_call(&call, self, false);
-    rc = weft_batches_next_event(call.batches, &event);
-    end_batches_call(&call, event.text);
-    if (rc != WEFT_OK) {
+    if (weft_batches_next_event(b->batches, &event) != WEFT_OK) {
         Py_RETURN_NONE;
     }
-    return Py_BuildValue(
-            "NN", PyBool_FromLong(event.type == WEFT_SOURCE_LOST), native_text(call.text));
+    return Py_BuildValue("iN", (int)event.type, native_text(event.text));
 }
 
-static PyObject *report_failure(PyObject *self, PyObject *argument)
+static PyObject *report_failure(struct native_batches *b, PyObject *argument)
 {
-    NATIVE_EXCLUSIVE(self);
-    struct batches_call call;
+    NATIVE_EXCLUSIVE(b);
+    PyThreadState *state;
     const char *message;
 
     if (!PyArg_Parse(argument, "y", &message)) {
         return NULL;
     }
-    begin_batches_call(&call, self, true);
-    weft_batches_report_failure(call.batches, message);
-    return end_with_result(&call, WEFT_OK);
+    state = native_go_away(&b->base);
+    weft_batches_report_failure(b->batches, message);
+    return come_back(b, state, WEFT_OK);
 }
 
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): Python takes no const tables. */
-static PyMethodDef batches_methods[] = {{"stop", stop_batches, METH_NOARGS, NULL},
-        {"close", close_batches, METH_NOARGS, NULL}, {"poll", poll_batches, METH_NOARGS, NULL},
-        {"next", next_batch, METH_NOARGS, NULL}, {"file", find_batch_file, METH_O, NULL},
-        {"finish", finish_batch, METH_O, NULL}, {"set_after", set_after, METH_O, NULL},
-        {"next_event", next_batch_event, METH_NOARGS, NULL},
-        {"report_failure", report_failure, METH_O, NULL}, {NULL, NULL, 0, NULL}};
-static PyType_Slot batches_slots[] = {{Py_tp_new, open_batch_reader},
-        {Py_tp_dealloc, free_batch_reader}, {Py_tp_methods, batches_methods}, {0, NULL}};
-static PyType_Spec batches_spec = {"weft._native.Batches", sizeof(struct native_batches), 0,
-        Py_TPFLAGS_DEFAULT, batches_slots};
+static PyMethodDef methods[] = {{"stop", (PyCFunction)stop_batches, METH_NOARGS, NULL},
+        {"close", native_close, METH_NOARGS, NULL},
+        {"poll", (PyCFunction)poll_batches, METH_NOARGS, NULL},
+        {"next", (PyCFunction)next_batch, METH_NOARGS, NULL},
+        {"file", (PyCFunction)find_batch_file, METH_O, NULL},
+        {"finish", (PyCFunction)finish_batch, METH_O, NULL},
+        {"set_after", (PyCFunction)set_after, METH_O, NULL},
+        {"next_event", (PyCFunction)next_batch_event, METH_NOARGS, NULL},
+        {"report_failure", (PyCFunction)report_failure, METH_O, NULL}, {NULL, NULL, 0, NULL}};
+static PyType_Slot slots[] = {{Py_tp_new, new_batches}, {Py_tp_dealloc, free_batches},
+        {Py_tp_methods, methods}, {0, NULL}};
+PyType_Spec native_batches_spec = {
+        "weft._native.Batches", sizeof(struct native_batches), 0, Py_TPFLAGS_DEFAULT, slots};
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
-
-int native_add_batches(PyObject *module)
-{
-    return native_add_type(module, &batches_spec) == 0 ? native_add_batch_file(module) : -1;
-}

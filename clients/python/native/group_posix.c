@@ -1,17 +1,11 @@
 /* The type Group, which _native.pyi describes. */
-#include "clients/python/native/guard_posix.h"
-
-#include <errno.h>
-#include <unistd.h>
+#include "clients/python/native/binding_posix.h"
 
 #include "base/macros.h"
 
-#pragma GCC diagnostic ignored "-Wpedantic" /* Python's slots store functions as `void *`. */
-
 struct native_group {
-    PyObject ob_base;
+    struct native_object base;
     struct weft_group *group; /* NULL once it is closed. */
-    struct native_guard guard;
     PyObject *on_record;
     PyObject *on_wait;
     PyObject *check_result;
@@ -21,6 +15,17 @@ struct native_group {
 };
 
 /* --- callbacks --- */
+
+/* The C library may wait for the node for a second. */
+static void abort_group(struct native_group *g, const char *reason)
+{
+    PyThreadState *state;
+
+    native_await(&g->base);
+    state = native_go_away(&g->base);
+    weft_group_abort(g->group, reason);
+    native_come_back(&g->base, state);
+}
 
 /* Tells the other members about the exception, which stays set. */
 static void abort_with_exception(struct native_group *g)
@@ -33,7 +38,7 @@ static void abort_with_exception(struct native_group *g)
     PyErr_Fetch(&type, &error, &trace);
     PyErr_NormalizeException(&type, &error, &trace);
     reason = PyObject_CallFunctionObjArgs(g->describe, error, NULL);
-    weft_group_abort(g->group, reason == NULL ? NULL : PyBytes_AsString(reason));
+    abort_group(g, reason == NULL ? NULL : PyBytes_AsString(reason));
     Py_XDECREF(reason);
     PyErr_Restore(type, error, trace);
 }
@@ -46,8 +51,10 @@ static int end_callback(struct native_group *g, PyObject *result)
         return 1;
     }
     Py_DECREF(result);
-    if (g->guard.must_free) {
-        weft_group_abort(g->group, "the program has closed the group");
+    if (g->base.is_closed) {
+        abort_group(g, "the program has closed the group");
+    } else if (g->base.is_away) {
+        native_await(&g->base);
     }
     return 0;
 }
@@ -91,44 +98,10 @@ static void *allocate(void *context, uint32_t from, size_t size)
 
 /* --- life cycle --- */
 
-static PyObject *group_new(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
+static void release_group(void *self)
 {
-    struct weft_group_options options = {.allocate = allocate};
-    PyObject *functions[4];
-    const char *path;
-    const char *name;
-    unsigned size;
-    Py_ssize_t launch_bytes;
-    struct native_group *g;
+    struct native_group *g = self;
 
-    (void)keywords;
-    if (!PyArg_ParseTuple(arguments, "ysIy#OOOO", &path, &name, &size, &options.arguments.data,
-                &launch_bytes, &functions[0], &functions[1], &functions[2], &functions[3])) {
-        return NULL;
-    }
-    if (size > WEFT_GROUP_SIZE_MAX) {
-        return PyErr_Format(PyExc_ValueError, "a group cannot have %u members", size);
-    }
-    g = (struct native_group *)PyType_GenericAlloc(type, 0);
-    if (g == NULL) {
-        return NULL;
-    }
-    g->on_record = Py_NewRef(functions[0]);
-    g->on_wait = Py_NewRef(functions[1]);
-    g->check_result = Py_NewRef(functions[2]);
-    g->describe = Py_NewRef(functions[3]);
-    options.on_record = g->on_record == Py_None ? NULL : on_record;
-    options.context = g;
-    options.arguments.size = (size_t)launch_bytes;
-    g->group = weft_group_open_with(path, name, size, &options);
-    g->guard = (struct native_guard){.fd = weft_group_poll(g->group).fd, .process = getpid()};
-    weft_group_set_timeout(g->group, 0);
-    weft_group_on_event(g->group, on_event, g);
-    return (PyObject *)g;
-}
-
-static void free_group(struct native_group *g)
-{
     weft_group_close(g->group);
     g->group = NULL;
     for (size_t i = 0; i < COUNT_OF(g->received); i++) {
@@ -136,53 +109,49 @@ static void free_group(struct native_group *g)
     }
 }
 
-/* Like a tuple, a group needs no Py_tp_clear, because these references never change. */
-static int group_traverse(PyObject *self, visitproc visit, void *arg)
+static PyObject *group_new(PyTypeObject *type, PyObject *arguments, PyObject *Py_UNUSED(keywords))
 {
-    const struct native_group *g = (struct native_group *)self;
-    PyObject *objects[] = {
-            (PyObject *)Py_TYPE(self), g->on_record, g->on_wait, g->check_result, g->describe};
+    struct native_group *g = native_new(type, arguments, release_group);
+    struct weft_group_options options = {.context = g, .allocate = allocate};
+    const char *path;
+    const char *name;
+    unsigned size;
 
-    for (size_t i = 0; i < COUNT_OF(objects); i++) {
-        Py_VISIT(objects[i]);
+    if (g == NULL || !PyArg_ParseTuple(arguments, "ysIy#OOOO", &path, &name, &size,
+                             &options.arguments.data, &options.arguments.size, &g->on_record,
+                             &g->on_wait, &g->check_result, &g->describe)) {
+        Py_XDECREF((PyObject *)g);
+        return NULL;
     }
+    if (size > WEFT_GROUP_SIZE_MAX) {
+        Py_DECREF((PyObject *)g);
+        return PyErr_Format(PyExc_ValueError, "a group cannot have %u members", size);
+    }
+    options.on_record = g->on_record == Py_None ? NULL : on_record;
+    g->group = weft_group_open_with(path, name, size, &options);
+    g->base.fd = weft_group_poll(g->group).fd;
+    weft_group_set_timeout(g->group, 0);
+    weft_group_on_event(g->group, on_event, g);
+    return (PyObject *)g;
+}
+
+/* Like a tuple, a group needs no Py_tp_clear, because these references never change. */
+static int group_traverse(const struct native_group *g, visitproc visit, void *arg)
+{
+    Py_VISIT(Py_TYPE((PyObject *)g));
+    Py_VISIT(g->base.arguments);
     return 0;
 }
 
-static void group_free(PyObject *self)
+static PyObject *group_abort(struct native_group *g, PyObject *reason)
 {
-    struct native_group *g = (struct native_group *)self;
-
-    PyObject_GC_UnTrack(self);
-    free_group(g);
-    Py_DECREF(g->on_record);
-    Py_DECREF(g->on_wait);
-    Py_DECREF(g->check_result);
-    Py_DECREF(g->describe);
-    native_free_instance(self);
-}
-
-static PyObject *group_close(PyObject *self, PyObject *nothing)
-{
-    NATIVE_EXCLUSIVE(self);
-    struct native_group *g = (struct native_group *)self;
-
-    (void)nothing;
-    if (native_guard_close(&g->guard)) {
-        free_group(g);
-    }
-    Py_RETURN_NONE;
-}
-
-static PyObject *group_abort(PyObject *self, PyObject *reason)
-{
-    NATIVE_EXCLUSIVE(self);
+    NATIVE_EXCLUSIVE(g);
     const char *text;
 
     if (!PyArg_Parse(reason, "y", &text)) {
         return NULL;
     }
-    weft_group_abort(((struct native_group *)self)->group, text);
+    abort_group(g, text);
     Py_RETURN_NONE;
 }
 
@@ -190,29 +159,24 @@ static PyObject *group_abort(PyObject *self, PyObject *reason)
 
 /* Begins a call, and returns the group. During another call, it returns NULL, which every function
  * of the C library refuses. */
-static struct weft_group *enter(PyObject *self)
+static struct weft_group *enter(struct native_group *g)
 {
-    struct native_group *g = (struct native_group *)self;
-
-    if (native_guard_is_busy(&g->guard) || g->group == NULL) {
+    if (native_is_busy(&g->base) || g->group == NULL) {
         return NULL;
     }
-    native_guard_enter(&g->guard);
+    native_enter(&g->base);
     return g->group;
 }
 
 /* `entered` is the result of `enter`. */
-static PyObject *leave(PyObject *self, const struct weft_group *entered, int rc)
+static PyObject *leave(struct native_group *g, const struct weft_group *entered, int rc)
 {
-    struct native_group *g = (struct native_group *)self;
     long result = rc == WEFT_ERROR ? -errno : rc;
 
     if (entered == NULL) {
         return PyLong_FromLong(-EBUSY);
     }
-    if (native_guard_leave(&g->guard)) {
-        free_group(g);
-    }
+    native_leave(&g->base);
     return rc != WEFT_OK && PyErr_Occurred() != NULL ? NULL : PyLong_FromLong(result);
 }
 
@@ -245,9 +209,9 @@ static uint32_t rank_of(PyObject *object)
     return rank < 0 || rank > (long)WEFT_ALL ? UINT32_MAX : (uint32_t)rank;
 }
 
-static PyObject *group_send(PyObject *self, PyObject *const *arguments, Py_ssize_t count)
+static PyObject *group_send(struct native_group *g, PyObject *const *arguments, Py_ssize_t count)
 {
-    NATIVE_EXCLUSIVE(self);
+    NATIVE_EXCLUSIVE(g);
     struct weft_record record;
     struct weft_record key;
     struct weft_group *group;
@@ -255,22 +219,22 @@ static PyObject *group_send(PyObject *self, PyObject *const *arguments, Py_ssize
     if (count != 2 || !borrow(arguments[0], &record) || !borrow(arguments[1], &key)) {
         return PyLong_FromLong(-EINVAL);
     }
-    group = enter(self);
-    return leave(self, group, weft_group_send(group, record.data, record.size, key.data, key.size));
+    group = enter(g);
+    return leave(g, group, weft_group_send(group, record.data, record.size, key.data, key.size));
 }
 
-static PyObject *group_send_to(PyObject *self, PyObject *const *arguments, Py_ssize_t count)
+static PyObject *group_send_to(struct native_group *g, PyObject *const *arguments, Py_ssize_t count)
 {
-    NATIVE_EXCLUSIVE(self);
+    NATIVE_EXCLUSIVE(g);
     struct weft_record record;
     struct weft_group *group;
 
     if (count != 2 || !borrow(arguments[1], &record)) {
         return PyLong_FromLong(-EINVAL);
     }
-    group = enter(self);
-    return leave(self, group,
-            weft_group_send_to(group, rank_of(arguments[0]), record.data, record.size));
+    group = enter(g);
+    return leave(
+            g, group, weft_group_send_to(group, rank_of(arguments[0]), record.data, record.size));
 }
 
 static int send_tuple(struct weft_group *group, PyObject *bodies, PyObject *to)
@@ -301,9 +265,9 @@ static int send_tuple(struct weft_group *group, PyObject *bodies, PyObject *to)
     return rc;
 }
 
-static PyObject *group_send_many(PyObject *self, PyObject *arguments)
+static PyObject *group_send_many(struct native_group *g, PyObject *arguments)
 {
-    NATIVE_EXCLUSIVE(self);
+    NATIVE_EXCLUSIVE(g);
     PyObject *bodies;
     PyObject *to;
     struct weft_group *group;
@@ -311,8 +275,8 @@ static PyObject *group_send_many(PyObject *self, PyObject *arguments)
     if (!PyArg_ParseTuple(arguments, "O!O", &PyTuple_Type, &bodies, &to)) {
         return NULL;
     }
-    group = enter(self);
-    return leave(self, group, send_tuple(group, bodies, to));
+    group = enter(g);
+    return leave(g, group, send_tuple(group, bodies, to));
 }
 
 static int exchange_list(struct weft_group *group, PyObject *list)
@@ -339,18 +303,17 @@ static int exchange_list(struct weft_group *group, PyObject *list)
     return rc;
 }
 
-static PyObject *group_exchange(PyObject *self, PyObject *list)
+static PyObject *group_exchange(struct native_group *g, PyObject *list)
 {
-    NATIVE_EXCLUSIVE(self);
-    struct native_group *g = (struct native_group *)self;
-    struct weft_group *group = enter(self);
+    NATIVE_EXCLUSIVE(g);
+    struct weft_group *group = enter(g);
     int rc = exchange_list(group, list);
 
     for (uint32_t i = 0; rc == WEFT_OK && i < weft_group_size(group); i++) {
         rc = PyList_SetItem(list, i, g->received[i]) == 0 ? WEFT_OK : WEFT_ERROR;
         g->received[i] = NULL;
     }
-    return leave(self, group, rc);
+    return leave(g, group, rc);
 }
 
 static int reduce_into(struct weft_group *group, struct weft_reduction *r, const Py_buffer *values,
@@ -375,9 +338,9 @@ static int reduce_into(struct weft_group *group, struct weft_reduction *r, const
     return rc;
 }
 
-static PyObject *group_allreduce(PyObject *self, PyObject *arguments)
+static PyObject *group_allreduce(struct native_group *g, PyObject *arguments)
 {
-    NATIVE_EXCLUSIVE(self);
+    NATIVE_EXCLUSIVE(g);
     struct weft_reduction reduction = {.values = NULL};
     Py_buffer values;
     PyObject *array;
@@ -388,61 +351,56 @@ static PyObject *group_allreduce(PyObject *self, PyObject *arguments)
                 &reduction.operation, &reduction.refuses_overflow)) {
         return NULL;
     }
-    group = enter(self);
-    result = leave(self, group, reduce_into(group, &reduction, &values, array));
+    group = enter(g);
+    result = leave(g, group, reduce_into(group, &reduction, &values, array));
     PyBuffer_Release(&values);
     return result;
 }
 
-static PyObject *group_barrier(PyObject *self, PyObject *number)
+static PyObject *group_barrier(struct native_group *g, PyObject *number)
 {
-    NATIVE_EXCLUSIVE(self);
+    NATIVE_EXCLUSIVE(g);
     unsigned long long id;
     struct weft_group *group;
 
     if (!PyArg_Parse(number, "K", &id)) {
         return NULL;
     }
-    group = enter(self);
-    return leave(self, group, weft_group_barrier(group, id));
+    group = enter(g);
+    return leave(g, group, weft_group_barrier(group, id));
 }
 
-static PyObject *call(PyObject *self, int (*function)(struct weft_group *))
+static PyObject *call(struct native_group *g, int (*function)(struct weft_group *))
 {
-    NATIVE_EXCLUSIVE(self);
-    struct weft_group *group = enter(self);
+    NATIVE_EXCLUSIVE(g);
+    struct weft_group *group = enter(g);
 
-    return leave(self, group, function(group));
+    return leave(g, group, function(group));
 }
 
-static PyObject *group_join(PyObject *self, PyObject *nothing)
+static PyObject *group_join(struct native_group *g, PyObject *Py_UNUSED(nothing))
 {
-    (void)nothing;
-    return call(self, weft_group_join);
+    return call(g, weft_group_join);
 }
 
-static PyObject *group_finish(PyObject *self, PyObject *nothing)
+static PyObject *group_finish(struct native_group *g, PyObject *Py_UNUSED(nothing))
 {
-    (void)nothing;
-    return call(self, weft_group_finish);
+    return call(g, weft_group_finish);
 }
 
-static PyObject *group_advance(PyObject *self, PyObject *nothing)
+static PyObject *group_advance(struct native_group *g, PyObject *Py_UNUSED(nothing))
 {
-    (void)nothing;
-    return call(self, weft_group_advance);
+    return call(g, weft_group_advance);
 }
 
 /* --- state --- */
 
-static PyObject *group_members(PyObject *self, PyObject *nothing)
+static PyObject *group_members(struct native_group *g, PyObject *Py_UNUSED(nothing))
 {
-    NATIVE_EXCLUSIVE(self);
-    const struct native_group *g = (struct native_group *)self;
+    NATIVE_EXCLUSIVE(g);
     uint64_t nodes[WEFT_GROUP_SIZE_MAX];
     uint32_t size = weft_group_size(g->group);
 
-    (void)nothing;
     for (uint32_t i = 0; i < size; i++) {
         nodes[i] = weft_group_node(g->group, i);
     }
@@ -450,49 +408,41 @@ static PyObject *group_members(PyObject *self, PyObject *nothing)
             (Py_ssize_t)(size * sizeof(*nodes)));
 }
 
-static PyObject *group_error(PyObject *self, PyObject *nothing)
+static PyObject *group_error(struct native_group *g, PyObject *Py_UNUSED(nothing))
 {
-    NATIVE_EXCLUSIVE(self);
+    NATIVE_EXCLUSIVE(g);
 
-    (void)nothing;
-    return native_text(weft_group_error(((struct native_group *)self)->group));
+    return native_text(weft_group_error(g->group));
 }
 
-static PyObject *group_busy_thread(PyObject *self, PyObject *nothing)
+static PyObject *group_poll(struct native_group *g, PyObject *Py_UNUSED(nothing))
 {
-    NATIVE_EXCLUSIVE(self);
+    NATIVE_EXCLUSIVE(g);
 
-    (void)nothing;
-    return PyLong_FromUnsignedLong(((struct native_group *)self)->guard.thread);
-}
-
-static PyObject *group_poll(PyObject *self, PyObject *nothing)
-{
-    NATIVE_EXCLUSIVE(self);
-
-    (void)nothing;
-    return native_poll(weft_group_poll(((struct native_group *)self)->group));
+    return native_poll(weft_group_poll(g->group));
 }
 
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): Python takes no const tables. */
 static PyMethodDef methods[] = {{"send", NATIVE_FAST(group_send), NULL},
         {"send_to", NATIVE_FAST(group_send_to), NULL},
-        {"send_many", group_send_many, METH_VARARGS, NULL},
-        {"exchange", group_exchange, METH_O, NULL},
-        {"allreduce", group_allreduce, METH_VARARGS, NULL},
-        {"barrier", group_barrier, METH_O, NULL}, {"join", group_join, METH_NOARGS, NULL},
-        {"finish", group_finish, METH_NOARGS, NULL}, {"advance", group_advance, METH_NOARGS, NULL},
-        {"members", group_members, METH_NOARGS, NULL}, {"error", group_error, METH_NOARGS, NULL},
-        {"busy_thread", group_busy_thread, METH_NOARGS, NULL},
-        {"poll", group_poll, METH_NOARGS, NULL}, {"abort", group_abort, METH_O, NULL},
-        {"close", group_close, METH_NOARGS, NULL}, {NULL, NULL, 0, NULL}};
-static PyType_Slot slots[] = {{Py_tp_new, group_new}, {Py_tp_dealloc, group_free},
-        {Py_tp_traverse, group_traverse}, {Py_tp_methods, methods}, {0, NULL}};
-static PyType_Spec spec = {"weft._native.Group", sizeof(struct native_group), 0,
+        {"send_many", (PyCFunction)group_send_many, METH_VARARGS, NULL},
+        {"exchange", (PyCFunction)group_exchange, METH_O, NULL},
+        {"allreduce", (PyCFunction)group_allreduce, METH_VARARGS, NULL},
+        {"barrier", (PyCFunction)group_barrier, METH_O, NULL},
+        {"join", (PyCFunction)group_join, METH_NOARGS, NULL},
+        {"finish", (PyCFunction)group_finish, METH_NOARGS, NULL},
+        {"advance", (PyCFunction)group_advance, METH_NOARGS, NULL},
+        {"members", (PyCFunction)group_members, METH_NOARGS, NULL},
+        {"error", (PyCFunction)group_error, METH_NOARGS, NULL},
+        {"poll", (PyCFunction)group_poll, METH_NOARGS, NULL},
+        {"abort", (PyCFunction)group_abort, METH_O, NULL},
+        {"close", native_close, METH_NOARGS, NULL}, {NULL, NULL, 0, NULL}};
+static PyMemberDef members[] = {
+        {"busy_thread", T_ULONG, offsetof(struct native_object, thread), READONLY, NULL},
+        {NULL, 0, 0, 0, NULL}};
+static PyType_Slot slots[] = {{Py_tp_new, group_new}, {Py_tp_dealloc, native_dealloc},
+        {Py_tp_traverse, group_traverse}, {Py_tp_methods, methods}, {Py_tp_members, members},
+        {0, NULL}};
+PyType_Spec native_group_spec = {"weft._native.Group", sizeof(struct native_group), 0,
         Py_TPFLAGS_DEFAULT | Py_TPFLAGS_HAVE_GC, slots};
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
-
-int native_add_group(PyObject *module)
-{
-    return native_add_type(module, &spec);
-}

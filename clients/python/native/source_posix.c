@@ -5,15 +5,10 @@
  * handlers can therefore call any method at any time. */
 #include "clients/python/native/binding_posix.h"
 
-#include <errno.h>
-#include <structmember.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "base/byte_queue.h"
 #include "base/error.h"
-
-#pragma GCC diagnostic ignored "-Wpedantic" /* Python's slots store functions as `void *`. */
 
 enum {
     SLICE_RECORDS = 256, /* The most records that one call adds. They must fit on a small stack. */
@@ -22,9 +17,8 @@ enum {
 };
 
 struct native_source {
-    PyObject ob_base;
+    struct native_object base;
     struct weft_source *source; /* NULL until it is opened, and once it is closed. */
-    pid_t process; /* The process that last opened or closed it, or 0. */
     struct byte_queue events; /* Each is a struct stored_event. */
     Py_ssize_t room_bytes;
     /* The room expires with the next tick of the system's clock, so that a slow sender also handles
@@ -94,8 +88,6 @@ static PyObject *open_source(struct native_source *n, PyObject *arguments)
                 &has_events, &is_producer)) {
         return NULL;
     }
-    weft_source_close(n->source);
-    n->process = getpid();
     n->source = weft_source_open_with(path, stage, sinks, (enum weft_format)format, name,
             is_producer ? WEFT_SOURCE_CONFIRMS : WEFT_SOURCE_BACKGROUND);
     if (n->source == NULL) {
@@ -123,39 +115,36 @@ static PyObject *stop_source(struct native_source *n, PyObject *argument)
     return note_state(n, WEFT_END);
 }
 
-static PyObject *close_source(struct native_source *n, PyObject *unused)
+static void release_source(void *self)
 {
-#ifdef Py_GIL_DISABLED
-    /* The lock may belong to a thread that a forked child does not have. */
-    if (n->process != 0 && n->process != getpid()) {
-        n->process = getpid();
-        n->ob_base.ob_mutex = (PyMutex){0};
-    }
-#endif
-    NATIVE_EXCLUSIVE(n);
+    struct native_source *n = self;
 
-    (void)unused;
     weft_source_close(n->source);
     n->source = NULL;
     if ((n->flags & (WEFT_SOURCE_ENDED | WEFT_SOURCE_FAILED)) == 0) {
         n->flags |= WEFT_SOURCE_FAILED;
         (void)error_set_text(&n->error, 0, "the source is closed");
     }
-    Py_RETURN_NONE;
 }
 
-static PyObject *copy_source(struct native_source *n, PyObject *memo)
+static PyObject *new_source(PyTypeObject *type, PyObject *arguments, PyObject *Py_UNUSED(keywords))
 {
-    (void)memo;
-    return n->process == 0 ? PyType_GenericAlloc(Py_TYPE((PyObject *)n), 0)
-                           : PyErr_Format(PyExc_TypeError, "cannot copy a source that was opened");
+    return native_new(type, arguments, release_source);
+}
+
+static PyObject *copy_source(struct native_source *n, PyObject *Py_UNUSED(memo))
+{
+    if (n->source != NULL || n->base.is_closed) {
+        return PyErr_Format(PyExc_TypeError, "cannot copy a source that was opened");
+    }
+    return new_source(Py_TYPE((PyObject *)n), n->base.arguments, NULL);
 }
 
 static void free_source(struct native_source *n)
 {
-    weft_source_close(n->source);
+    release_source(n);
     byte_queue_close(&n->events);
-    native_free_instance((PyObject *)n);
+    native_dealloc((PyObject *)n);
 }
 
 /* --- sending --- */
@@ -216,8 +205,6 @@ static bool convert(PyObject *value, PyObject *key_of, PyObject *holders[static 
 static PyObject *queue(struct native_source *n, const struct weft_record *records,
         const struct weft_record *keys, size_t count, Py_ssize_t bytes)
 {
-    PyObject *text;
-
     if (weft_source_queue(n->source, records, keys, count) == WEFT_OK) {
         n->sent += count;
         n->room_bytes -= bytes;
@@ -227,12 +214,7 @@ static PyObject *queue(struct native_source *n, const struct weft_record *record
     if ((n->flags & (WEFT_SOURCE_ENDING | WEFT_SOURCE_FAILED)) != 0) {
         Py_RETURN_FALSE;
     }
-    text = native_text(n->error.text);
-    if (text != NULL) {
-        PyErr_SetObject(PyExc_ValueError, text);
-        Py_DECREF(text);
-    }
-    return NULL;
+    return PyErr_Format(PyExc_ValueError, "%s", n->error.text);
 }
 
 static bool has_room(const struct native_source *n)
@@ -243,19 +225,17 @@ static bool has_room(const struct native_source *n)
     return n->room_bytes > 0 && now.tv_nsec == n->tick.tv_nsec && now.tv_sec == n->tick.tv_sec;
 }
 
-static PyObject *check_room(struct native_source *n, PyObject *unused)
+static PyObject *check_room(struct native_source *n, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(n);
 
-    (void)unused;
     return PyBool_FromLong(has_room(n));
 }
 
-static PyObject *renew_room(struct native_source *n, PyObject *unused)
+static PyObject *renew_room(struct native_source *n, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(n);
 
-    (void)unused;
     n->room_bytes = weft_source_is_ready(n->source) ? ROOM_BYTES : 0;
     (void)clock_gettime(CLOCK_MONOTONIC_COARSE, &n->tick);
     return PyBool_FromLong(n->room_bytes > 0);
@@ -340,19 +320,17 @@ static PyObject *set_position(struct native_source *n, PyObject *position)
 
 /* --- the connection --- */
 
-static PyObject *advance(struct native_source *n, PyObject *unused)
+static PyObject *advance(struct native_source *n, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(n);
 
-    (void)unused;
     return note_state(n, weft_source_advance(n->source));
 }
 
-static PyObject *finish(struct native_source *n, PyObject *unused)
+static PyObject *finish(struct native_source *n, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(n);
 
-    (void)unused;
     return note_state(n, weft_source_finish(n->source));
 }
 
@@ -367,22 +345,20 @@ static PyObject *abandon(struct native_source *n, PyObject *count)
     return note_state(n, n->source == NULL ? WEFT_OK : weft_source_abandon(n->source, records));
 }
 
-static PyObject *poll_source(struct native_source *n, PyObject *unused)
+static PyObject *poll_source(struct native_source *n, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(n);
 
-    (void)unused;
     return native_poll(weft_source_poll(n->source));
 }
 
-static PyObject *resumption(struct native_source *n, PyObject *unused)
+static PyObject *resumption(struct native_source *n, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(n);
     struct weft_record position;
     uint64_t committed;
     uint64_t skip;
 
-    (void)unused;
     (void)weft_source_committed(n->source, &committed);
     (void)weft_source_position(n->source, &position, &skip);
     return Py_BuildValue("KNK", (unsigned long long)committed,
@@ -390,88 +366,72 @@ static PyObject *resumption(struct native_source *n, PyObject *unused)
             (unsigned long long)skip);
 }
 
-static PyObject *has_event(struct native_source *n, PyObject *unused)
+static PyObject *has_event(struct native_source *n, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(n);
 
-    (void)unused;
     return PyBool_FromLong(byte_queue_size(&n->events) > 0);
 }
 
-static PyObject *take_event(struct native_source *n, PyObject *unused)
+static PyObject *take_event(struct native_source *n, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(n);
-    static const char *const states[] = {
-            [WEFT_COMMITTED] = "committed", [WEFT_ABORTED] = "aborted", [WEFT_UNKNOWN] = "unknown"};
     struct stored_event e;
 
-    (void)unused;
     if (byte_queue_size(&n->events) == 0) {
         Py_RETURN_NONE;
     }
     memcpy(&e, n->events.data + n->events.start, sizeof(e));
     n->events.start += sizeof(e);
-    return Py_BuildValue("KKKzN", (unsigned long long)e.event.checkpoint,
-            (unsigned long long)e.event.epoch, (unsigned long long)e.event.records,
-            states[e.event.type], native_text(e.reason.text));
+    e.event.text = e.reason.text;
+    return native_event(&e.event);
 }
 
-static PyObject *error_text(struct native_source *n, PyObject *unused)
+static PyObject *error_text(struct native_source *n, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(n);
 
-    (void)unused;
     return native_text(n->error.text);
 }
 
-static PyObject *waits_for(struct native_source *n, PyObject *unused)
+static PyObject *waits_for(struct native_source *n, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(n);
 
-    (void)unused;
     return native_text(n->source == NULL ? "the node has not answered yet"
                                          : weft_source_progress(n->source).waits_for);
 }
 
-static PyObject *await_sources(PyObject *module, PyObject *unused)
-{
-    (void)module;
-    (void)unused;
-    return PyLong_FromLong(weft_sources_await());
-}
-
 /* --- the type --- */
 
-#define METHOD(name, function, flags)                                                              \
-    {                                                                                              \
-        name, (PyCFunction)(function), flags, NULL                                                 \
-    }
 #define MEMBER(name, type)                                                                         \
     {                                                                                              \
 #name, type, offsetof(struct native_source, name), READONLY, NULL                          \
     }
 
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): Python takes no const tables. */
-static PyMethodDef methods[] = {METHOD("open", open_source, METH_VARARGS),
-        METHOD("stop", stop_source, METH_O), METHOD("close", close_source, METH_NOARGS),
-        METHOD("has_room", check_room, METH_NOARGS), METHOD("renew_room", renew_room, METH_NOARGS),
-        {"send", NATIVE_FAST(send_one), NULL}, METHOD("send_slice", send_slice, METH_VARARGS),
-        METHOD("set_position", set_position, METH_O), METHOD("advance", advance, METH_NOARGS),
-        METHOD("finish", finish, METH_NOARGS), METHOD("abandon", abandon, METH_O),
-        METHOD("poll", poll_source, METH_NOARGS), METHOD("resumption", resumption, METH_NOARGS),
-        METHOD("has_event", has_event, METH_NOARGS), METHOD("take_event", take_event, METH_NOARGS),
-        METHOD("error", error_text, METH_NOARGS), METHOD("waits_for", waits_for, METH_NOARGS),
-        METHOD("__deepcopy__", copy_source, METH_O),
-        METHOD("await_all", await_sources, METH_NOARGS | METH_STATIC), {NULL, NULL, 0, NULL}};
+static PyMethodDef methods[] = {{"open", (PyCFunction)open_source, METH_VARARGS, NULL},
+        {"stop", (PyCFunction)stop_source, METH_O, NULL},
+        {"close", native_close, METH_NOARGS, NULL},
+        {"has_room", (PyCFunction)check_room, METH_NOARGS, NULL},
+        {"renew_room", (PyCFunction)renew_room, METH_NOARGS, NULL},
+        {"send", NATIVE_FAST(send_one), NULL},
+        {"send_slice", (PyCFunction)send_slice, METH_VARARGS, NULL},
+        {"set_position", (PyCFunction)set_position, METH_O, NULL},
+        {"advance", (PyCFunction)advance, METH_NOARGS, NULL},
+        {"finish", (PyCFunction)finish, METH_NOARGS, NULL},
+        {"abandon", (PyCFunction)abandon, METH_O, NULL},
+        {"poll", (PyCFunction)poll_source, METH_NOARGS, NULL},
+        {"resumption", (PyCFunction)resumption, METH_NOARGS, NULL},
+        {"has_event", (PyCFunction)has_event, METH_NOARGS, NULL},
+        {"take_event", (PyCFunction)take_event, METH_NOARGS, NULL},
+        {"error", (PyCFunction)error_text, METH_NOARGS, NULL},
+        {"waits_for", (PyCFunction)waits_for, METH_NOARGS, NULL},
+        {"__deepcopy__", (PyCFunction)copy_source, METH_O, NULL}, {NULL, NULL, 0, NULL}};
 static PyMemberDef members[] = {MEMBER(flags, T_UINT), MEMBER(sent, T_ULONGLONG),
         MEMBER(acknowledged, T_ULONGLONG), MEMBER(has_ended, T_BOOL), {NULL, 0, 0, 0, NULL}};
-static PyType_Slot slots[] = {{Py_tp_new, PyType_GenericNew}, {Py_tp_dealloc, free_source},
+static PyType_Slot slots[] = {{Py_tp_new, new_source}, {Py_tp_dealloc, free_source},
         {Py_tp_methods, methods}, {Py_tp_members, members}, {0, NULL}};
-static PyType_Spec spec = {
+PyType_Spec native_source_spec = {
         "weft._native.Source", sizeof(struct native_source), 0, Py_TPFLAGS_DEFAULT, slots};
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
-
-int native_add_source(PyObject *module)
-{
-    return native_add_type(module, &spec);
-}

@@ -2,19 +2,12 @@
  * stops the sink, and is raised by `run`. */
 #include "clients/python/native/binding_posix.h"
 
-#include <errno.h>
 #include <stdarg.h>
-#include <stdbool.h>
-
-#include "base/reader.h"
-
-#pragma GCC diagnostic ignored "-Wpedantic" /* Python's slots store functions as `void *`. */
 
 struct native_storage {
-    PyObject ob_base;
+    struct native_object base; /* It is busy while the sink is running. */
     struct weft_storage *storage; /* NULL in a forked child. */
     PyObject *sink; /* The argument of `run`, borrowed while that is running. */
-    unsigned long thread; /* The thread that has called `run`. */
     bool is_waiting; /* The sink's method `wait` is running. */
     PyObject *reason; /* The latest result of `explain_full`, which the library borrows. */
 };
@@ -91,23 +84,9 @@ static int write_records(void *context, const void *records, size_t size)
 
 static int pass_event(void *context, const struct weft_event *event)
 {
-    unsigned long long epoch = event->epoch;
-    unsigned long long cut = event->checkpoint;
-
-    if (event->type == WEFT_MARK) {
-        return ignore_result(call_sink(context, "on_mark", "(KK)", epoch, cut));
-    }
-    if (event->type == WEFT_COMMITTED || event->type == WEFT_ABORTED) {
-        return ignore_result(call_sink(context, "on_outcome", "(KKO)", epoch, cut,
-                event->type == WEFT_COMMITTED ? Py_True : Py_False));
-    }
-    if (event->type == WEFT_HEADER) {
-        return ignore_result(call_sink(context, "on_header", "(y)", event->text));
-    }
-    if (event->type == WEFT_WAITING && event->records != 0) {
-        return ignore_result(call_sink(context, "on_obstacle", "(y)", event->text));
-    }
-    return WEFT_OK;
+    return ignore_result(call_sink(context, "on_event", "(iKKKy)", (int)event->type,
+            (unsigned long long)event->checkpoint, (unsigned long long)event->epoch,
+            (unsigned long long)event->records, event->text));
 }
 
 static const char *explain_full(void *context)
@@ -132,64 +111,54 @@ static int wait_in_python(void *context, struct weft_poll what, int timeout_ms)
 
 /* --- the sink --- */
 
-static struct weft_storage *storage_of(PyObject *self)
+static void release_storage(void *self)
 {
-    return ((struct native_storage *)self)->storage;
+    struct native_storage *s = self;
+
+    weft_storage_close(s->storage);
+    s->storage = NULL;
+    Py_CLEAR(s->reason);
 }
 
-static PyObject *open_storage(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
+static PyObject *open_storage(
+        PyTypeObject *type, PyObject *arguments, PyObject *Py_UNUSED(keywords))
 {
     static const struct weft_storage_functions functions = {prepare_sink, read_latest, begin_sink,
             settle_sink, write_records, pass_event, explain_full, wait_in_python};
-    struct native_storage *s;
+    struct native_storage *s = native_new(type, arguments, release_storage);
     const char *path;
     const char *stage;
     unsigned interval_ms;
 
-    (void)keywords;
-    if (!PyArg_ParseTuple(arguments, "ysI", &path, &stage, &interval_ms)) {
+    if (s == NULL || !PyArg_ParseTuple(arguments, "ysI", &path, &stage, &interval_ms)) {
+        Py_XDECREF((PyObject *)s);
         return NULL;
     }
-    s = (struct native_storage *)PyType_GenericAlloc(type, 0);
-    if (s != NULL &&
-            (s->storage = weft_storage_open(path, stage, interval_ms, &functions, s)) == NULL) {
-        Py_DECREF(s);
-        return PyErr_NoMemory();
-    }
+    s->storage = weft_storage_open(path, stage, interval_ms, &functions, s);
     return (PyObject *)s;
 }
 
-static void free_storage(PyObject *self)
+/* In a forked child, the library frees no memory, so the sink may be running. */
+static PyObject *leave_to_parent(struct native_storage *s, PyObject *Py_UNUSED(nothing))
 {
-    weft_storage_close(storage_of(self));
-    Py_XDECREF(((struct native_storage *)self)->reason);
-    native_free_instance(self);
-}
-
-static PyObject *leave_to_parent(PyObject *self, PyObject *nothing)
-{
-    struct native_storage *s = (struct native_storage *)self;
-
-    (void)nothing;
     weft_storage_close(s->storage);
     s->storage = NULL;
     Py_RETURN_NONE;
 }
 
-static PyObject *run_sink(PyObject *self, PyObject *sink)
+static PyObject *run_sink(struct native_storage *s, PyObject *sink)
 {
-    NATIVE_EXCLUSIVE(self);
-    struct native_storage *s = (struct native_storage *)self;
+    NATIVE_EXCLUSIVE(s);
     int kind;
 
-    if (s->sink != NULL) {
+    if (native_is_busy(&s->base)) {
         return PyErr_Format(PyExc_RuntimeError, "the sink is already running");
     }
     s->sink = sink;
-    s->thread = PyThread_get_thread_ident();
+    native_enter(&s->base);
     (void)weft_storage_run(s->storage);
     kind = errno;
-    s->sink = NULL;
+    native_leave(&s->base);
     if (PyErr_Occurred()) {
         return NULL;
     }
@@ -204,10 +173,9 @@ static const char *name_outcome(const struct weft_verdict *verdict)
     return verdict->outcome == WEFT_COMMITTED ? "committed" : "aborted";
 }
 
-static PyObject *ask_node(PyObject *self, PyObject *arguments)
+static PyObject *ask_node(struct native_storage *s, PyObject *arguments)
 {
-    NATIVE_EXCLUSIVE(self);
-    struct native_storage *s = (struct native_storage *)self;
+    NATIVE_EXCLUSIVE(s);
     struct weft_verdict verdict;
     unsigned long long epoch;
     unsigned long long cut;
@@ -216,8 +184,7 @@ static PyObject *ask_node(PyObject *self, PyObject *arguments)
     if (!PyArg_ParseTuple(arguments, "KKi", &epoch, &cut, &timeout_ms)) {
         return NULL;
     }
-    if (s->storage == NULL || s->sink == NULL || s->is_waiting ||
-            s->thread != PyThread_get_thread_ident()) {
+    if (s->storage == NULL || s->is_waiting || s->base.thread != PyThread_get_thread_ident()) {
         return PyErr_Format(PyExc_RuntimeError, "only the running sink may ask the node");
     }
     if (weft_storage_ask(s->storage, epoch, cut, timeout_ms, &verdict) != WEFT_OK) {
@@ -231,7 +198,7 @@ static PyObject *ask_node(PyObject *self, PyObject *arguments)
  *
  * The library has its own lock for these calls, so they need not wait for the running sink. */
 
-static PyObject *set_report(PyObject *self, PyObject *arguments)
+static PyObject *set_report(struct native_storage *s, PyObject *arguments)
 {
     struct weft_report r;
 
@@ -239,24 +206,22 @@ static PyObject *set_report(PyObject *self, PyObject *arguments)
                 &r.bytes, &r.oldest_ms, &r.fields)) {
         return NULL;
     }
-    weft_storage_report(storage_of(self), &r);
+    weft_storage_report(s->storage, &r);
     Py_RETURN_NONE;
 }
 
-static PyObject *count_records(PyObject *self, PyObject *nothing)
+static PyObject *count_records(struct native_storage *s, PyObject *Py_UNUSED(nothing))
 {
-    (void)nothing;
-    return PyLong_FromUnsignedLongLong(weft_storage_records(storage_of(self)));
+    return PyLong_FromUnsignedLongLong(weft_storage_records(s->storage));
 }
 
-static PyObject *finish_batch(PyObject *self, PyObject *nothing)
+static PyObject *finish_batch(struct native_storage *s, PyObject *Py_UNUSED(nothing))
 {
-    (void)nothing;
-    weft_storage_finish_batch(storage_of(self));
+    weft_storage_finish_batch(s->storage);
     Py_RETURN_NONE;
 }
 
-static PyObject *add_failure(PyObject *self, PyObject *arguments)
+static PyObject *add_failure(struct native_storage *s, PyObject *arguments)
 {
     const char *message = NULL;
     const char *fault = NULL;
@@ -265,11 +230,11 @@ static PyObject *add_failure(PyObject *self, PyObject *arguments)
     if (!PyArg_ParseTuple(arguments, "I|ys", &activity, &message, &fault)) {
         return NULL;
     }
-    weft_storage_add_failure(storage_of(self), activity, message, fault);
+    weft_storage_add_failure(s->storage, activity, message, fault);
     Py_RETURN_NONE;
 }
 
-static PyObject *end_failures(PyObject *self, PyObject *arguments)
+static PyObject *end_failures(struct native_storage *s, PyObject *arguments)
 {
     unsigned activity;
     unsigned delay_ms;
@@ -277,72 +242,38 @@ static PyObject *end_failures(PyObject *self, PyObject *arguments)
     if (!PyArg_ParseTuple(arguments, "II", &activity, &delay_ms)) {
         return NULL;
     }
-    weft_storage_end_failures(storage_of(self), activity, delay_ms);
+    weft_storage_end_failures(s->storage, activity, delay_ms);
     Py_RETURN_NONE;
 }
 
-static PyObject *flush_failures(PyObject *self, PyObject *nothing)
+static PyObject *flush_failures(struct native_storage *s, PyObject *Py_UNUSED(nothing))
 {
-    (void)nothing;
-    return PyBool_FromLong(weft_storage_flush_failures(storage_of(self)) == WEFT_OK);
+    return PyBool_FromLong(weft_storage_flush_failures(s->storage) == WEFT_OK);
 }
 
-static PyObject *stop_reports(PyObject *self, PyObject *is_final)
+static PyObject *stop_reports(struct native_storage *s, PyObject *is_final)
 {
-    struct weft_storage *storage = storage_of(self);
     PyThreadState *thread = PyEval_SaveThread();
 
-    weft_storage_stop_reports(storage, is_final == Py_True);
+    weft_storage_stop_reports(s->storage, is_final == Py_True);
     PyEval_RestoreThread(thread);
     Py_RETURN_NONE;
 }
 
-/* --- stored records --- */
-
-static PyObject *skip_records(PyObject *module, PyObject *arguments)
-{
-    const uint8_t *data;
-    Py_ssize_t size;
-    Py_ssize_t start;
-    Py_ssize_t limit;
-    Py_ssize_t span;
-    Py_ssize_t offset;
-    Py_ssize_t count = 0;
-
-    (void)module;
-    if (!PyArg_ParseTuple(arguments, "y#nnn", &data, &size, &start, &limit, &span)) {
-        return NULL;
-    }
-    offset = start;
-    while (count < limit && offset >= 0 && offset <= size - 4 && offset - start < span) {
-        struct reader length = reader_of(bytes_of(data + offset, 4));
-
-        offset += 4 + (Py_ssize_t)reader_u32le(&length);
-        count++;
-    }
-    return Py_BuildValue("nn", offset, count);
-}
-
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): Python takes no const tables. */
-static PyMethodDef methods[] = {{"run", run_sink, METH_O, NULL},
-        {"ask", ask_node, METH_VARARGS, NULL}, {"report", set_report, METH_VARARGS, NULL},
-        {"records", count_records, METH_NOARGS, NULL},
-        {"finish_batch", finish_batch, METH_NOARGS, NULL},
-        {"add_failure", add_failure, METH_VARARGS, NULL},
-        {"end_failures", end_failures, METH_VARARGS, NULL},
-        {"flush_failures", flush_failures, METH_NOARGS, NULL},
-        {"stop_reports", stop_reports, METH_O, NULL},
-        {"leave_to_parent", leave_to_parent, METH_NOARGS, NULL}, {NULL, NULL, 0, NULL}};
-static PyMethodDef module_functions[] = {
-        {"skip_records", skip_records, METH_VARARGS, NULL}, {NULL, NULL, 0, NULL}};
-static PyType_Slot slots[] = {{Py_tp_new, open_storage}, {Py_tp_dealloc, free_storage},
+static PyMethodDef methods[] = {{"run", (PyCFunction)run_sink, METH_O, NULL},
+        {"ask", (PyCFunction)ask_node, METH_VARARGS, NULL},
+        {"report", (PyCFunction)set_report, METH_VARARGS, NULL},
+        {"records", (PyCFunction)count_records, METH_NOARGS, NULL},
+        {"finish_batch", (PyCFunction)finish_batch, METH_NOARGS, NULL},
+        {"add_failure", (PyCFunction)add_failure, METH_VARARGS, NULL},
+        {"end_failures", (PyCFunction)end_failures, METH_VARARGS, NULL},
+        {"flush_failures", (PyCFunction)flush_failures, METH_NOARGS, NULL},
+        {"stop_reports", (PyCFunction)stop_reports, METH_O, NULL},
+        {"leave_to_parent", (PyCFunction)leave_to_parent, METH_NOARGS, NULL},
+        {NULL, NULL, 0, NULL}};
+static PyType_Slot slots[] = {{Py_tp_new, open_storage}, {Py_tp_dealloc, native_dealloc},
         {Py_tp_methods, methods}, {0, NULL}};
-static PyType_Spec spec = {
+PyType_Spec native_storage_spec = {
         "weft._native.Storage", sizeof(struct native_storage), 0, Py_TPFLAGS_DEFAULT, slots};
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
-
-int native_add_storage(PyObject *module)
-{
-    return PyModule_AddFunctions(module, module_functions) == 0 ? native_add_type(module, &spec)
-                                                                : -1;
-}

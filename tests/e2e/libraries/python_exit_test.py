@@ -54,6 +54,41 @@ class Finalizers(ClusterTest):
         output, errors = program.communicate(timeout=LIMIT_S)
         self.assertEqual((program.returncode, output.decode().strip()), (0, outcomes), errors)
 
+    def test_forked_child_exits_although_threads_contended_for_the_objects(self):
+        """Without the GIL, a child can inherit a lock that was handed to a waiting thread."""
+        self.expect(self.start(f"""
+            import signal
+            sink, group = node.sink("words"), node.group("one", 1)
+            batches = node.batches("orders", {self.path("batches")!r}, 0)
+            source, peers, changes = node.source("words"), node.peers("mesh"), node.events()
+            objects = [sink._steps._connection.native, group._group, batches._reader._batches,
+                       source._native, changes._steps._requests.native]
+            calls = [*(each.poll for each in objects), peers._native.status]
+            is_done = False
+
+            def contend(call):
+                while not is_done:
+                    call()
+
+            for call in calls:
+                threads = [threading.Thread(target=contend, args=(call,)) for _ in range(3)]
+                is_done = False
+                for thread in threads:
+                    thread.start()
+                for _ in range(10):
+                    if (child := os.fork()) == 0:
+                        os._exit(0)
+                    killer = threading.Timer({LIMIT_S / 2}, os.kill, (child, signal.SIGKILL))
+                    killer.start()
+                    status = os.waitpid(child, 0)[1]
+                    killer.cancel()
+                    if status != 0:
+                        os._exit(1)
+                is_done = True
+                for thread in threads:
+                    thread.join()
+            """), "")
+
     def test_source_delivers_although_its_thread_held_the_lock(self):
         with weft.connect(self.node.socket).sink("words", timeout=LIMIT_S) as sink:
             program = self.start("""

@@ -351,3 +351,26 @@ class FailingNodes(ClusterTest):
         (group,) = joined([node], "killed")
         node.kill()
         self.assertRaisesRegex(weft.GroupError, "own node has stopped", group.barrier, 1)
+
+    def test_other_threads_run_while_an_abort_waits_for_a_frozen_node(self):
+        def fail(rank, record):
+            raise KeyError
+
+        def fail_in_callback(group):
+            group.send_to(0, b"record")
+            self.assertRaises(KeyError, group.advance)
+
+        (node,) = self.cluster.start(1)
+        aborts = {lambda group: group.abort("no reason"): joined([node], "aborted")[0],
+                  fail_in_callback: weft.connect(node.socket).group("failed", 1, fail)}
+        aborts[fail_in_callback].join(WAIT_S)
+        node.freeze()
+        for abort, group in aborts.items():
+            with concurrent.futures.ThreadPoolExecutor(1) as pool:
+                call, turns = pool.submit(abort, group), 0
+                while concurrent.futures.wait([call], 0.001).not_done:
+                    turns += 1
+                call.result()
+            self.assertGreater(turns, 20)
+            self.assertRaises(weft.GroupError, group.barrier, 1)
+        node.thaw()

@@ -52,6 +52,12 @@ class Memory:
         self.written += _native.skip_records(records, 0, len(records), len(records))[1]
         return True
 
+    def on_event(self, kind, cut, epoch, records, text):
+        if kind == _native.MARK:
+            self.on_mark(epoch, cut)
+        elif kind in (_native.COMMITTED, _native.ABORTED):
+            self.on_outcome(epoch, cut, kind == _native.COMMITTED)
+
     def on_mark(self, epoch, cut):
         self.marked, self.written = self.marked + self.written, 0
 

@@ -1,8 +1,6 @@
 /* The calls that may wait, which are the same for threads and for tasks. */
 #include "clients/python/native/peers/peers_posix.h"
 
-#include <errno.h>
-
 enum {
     /* A longer str is left to Python, which checks its length before it encodes it. */
     PLAIN_TEXT_MAX = 64 * 1024,
@@ -125,13 +123,9 @@ static PyObject *raise_error(struct peers *handle, int rc)
         let_other_threads_run();
         error = PyObject_CallFunction(handle->explain, "OiiOO", handle, rc, kind, reason, list);
     }
-    if (error != NULL) {
-        PyErr_SetObject((PyObject *)Py_TYPE(error), error);
-    }
-    Py_XDECREF(error);
     Py_XDECREF(list);
     Py_XDECREF(reason);
-    return NULL;
+    return native_raise(error);
 }
 
 /* Returns True or, if the call is pending, None. Otherwise it raises an exception, which a signal
@@ -166,7 +160,7 @@ static PyObject *list_ids(const uint64_t *ids, size_t count)
 
 PyObject *peers_list(struct peers *p, PyObject *arguments)
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     unsigned long long wanted;
     PyObject *limit, *result;
     uint64_t *ids = NULL;
@@ -198,7 +192,7 @@ PyObject *peers_list(struct peers *p, PyObject *arguments)
 static inline PyObject *try_send(
         struct peers *p, uint64_t node, const void *record, Py_ssize_t size, PyObject *limit)
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     int rc;
 
     if (!prepare_send(p, limit)) {
@@ -250,7 +244,7 @@ PyObject *peers_try_send(struct peers *p, PyObject *const *arguments, Py_ssize_t
 
 PyObject *peers_send(struct peers *p, PyObject *arguments)
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     unsigned long long node;
     const char *record;
     Py_ssize_t size;
@@ -265,7 +259,7 @@ PyObject *peers_send(struct peers *p, PyObject *arguments)
 
 PyObject *peers_fan_out(struct peers *p, PyObject *arguments)
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     unsigned long long numbers[3];
     PyObject *nodes, *limit, *result;
     uint64_t *ids;
@@ -293,7 +287,7 @@ PyObject *peers_fan_out(struct peers *p, PyObject *arguments)
 /* Unlike in C, a peer that has sent nothing can flush after its node has stopped. */
 PyObject *peers_flush(struct peers *p, PyObject *limit)
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     int rc;
 
     if (!prepare_send(p, limit)) {
@@ -318,7 +312,7 @@ static PyObject *require_memory(const struct peers *p, PyObject *messages)
 /* A receive wakes no task, because an exception in `wake` would discard the message. */
 PyObject *peers_receive(struct peers *p, PyObject *limit)
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     struct weft_message message;
     int rc;
 
@@ -334,7 +328,7 @@ PyObject *peers_receive(struct peers *p, PyObject *limit)
 
 PyObject *peers_drain(struct peers *p)
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     struct peers_items items = {.items = NULL};
     PyObject *messages, *iterator;
     int rc;

@@ -20,7 +20,7 @@ uint64_t peers_node_id(PyObject *node)
  * nodes competes with the next ones, so any number of nodes needs no allocation. */
 static uint64_t find_owner(PyObject *nodes, const char *key, size_t size)
 {
-    NATIVE_EXCLUSIVE(nodes);
+    NATIVE_LOCK(nodes);
     bool is_list = PyList_CheckExact(nodes);
     uint64_t ids[CHUNK_NODES];
     size_t count = 0;
@@ -38,12 +38,11 @@ static uint64_t find_owner(PyObject *nodes, const char *key, size_t size)
     return count == 0 ? 0 : weft_peers_owner(ids, count, key, size);
 }
 
-PyObject *peers_owner(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+PyObject *peers_owner(PyObject *Py_UNUSED(module), PyObject *const *arguments, Py_ssize_t count)
 {
     const char *key;
     Py_ssize_t size;
 
-    (void)module;
     if (count != 2) {
         return PyErr_Format(PyExc_TypeError, "owner() takes nodes and a key");
     }

@@ -6,8 +6,6 @@
 
 #include "base/macros.h"
 
-#pragma GCC diagnostic ignored "-Wpedantic" /* Python's slots store functions as `void *`. */
-
 /* --- the library's callbacks --- */
 
 static void sleep_for_ever(void *nothing)
@@ -41,7 +39,34 @@ static void note_woken(void *task)
 
 /* --- life cycle --- */
 
-static PyObject *open_handle(PyTypeObject *type, PyObject *arguments, PyObject *keywords)
+static void end_task(struct peers *p)
+{
+    NATIVE_EXCLUSIVE(p->handle);
+
+    peers_set_options(p, WEFT_TASK_QUIET);
+    weft_peers_close(p->c);
+    p->c = NULL;
+}
+
+/* A handle that is still open when Python exits must not look as if it had been closed on purpose.
+ * If the program drops an open handle while it is running, handle.py closes it. */
+static void release_peers(void *self)
+{
+    struct peers *p = self;
+
+    if (p->id != NULL) {
+        end_task(p);
+        Py_DECREF((PyObject *)p->handle);
+    } else if (p->base.is_closed) {
+        weft_peers_close(p->c);
+    }
+    Py_XDECREF(p->woken);
+    for (size_t i = 0; i < COUNT_OF(p->kinds); i++) {
+        Py_XDECREF(p->kinds[i]);
+    }
+}
+
+static PyObject *open_handle(PyTypeObject *type, PyObject *arguments, PyObject *Py_UNUSED(keywords))
 {
     static const char *const names[] = {[WEFT_MESSAGE_RECORD] = "record",
             [WEFT_MESSAGE_BARRIER] = "barrier",
@@ -49,28 +74,18 @@ static PyObject *open_handle(PyTypeObject *type, PyObject *arguments, PyObject *
             [WEFT_MESSAGE_RESET] = "reset",
             [WEFT_MESSAGE_JOINED] = "joined",
             [WEFT_MESSAGE_LEFT] = "left"};
-    PyObject *message_type, *barrier_type, *explain, *wake;
+    struct peers *p = native_new(type, arguments, release_peers);
     const char *path, *stage;
     unsigned options;
-    struct peers *p;
 
-    (void)keywords;
-    if (!PyArg_ParseTuple(arguments, "ysIO!O!OO", &path, &stage, &options, &PyType_Type,
-                &message_type, &PyType_Type, &barrier_type, &explain, &wake)) {
-        return NULL;
-    }
-    p = (struct peers *)PyType_GenericAlloc(type, 0);
-    if (p == NULL) {
+    if (p == NULL ||
+            !PyArg_ParseTuple(arguments, "ysIO!O!OO", &path, &stage, &options, &PyType_Type,
+                    &p->message_type, &PyType_Type, &p->barrier_type, &p->explain, &p->wake)) {
+        Py_XDECREF((PyObject *)p);
         return NULL;
     }
     p->handle = p;
-    p->guard = (PyObject *)p;
-    p->process = getpid();
     p->timeout_ms = -1;
-    p->message_type = Py_NewRef(message_type);
-    p->barrier_type = Py_NewRef(barrier_type);
-    p->explain = Py_NewRef(explain);
-    p->wake = Py_NewRef(wake);
     p->woken = PyList_New(0);
     for (size_t kind = WEFT_MESSAGE_RECORD; kind < COUNT_OF(names); kind++) {
         p->kinds[kind] = PyUnicode_InternFromString(names[kind]);
@@ -89,14 +104,14 @@ static PyObject *open_handle(PyTypeObject *type, PyObject *arguments, PyObject *
 
 static PyObject *open_task(struct peers *handle, PyObject *id)
 {
-    struct peers *p = (struct peers *)PyType_GenericAlloc(Py_TYPE((PyObject *)handle), 0);
+    struct peers *p = native_new(Py_TYPE((PyObject *)handle), id, release_peers);
 
     if (p == NULL) {
         return NULL;
     }
     p->handle = (struct peers *)Py_NewRef((PyObject *)handle);
     p->timeout_ms = -1;
-    p->id = Py_NewRef(id);
+    p->id = id;
     p->c = weft_peers_open_task(handle->c, note_woken, p);
     if (p->c == NULL) {
         Py_DECREF((PyObject *)p);
@@ -106,30 +121,10 @@ static PyObject *open_task(struct peers *handle, PyObject *id)
     return (PyObject *)p;
 }
 
-static void end_task(struct peers *p)
-{
-    NATIVE_EXCLUSIVE(p->handle->guard);
-
-    peers_set_options(p, WEFT_TASK_QUIET);
-    weft_peers_close(p->c);
-    p->c = NULL;
-}
-
 /* A handle is freed only with its object, because other threads may be in its calls. */
-static void shut_down(struct peers *handle, unsigned ending)
-{
-    /* Python may have handed the lock to a waiting thread, which a forked child does not have. */
-    if (handle->process != getpid()) {
-        handle->guard = handle->woken;
-    }
-    NATIVE_EXCLUSIVE(handle->guard);
-
-    handle->is_shut_down = true;
-    weft_peers_shut_down(handle->c, ending);
-}
-
 static PyObject *close_peers(struct peers *p, PyObject *arguments)
 {
+    NATIVE_EXCLUSIVE(p->handle);
     unsigned ending = 0;
 
     if (!PyArg_ParseTuple(arguments, "|I", &ending)) {
@@ -138,41 +133,19 @@ static PyObject *close_peers(struct peers *p, PyObject *arguments)
     if (p != p->handle) {
         end_task(p);
     } else {
-        shut_down(p, ending);
+        p->base.is_closed = true;
+        weft_peers_shut_down(p->c, ending);
     }
     Py_RETURN_NONE;
 }
 
-/* A handle that is still open when Python exits must not look as if it had been closed on purpose.
- * If the program drops an open handle while it is running, handle.py closes it. */
-static void free_peers(struct peers *p)
-{
-    PyObject *references[] = {
-            p->id, p->woken, p->wake, p->explain, p->message_type, p->barrier_type};
-
-    if (p != p->handle) {
-        end_task(p);
-        Py_DECREF((PyObject *)p->handle);
-    } else if (p->is_shut_down) {
-        weft_peers_close(p->c);
-    }
-    for (size_t i = 0; i < COUNT_OF(references); i++) {
-        Py_XDECREF(references[i]);
-    }
-    for (size_t i = 0; i < COUNT_OF(p->kinds); i++) {
-        Py_XDECREF(p->kinds[i]);
-    }
-    native_free_instance((PyObject *)p);
-}
-
 /* --- the calls of a handle that never wait --- */
 
-static PyObject *get_status(struct peers *p, PyObject *nothing)
+static PyObject *get_status(struct peers *p, PyObject *Py_UNUSED(nothing))
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     struct weft_peers_status s;
 
-    (void)nothing;
     if (weft_peers_get_status(p->c, &s) != WEFT_OK) {
         return PyTuple_New(0);
     }
@@ -180,31 +153,28 @@ static PyObject *get_status(struct peers *p, PyObject *nothing)
             (unsigned long long)s.records, (unsigned long long)s.id);
 }
 
-static PyObject *has_unsent(struct peers *p, PyObject *nothing)
+static PyObject *has_unsent(struct peers *p, PyObject *Py_UNUSED(nothing))
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     struct weft_peers_status s;
 
-    (void)nothing;
     return PyBool_FromLong(weft_peers_get_status(p->c, &s) == WEFT_OK && s.has_unsent);
 }
 
-static PyObject *list_unflushed(struct peers *p, PyObject *nothing)
+static PyObject *list_unflushed(struct peers *p, PyObject *Py_UNUSED(nothing))
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     struct peers_items items = {.items = NULL};
 
-    (void)nothing;
     weft_peers_list_unflushed(p->c, peers_add_failure, &items);
     return peers_to_list(p->handle, peers_failure, items);
 }
 
-static PyObject *serve(struct peers *p, PyObject *nothing)
+static PyObject *serve(struct peers *p, PyObject *Py_UNUSED(nothing))
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
     int fd = weft_peers_serve(p->c).fd;
 
-    (void)nothing;
     if (PyErr_Occurred() != NULL || !peers_wake_tasks(p->handle)) {
         return NULL;
     }
@@ -213,7 +183,7 @@ static PyObject *serve(struct peers *p, PyObject *nothing)
 
 static PyObject *resume(struct peers *p, PyObject *node)
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
 
     weft_peers_resume(p->c, peers_node_id(node));
     Py_RETURN_NONE;
@@ -221,7 +191,7 @@ static PyObject *resume(struct peers *p, PyObject *node)
 
 static PyObject *prepare_exit(struct peers *p, PyObject *ending)
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
 
     weft_peers_prepare_exit(p->c, (unsigned)peers_node_id(ending));
     Py_RETURN_NONE;
@@ -229,7 +199,7 @@ static PyObject *prepare_exit(struct peers *p, PyObject *ending)
 
 static PyObject *call_quietly(struct peers *p, void (*call)(struct weft_peers *))
 {
-    NATIVE_EXCLUSIVE(p->handle->guard);
+    NATIVE_EXCLUSIVE(p->handle);
 
     peers_set_options(p, WEFT_TASK_QUIET);
     call(p->c);
@@ -243,9 +213,8 @@ static void leave_if_possible(struct weft_peers *peers)
 }
 
 #define QUIET_METHOD(name, call)                                                                   \
-    static PyObject *name(struct peers *p, PyObject *nothing)                                      \
+    static PyObject *name(struct peers *p, PyObject *Py_UNUSED(nothing))                           \
     {                                                                                              \
-        (void)nothing;                                                                             \
         return call_quietly(p, call);                                                              \
     }
 
@@ -275,30 +244,9 @@ static PyMethodDef methods[] = {
         {"flush", (PyCFunction)peers_flush, METH_O, NULL},
         {NULL, NULL, 0, NULL},
 };
-static PyType_Slot slots[] = {{Py_tp_new, open_handle}, {Py_tp_dealloc, free_peers},
+static PyType_Slot slots[] = {{Py_tp_new, open_handle}, {Py_tp_dealloc, native_dealloc},
         {Py_tp_methods, methods}, {Py_mp_subscript, peers_receive}, {Py_tp_iter, peers_drain},
         {0, NULL}};
-static PyType_Spec spec = {.name = "weft._native.Peers",
-        .basicsize = sizeof(struct peers),
-        .flags = Py_TPFLAGS_DEFAULT,
-        .slots = slots};
-static PyMethodDef functions[] = {{"owner", NATIVE_FAST(peers_owner), NULL}, {NULL, NULL, 0, NULL}};
+PyType_Spec native_peers_spec = {
+        "weft._native.Peers", sizeof(struct peers), 0, Py_TPFLAGS_DEFAULT, slots};
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
-
-int native_add_peers(PyObject *module)
-{
-    static const struct {
-        const char *name;
-        long value;
-    } constants[] = {{"ALIGN", WEFT_PEERS_ALIGN}, {"WATCH", WEFT_PEERS_WATCH},
-            {"PACE", WEFT_PEERS_PACE}, {"PUSHED", WEFT_PEERS_PUSHED}, {"HASTY", WEFT_TASK_HASTY},
-            {"DEFER", WEFT_TASK_DEFER}, {"ENDING_CRASH", WEFT_ENDING_CRASH},
-            {"ENDING_ABORT", WEFT_ENDING_ABORT}};
-
-    for (size_t i = 0; i < COUNT_OF(constants); i++) {
-        if (PyModule_AddIntConstant(module, constants[i].name, constants[i].value) != 0) {
-            return -1;
-        }
-    }
-    return PyModule_AddFunctions(module, functions) == 0 ? native_add_type(module, &spec) : -1;
-}

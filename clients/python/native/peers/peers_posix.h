@@ -12,7 +12,6 @@
 
 #include "clients/python/native/binding_posix.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 
 /* A message, or the failure of one peer. */
@@ -31,7 +30,7 @@ struct peers_items {
 };
 
 struct peers {
-    PyObject ob_base;
+    struct native_object base; /* That of a handle also protects all its tasks. */
     struct weft_peers *c; /* NULL once a task has been closed. */
     struct peers *handle; /* A task owns a reference to its handle. A handle points to itself. */
     int timeout_ms;
@@ -42,9 +41,6 @@ struct peers {
     bool has_sent; /* The task has sent or begun to flush since its latest flush has ended. */
 
     /* Only a handle has these. */
-    PyObject *guard; /* Its NATIVE_EXCLUSIVE protects the handle and all its tasks. */
-    pid_t process;
-    bool is_shut_down;
     bool has_woken; /* `woken` may have ids. */
     struct peers_items failures; /* What the call that has just failed says about its peers. */
     PyObject *woken; /* A list of the ids of the tasks to wake. */
@@ -58,7 +54,6 @@ struct peers {
 
 /* Returns the id that an exact int contains, and 0 for any other object. It raises nothing. */
 uint64_t peers_node_id(PyObject *node);
-PyObject *peers_owner(PyObject *module, PyObject *const *arguments, Py_ssize_t count);
 
 /* --- values_posix.c --- */
 

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from typing import Any, Iterable, Union
-
-Buffer = Union[bytes, bytearray, memoryview]
+from typing import Any, Iterable
 
 
 def _refuse_objects(what: str) -> TypeError:

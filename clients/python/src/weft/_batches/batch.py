@@ -11,6 +11,7 @@ from typing import Iterable, Iterator, Optional, Union
 
 from .. import _native
 from .._protocol import WeftError
+from .._streams.connection import error_of
 from .rows import Rows, byte_of, without_boms
 
 _File = tuple[bytes, Iterable[list[bytes]]]  # A header, and lists of records that are not empty.
@@ -69,8 +70,8 @@ class Batch:
         return _join(map(convert, blocks), b"\r\n" if first.endswith(b"\r") else b"\n")
 
     def _read_files(self) -> list[_File]:
-        files = (_native.BatchFile(os.fsencode(path), WeftError) for path in self._paths)
-        return [(file.header(), file) for file in files]
+        files = (_native.BatchFile(os.fsencode(path), error_of) for path in self._paths)
+        return [(file.header, file) for file in files]
 
     def _read_headers(self, files: list[_File], alternative: Optional[str]) -> list[bytes]:
         """Returns the headers of the files. If there is an `alternative`, which is a call that

@@ -14,7 +14,7 @@ from typing import Callable, Iterable, Optional, Union
 from .. import _native
 from .._base.arguments import check_number, check_text, interval_ms_of, to_bytes
 from .._protocol import StreamError, WeftError
-from .._streams.connection import Connection, Steps
+from .._streams.connection import Connection, Steps, error_of
 from .._streams.processes import BoundToProcess
 from . import crashes
 from .batch import Batch
@@ -90,10 +90,10 @@ class BatchReader(BoundToProcess):
                 os.fsencode(path), check_text(stage), os.fsencode(self._directory),
                 *_check_sources(sources), _check_partition(partition),
                 interval_ms_of(commit_interval), _first_number(after, partition is not None),
-                callable(after), _check_size("max_bytes", max_bytes, 1))
+                callable(after), _check_size("max_bytes", max_bytes, 1), error_of)
         except OSError as error:
             raise StreamError(f"cannot open the batches: {error.strerror}", 0) from error
-        self._connection = Connection(self._batches, self._batches.poll()[0])
+        self._connection = Connection(self._batches)
         self._stage = stage
         self.read_after = after if callable(after) else None
         self.current = 0  # The number of the batch that the program is processing, or 0.
@@ -116,14 +116,10 @@ class BatchReader(BoundToProcess):
         if self._is_closed:
             raise WeftError("these batches are closed")
 
-    def _check_result(self, error: Optional[str]) -> None:
-        if error is not None:
-            raise WeftError(error)
-
     def take_events(self) -> list[str]:
         """Logs the waits that need an operator, and returns the list of lost sources."""
-        for is_loss, text in iter(self._batches.next_event, None):
-            if is_loss:
+        for kind, text in iter(self._batches.next_event, None):
+            if kind == _native.SOURCE_LOST:
                 self._lost.append(text)
                 del self._lost[:-LOST_MAX]
             else:
@@ -146,11 +142,11 @@ class BatchReader(BoundToProcess):
     def finish(self) -> None:
         """Removes the current batch, which may have to wait for the disk."""
         if self._end is None:
-            self._check_result(self._batches.finish(self.current != 0))
+            self._batches.finish(self.current != 0)
             self.current = 0
 
     def resume(self, after: object) -> None:
-        self._check_result(self._batches.set_after(_check_size("the result of after()", after)))
+        self._batches.set_after(_check_size("the result of after()", after))
 
     def next(self) -> Steps[Optional[Batch]]:
         """Finishes the current batch, and returns the next. Returns None if the input has ended, or
@@ -167,8 +163,9 @@ class BatchReader(BoundToProcess):
             elif result == _native.AGAIN:
                 self._reason = text
                 yield self._connection
+            elif result == _native.ERROR:
+                raise WeftError(text)
             else:
-                self._check_result(text if result == _native.ERROR else None)
                 return None
         if self._end[0]:
             raise StreamError(*self._end)

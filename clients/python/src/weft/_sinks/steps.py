@@ -11,13 +11,11 @@ from typing import Callable, Iterable, Optional
 from .. import _native
 from .._base.arguments import check_text
 from .._protocol import LeftOutError, Mark, Outcome, StreamError, WeftError
-from .._streams.connection import Connection, Steps, error_of
+from .._streams.connection import Connection, Steps, error_of, report_event
 from .._streams.processes import left_to_parent
 from .._streams.requests import wait_for_restart
 
 _NO_EPOCH = 2**64 - 1
-_STATES = {_native.WEFT_COMMITTED: "committed", _native.WEFT_ABORTED: "aborted",
-           _native.WEFT_UNKNOWN: "unknown"}
 
 
 class SinkSteps:
@@ -46,7 +44,7 @@ class SinkSteps:
 
     @property
     def sender(self) -> Optional[int]:
-        return self._connection and self._connection.native.sender() or None
+        return self._connection and self._connection.native.sender or None
 
     def _status(self) -> tuple[str, int, bool]:
         if self._connection is None:
@@ -75,8 +73,8 @@ class SinkSteps:
         while self._connection is None:
             self.check()
             native = _native.Sink(os.fsencode(self._path), *self._arguments)
-            if (descriptor := native.poll()[0]) >= 0:
-                self.records, self._connection = native, Connection(native, descriptor)
+            if native.poll()[0] >= 0:
+                self.records, self._connection = native, Connection(native)
             elif (result := native.fill(self._on_event)) == -errno.EAGAIN:
                 yield None
             else:
@@ -113,18 +111,14 @@ class SinkSteps:
                             "signal handler that has interrupted it")
         return result
 
-    def _on_event(self, kind: int, checkpoint: int, epoch: int, records: int, data: bytes) -> None:
-        text = data.decode(errors="surrogateescape" if kind == _native.WEFT_HEADER else "replace")
-        if kind == _native.WEFT_MARK and self._on_mark is not None:
-            self._on_mark(Mark(checkpoint, epoch, records))
-        elif kind in _STATES and self._on_outcome is not None:
-            self._on_outcome(Outcome(checkpoint, epoch, _STATES[kind], text))
-        elif kind == _native.WEFT_HEADER and self._on_header is not None:
-            self._on_header(text)
-        elif kind == _native.WEFT_SOURCE_LOST:
-            self.lost.append(text)
-        elif kind == _native.WEFT_LEFT_OUT:
-            self._failure = self._failure or (LeftOutError, text)
+    def _on_event(self, kind: int, checkpoint: int, epoch: int, records: int, text: bytes) -> None:
+        report_event(self._on_mark, self._on_outcome, kind, checkpoint, epoch, records, text)
+        if kind == _native.HEADER and self._on_header is not None:
+            self._on_header(text.decode(errors="surrogateescape"))
+        elif kind == _native.SOURCE_LOST:
+            self.lost.append(text.decode(errors="replace"))
+        elif kind == _native.LEFT_OUT:
+            self._failure = self._failure or (LeftOutError, text.decode(errors="replace"))
 
     def interrupt(self, error: BaseException) -> None:
         """Fails the sink, because the exception may have discarded an event or a record."""

@@ -12,7 +12,7 @@ from typing import Callable, Optional, Union
 from .. import _native
 from .._base.arguments import check_number, check_text
 from .._protocol import KeyOf, Mark, Outcome, Record, StreamError, WeftError
-from .._streams.connection import Connection, Steps, error_of
+from .._streams.connection import Connection, Steps, error_of, report_event
 from .._streams.processes import left_to_parent
 from .._streams.requests import wait_for_restart
 
@@ -157,11 +157,7 @@ class SourceSteps:
         try:
             self._is_reporting = True
             while event := self.native.take_event():
-                checkpoint, epoch, records, state, reason = event
-                if state is None and self._on_mark is not None:
-                    self._on_mark(Mark(checkpoint, epoch, records))
-                elif state is not None and self._on_outcome is not None:
-                    self._on_outcome(Outcome(checkpoint, epoch, state, reason))
+                report_event(self._on_mark, self._on_outcome, *event)
             self._is_reporting = False
         except BaseException as error:
             self.interrupt(error)
@@ -205,7 +201,7 @@ class SourceSteps:
             if kind == errno.EAGAIN:
                 yield None
             elif kind in (0, errno.EIO):
-                self.native, self.link = native, Connection(native, native.poll()[0])
+                self.native, self.link = native, Connection(native)
             else:
                 raise error_of(kind, native.error())
 

@@ -90,7 +90,7 @@ def _end_child_process() -> None:
     others = set(threading.enumerate()) - {threading.current_thread()}
     if not isinstance(sys.exc_info()[1], Exception) and all(other.daemon for other in others):
         _await_all()
-        if _native.Source.await_all() != _native.OK:
+        if _native.await_sources() != _native.OK:
             try:
                 sys.stdout.flush()
                 sys.stderr.flush()

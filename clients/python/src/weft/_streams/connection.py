@@ -9,21 +9,14 @@ from __future__ import annotations
 import errno
 import os
 import select
-from typing import (
-    Any,
-    Callable,
-    Generator,
-    Generic,
-    Optional,
-    Protocol,
-    TypeVar,
-)
+from typing import Any, Callable, Generator, Generic, Optional, Protocol, TypeVar
 
 from .. import _native
-from .._protocol import NoNodeError, WeftError
+from .._protocol import Mark, NoNodeError, Outcome, WeftError
 from .processes import left_to_parent
 
 PAUSE_S = 0.02  # The length of the pause when steps yield None.
+_STATES = {_native.COMMITTED: "committed", _native.ABORTED: "aborted", _native.UNKNOWN: "unknown"}
 
 
 class Native(Protocol):
@@ -44,6 +37,16 @@ def error_of(kind: int, text: str) -> WeftError:
     return NoNodeError(text) if kind in (errno.ECONNREFUSED, errno.ENOMEM) else WeftError(text)
 
 
+def report_event(on_mark: Optional[Callable[[Mark], None]],
+                 on_outcome: Optional[Callable[[Outcome], None]],
+                 kind: int, checkpoint: int, epoch: int, records: int, text: bytes) -> None:
+    """Passes a mark or an outcome to the program, and ignores other events."""
+    if kind == _native.MARK and on_mark is not None:
+        on_mark(Mark(checkpoint, epoch, records))
+    elif kind in _STATES and on_outcome is not None:
+        on_outcome(Outcome(checkpoint, epoch, _STATES[kind], text.decode(errors="replace")))
+
+
 class Connection(Generic[_Native]):
     """`waiters` holds a wake-up function for each thread or task that is waiting for the socket.
     The object is freed only after the last waiter has left, because its descriptor could otherwise
@@ -54,10 +57,10 @@ class Connection(Generic[_Native]):
     # A signal handler has used the object, and may have done what the interrupted call waits for.
     was_reentered = False
 
-    def __init__(self, native: _Native, descriptor: int) -> None:
+    def __init__(self, native: _Native) -> None:
         self.native = native
         self.waiters: set[Callable[[], None]] = set()
-        self._descriptor = descriptor
+        self._descriptor = native.poll()[0]
         self._pid = os.getpid()
         left_to_parent.add(self)
 

@@ -29,7 +29,7 @@ class _Requests(Connection[_native.Node]):
     """Makes one request at a time. Its descriptor can change whenever it does not wait."""
 
     def __init__(self, path: str) -> None:
-        super().__init__(_native.Node(os.fsencode(path), error_of), -1)
+        super().__init__(_native.Node(os.fsencode(path), error_of))
         self.path = path
 
     def to_await(self) -> _Requests:
