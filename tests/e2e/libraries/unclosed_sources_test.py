@@ -134,6 +134,24 @@ class UnclosedSources(ClusterTest):
                 wait_until("all records are committed",
                            lambda number=number: self.count_committed() == number * RECORDS)
 
+    def test_daemon_thread_that_is_sending_neither_delays_nor_fails_the_exit(self):
+        self.start_committing_sink()
+        program = self.start(self.python("""
+source = opened()
+def send():
+    for _ in range(10**6):
+        source.send("more")
+        time.sleep(0.0001)
+threading.Thread(target=send, daemon=True).start()
+while source.sent < source.acknowledged + 10:
+    time.sleep(0.001)
+os.write(2, b"%d\\n" % source.sent)
+"""))
+        errors = self.assert_exit(program, 0)
+        self.assertNotIn("Traceback", errors)
+        wait_until("the records from before the exit are committed",
+                   lambda: self.count_committed() >= int(errors.split()[0]))
+
     def test_programs_fail_if_their_commit_does_not_come(self):
         sink = self.start_committing_sink()
         programs = [self.start(command) for command in self.commands]
