@@ -125,7 +125,7 @@ script_test(cited_pages docs/cited_pages_test.py)
 if(TARGET weft)
     file(GLOB pages CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
         ${PROJECT_SOURCE_DIR}/docs/recipes/*.md)
-    foreach(name shell-job postgres-service sources chained-steps http-endpoint live-log
+    foreach(name shell-job postgres-service chained-steps http-endpoint live-log
             orms-and-testing other-languages remote-calls sqlite two-steps)
         list(APPEND pages docs/sources-and-sinks/${name}.md)
     endforeach()
@@ -135,7 +135,6 @@ if(TARGET weft)
     set(docs_http-endpoint_tools postgresql curl flask)
     set(docs_other-languages_tools curl nodejs)
     set(docs_orms-and-testing_tools postgresql orms)
-    set(docs_sources_tools curl)
     set(docs_live-log_tools postgresql)
     set(docs_postgres-service_tools postgresql)
     set(docs_python_tools postgresql)
