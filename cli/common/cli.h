@@ -209,9 +209,4 @@ bool cli_is_json(const struct cli *cli);
 /* Prints the help for the program, a group of verbs, or one verb. */
 void cli_help(const struct cli *cli, FILE *out);
 
-/* cli_print_word prints a space and then `text`, quoted for a shell if necessary.
- * cli_print_flags prints the flags that were given in the same way. */
-void cli_print_word(const char *text, FILE *out);
-void cli_print_flags(const struct cli *cli, FILE *out);
-
 extern const struct cli_flag cli_flags[CLI_FLAGS];

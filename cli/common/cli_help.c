@@ -1,13 +1,10 @@
-/* Prints the help, and command lines for messages, from the tables of commands and flags.
+/* Prints the help from the tables of commands and flags.
  * The descriptions come from the man page. */
 #include "cli/common/cli.h"
 
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/text/format.h"
-#include "base/xmalloc.h"
 #include "cli/common/cli_manual.h"
 #include "cli/common/cli_verbs.h"
 
@@ -25,34 +22,6 @@ static const char *const headings[CLI_SECTIONS] = {
         [CLI_SECTION_ENCRYPTION] = "Manage encryption",
         [CLI_SECTION_OTHER] = "Other commands",
 };
-
-void cli_print_word(const char *text, FILE *out)
-{
-    size_t capacity = strlen(text) * FORMAT_ESCAPE_BYTES + 16;
-    char *word = xmalloc(capacity);
-
-    (void)fprintf(out, " %s", format_shell_word(text, word, capacity));
-    free(word);
-}
-
-void cli_print_flags(const struct cli *cli, FILE *out)
-{
-    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
-        const struct cli_value *value = &cli->flag[id];
-        size_t count = id == CLI_SET ? cli->sets_count : value->given;
-
-        for (size_t i = 0; i < count; i++) {
-            const char *text = id == CLI_SET ? cli->sets[i] : value->text;
-
-            (void)fprintf(out, " --%s", cli_flags[id].name);
-            if (cli_flags[id].kind != CLI_NOTHING) {
-                cli_print_word(text, out);
-            }
-        }
-    }
-}
-
-/* --- help --- */
 
 /* Prints one line of text from column `indent`, and breaks it between words. Leading spaces are
  * kept, and a list item gets a hanging indent. Returns the end of the line. */

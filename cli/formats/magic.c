@@ -5,116 +5,63 @@
 #include "base/macros.h"
 
 enum {
-    /* How much of a zip file is searched for the names that identify a spreadsheet. */
-    SPREADSHEET_SEARCH_BYTES = 1024,
-    TAR_MAGIC_OFFSET = 257,
+    FINAL_LINE_ENDS_MAX = 8, /* The most bytes of line ends that are ignored at a file's end. */
 };
 
-#define ROW(bytes, what, command, filter)                                                          \
-    {                                                                                              \
-        bytes, sizeof(bytes) - 1, what, command, filter                                            \
-    }
-#define PACKED(bytes, command) ROW(bytes, "is compressed", command, command)
-#define UNSUPPORTED(bytes, program)                                                                \
-    ROW(bytes, "is compressed with " program ", but only gzip and zstd can be read directly",      \
-            program " -dc", program " -dc")
-#define UTF16(bytes) ROW(bytes, "is UTF-16", TO_UTF8, TO_UTF8)
-#define SPREADSHEET "is a spreadsheet: save it as CSV in UTF-8, and send that file"
-#define TO_UTF8 "iconv -f UTF-16 -t UTF-8"
+#define CONVERT "; convert it with: "
+#define UNSUPPORTED(program)                                                                       \
+    "is compressed with " program ", but only gzip and zstd can be read directly" CONVERT program  \
+    " -dc"
+#define UTF16(name) "is UTF-16" CONVERT "iconv -f " name " -t UTF-8"
+#define TAR "is a tar archive; extract its files, and send those"
+#define RETURNS "has carriage returns as line ends" CONVERT "tr '\\r' '\\n'"
+/* The command uses Python, because jq 1.6 rounds large numbers. */
+#define ARRAY                                                                                      \
+    "is a JSON array, but --json needs one object per line" CONVERT                                \
+    "python3 -c 'import json, sys; "                                                               \
+    "[print(json.dumps(r)) for r in json.loads(sys.stdin.buffer.read())]'"
+#define SIGNATURE(offset, bytes) offset, bytes, sizeof(bytes) - 1
 
-/* `?` stands for a digit from 1 to 9. The digits of pi begin each block of bzip2. */
-static const struct magic magics[] = {
-        UNSUPPORTED("BZh?\x31\x41\x59\x26\x53\x59", "bzip2"),
-        PACKED("\x1F\x8B\x08", "gzip -dc"),
-        PACKED("\x28\xB5\x2F\xFD", "zstd -dc"),
-        PACKED("\x50\x2A\x4D\x18", "zstd -dc"),
-        UNSUPPORTED("\xFD\x37zXZ\x00", "xz"),
-        UNSUPPORTED("\x04\x22\x4D\x18", "lz4"),
-        ROW("PK\x03\x04", "is a zip file", "unzip -p", "funzip"),
-        UTF16("\xFF\xFE"),
-        UTF16("\xFE\xFF"),
-        ROW("\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1", SPREADSHEET, NULL, NULL),
+/* `?` matches any byte but NUL. A gzip or zstd file is decompressed before it gets here, so these
+ * two formats are found only in a file that was compressed twice. */
+static const struct signature {
+    size_t offset;
+    const char *bytes;
+    size_t size;
+    const char *message;
+} signatures[] = {
+        {SIGNATURE(0, "\x1F\x8B\x08"), "is compressed" CONVERT "gzip -dc"},
+        {SIGNATURE(0, "\x28\xB5\x2F\xFD"), "is compressed" CONVERT "zstd -dc"},
+        {SIGNATURE(0, "\x50\x2A\x4D\x18"), "is compressed" CONVERT "zstd -dc"},
+        {SIGNATURE(0, "BZh?1AY&SY"), UNSUPPORTED("bzip2")},
+        {SIGNATURE(0, "\xFD\x37zXZ\x00"), UNSUPPORTED("xz")},
+        {SIGNATURE(0, "\x04\x22\x4D\x18"), UNSUPPORTED("lz4")},
+        {SIGNATURE(0, "PK\x03\x04"),
+                "is a zip file or a spreadsheet; extract its files, or save it as CSV in UTF-8"},
+        {SIGNATURE(0, "\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1"),
+                "is a spreadsheet; save it as CSV in UTF-8"},
+        {SIGNATURE(257, "ustar\0"), TAR},
+        {SIGNATURE(257, "ustar  \0"), TAR},
+        {SIGNATURE(0, "\xFF\xFE"), UTF16("UTF-16")},
+        {SIGNATURE(0, "\xFE\xFF"), UTF16("UTF-16")},
+        {SIGNATURE(0, "\0?\0?"), UTF16("UTF-16BE")},
+        {SIGNATURE(0, "?\0?\0"), UTF16("UTF-16LE")},
 };
 
-/* A spreadsheet is a zip file with one of the `spreadsheet_markers` near its beginning. */
-static const struct magic spreadsheet = ROW("", SPREADSHEET, NULL, NULL);
-static const char *const spreadsheet_markers[] = {
-        "[Content_Types].xml", "_rels/", "docProps/", "xl/", "opendocument"};
-
-static enum magic_status compare(struct bytes begin, const struct magic *magic)
+static bool has_signature(struct bytes begin, const struct signature *s)
 {
-    size_t size = MIN(begin.size, magic->size);
-
-    for (size_t i = 0; i < size; i++) {
-        uint8_t c = begin.data[i];
-
-        if (magic->bytes[i] == '?' ? c < '1' || c > '9' : c != (uint8_t)magic->bytes[i]) {
-            return MAGIC_NONE;
-        }
-    }
-    return size == magic->size ? MAGIC_FOUND : MAGIC_MORE;
-}
-
-static bool contains(struct bytes text, struct bytes part)
-{
-    while (text.size >= part.size && !bytes_starts_with(text, part)) {
-        text = bytes_skip(text, 1);
-    }
-    return text.size >= part.size;
-}
-
-static bool is_spreadsheet(struct bytes begin)
-{
-    size_t i = 0;
-
-    begin.size = MIN(begin.size, SPREADSHEET_SEARCH_BYTES);
-    while (i < COUNT_OF(spreadsheet_markers) &&
-            !contains(begin, bytes_text(spreadsheet_markers[i]))) {
-        i++;
-    }
-    return begin.data[0] == 'P' && i < COUNT_OF(spreadsheet_markers);
-}
-
-static const struct magic tar = ROW("",
-        "is a tar archive (if it contains several files, extract them and send them separately)",
-        "tar -xOf", "tar -xOf -");
-
-/* Recognizes POSIX and GNU archives. The header has no line feed before its magic number, so no
- * line is complete before the number has arrived. */
-static bool is_tar(struct bytes begin)
-{
-    if (begin.size < TAR_MAGIC_OFFSET) {
+    if (begin.size < s->offset + s->size) {
         return false;
     }
-    begin = bytes_skip(begin, TAR_MAGIC_OFFSET);
-    return bytes_starts_with(begin, bytes_of("ustar", sizeof("ustar"))) ||
-           bytes_starts_with(begin, bytes_of("ustar  ", sizeof("ustar  ")));
-}
+    for (size_t i = 0; i < s->size; i++) {
+        uint8_t c = begin.data[s->offset + i];
 
-/* The suggested command uses Python, because jq 1.6 rounds large numbers. */
-#define LINES_OF_ARRAY                                                                             \
-    "python3 -c 'import json, sys; [print(json.dumps(r)) for r in "                                \
-    "json.loads(sys.stdin.buffer.read())]'"
-
-/* UTF-16 without a byte-order mark is recognized by the NUL before or after each ASCII letter. */
-static const struct magic utf16_unmarked[] = {
-        ROW("", "is UTF-16", "iconv -f UTF-16BE -t UTF-8", "iconv -f UTF-16BE -t UTF-8"),
-        ROW("", "is UTF-16", "iconv -f UTF-16LE -t UTF-8", "iconv -f UTF-16LE -t UTF-8"),
-};
-
-static const struct magic *find_unmarked_utf16(struct bytes begin)
-{
-    for (size_t nul = 0; nul < 2 && begin.size >= 4; nul++) {
-        if (begin.data[nul] == 0 && begin.data[nul + 2] == 0 && begin.data[1 - nul] != 0 &&
-                begin.data[3 - nul] != 0) {
-            return &utf16_unmarked[nul];
+        if (s->bytes[i] == '?' ? c == 0 : c != (uint8_t)s->bytes[i]) {
+            return false;
         }
     }
-    return NULL;
+    return true;
 }
-
-static const struct magic array = ROW("", "is a JSON array, but --json needs one object per line",
-        LINES_OF_ARRAY " <", LINES_OF_ARRAY);
 
 static bool is_array(struct bytes text)
 {
@@ -124,14 +71,6 @@ static bool is_array(struct bytes text)
     }
     return text.size > 0 && text.data[0] == '[';
 }
-
-static const struct magic returns =
-        ROW("", "has carriage returns as line ends", "tr '\\r' '\\n' <", "tr '\\r' '\\n'");
-
-enum {
-    FINAL_LINE_ENDS_MAX =
-            8, /* The most bytes of line ends that are ignored at the end of a file. */
-};
 
 static bool is_line_end(uint8_t c)
 {
@@ -160,7 +99,7 @@ bool magic_has_only_returns(struct bytes text)
 }
 
 /* A carriage return before a delimiter is what `paste` makes of files with CRLF line ends. */
-const struct magic *magic_find_in_csv(struct bytes begin, uint8_t delimiter)
+static bool first_row_ends_with_return(struct bytes begin, uint8_t delimiter)
 {
     bool is_quoted = false;
 
@@ -169,47 +108,29 @@ const struct magic *magic_find_in_csv(struct bytes begin, uint8_t delimiter)
 
         is_quoted ^= begin.data[i] == '"';
         if (begin.data[i] == '\r' && !is_quoted && !is_line_end(next) && next != delimiter) {
-            return &returns;
+            return true;
         }
     }
-    return NULL;
+    return false;
 }
 
-enum magic_status magic_find(
-        struct bytes begin, bool is_all, bool is_json, const struct magic **found)
+const char *magic_find(struct bytes begin, bool is_all, const struct record_key_options *keys)
 {
-    enum magic_status status = MAGIC_NONE;
+    enum record_key_kind kind = keys == NULL ? RECORD_KEY_LINE : keys->kind;
 
-    for (size_t i = 0; status == MAGIC_NONE && i < COUNT_OF(magics); i++) {
-        *found = &magics[i];
-        status = compare(begin, *found);
+    if (begin.size == 0) {
+        return NULL;
     }
-    if (status == MAGIC_FOUND && is_spreadsheet(begin)) {
-        *found = &spreadsheet;
-    } else if (status == MAGIC_NONE && is_tar(begin)) {
-        *found = &tar;
-        status = MAGIC_FOUND;
-    } else if (status == MAGIC_NONE && find_unmarked_utf16(begin) != NULL) {
-        *found = find_unmarked_utf16(begin);
-        status = MAGIC_FOUND;
-    } else if (status == MAGIC_NONE && is_json && is_array(begin)) {
-        *found = &array;
-        status = MAGIC_FOUND;
-    } else if (status != MAGIC_FOUND && is_all) {
-        *found = &returns;
-        status = magic_has_only_returns(begin) ? MAGIC_FOUND : MAGIC_NONE;
+    for (size_t i = 0; i < COUNT_OF(signatures); i++) {
+        if (has_signature(begin, &signatures[i])) {
+            return signatures[i].message;
+        }
     }
-    return status;
-}
-
-enum magic_status magic_find_for_keys(struct bytes begin, bool is_all,
-        const struct record_key_options *keys, const struct magic **found)
-{
-    enum magic_status status = magic_find(begin, is_all, keys->kind == RECORD_KEY_JSON, found);
-
-    if (status != MAGIC_NONE || keys->kind != RECORD_KEY_CSV) {
-        return status;
+    if (kind == RECORD_KEY_JSON && is_array(begin)) {
+        return ARRAY;
     }
-    *found = magic_find_in_csv(begin, keys->format.delimiter);
-    return *found == NULL ? MAGIC_NONE : MAGIC_FOUND;
+    if (kind == RECORD_KEY_CSV && first_row_ends_with_return(begin, keys->format.delimiter)) {
+        return RETURNS;
+    }
+    return is_all && magic_has_only_returns(begin) ? RETURNS : NULL;
 }

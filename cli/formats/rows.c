@@ -7,7 +7,6 @@
 #include "base/text/format.h"
 #include "cli/formats/block.h"
 #include "cli/formats/json_error.h"
-#include "cli/formats/quotes.h"
 #include "shuffle/wire/wire.h"
 
 void rows_init(struct rows *r, const struct rows_options *options, size_t record_max)
@@ -73,6 +72,7 @@ void rows_skip_error(struct rows *r)
 
 enum {
     HEADER_LINES_MAX = 30, /* lines searched for a header, to suggest --skip-lines */
+    ENCODING_SAMPLE_BYTES = 4 << 20, /* Only the keys in this much input are checked for UTF-8. */
 };
 
 /* --- error messages --- */
@@ -295,64 +295,6 @@ static void note_warning(const struct rows *r, struct rows_warning *d)
     }
 }
 
-static bool is_ascii(struct bytes text)
-{
-    const uint8_t *at = text.data;
-    const uint8_t *end = at + text.size;
-    block all = {0};
-    uint8_t rest = 0;
-
-    for (; end - at >= 4 * BLOCK_BYTES; at += (size_t)4 * BLOCK_BYTES) {
-        all |= block_load(at) | block_load(at + BLOCK_BYTES) |
-               block_load(at + (size_t)2 * BLOCK_BYTES) | block_load(at + (size_t)3 * BLOCK_BYTES);
-    }
-    for (; at != end; at++) {
-        rest |= *at;
-    }
-    return rest < 0x80 && block_bits((block)(all >= 0x80)) == 0;
-}
-
-/* In UTF-8, the combining accents U+0300 to U+036F begin with one of these bytes. */
-static bool begins_accent(uint8_t c)
-{
-    return c == 0xCC || c == 0xCD;
-}
-
-/* Returns true if the byte at `i` fits ordinary UTF-8: it is a continuation byte exactly if the
- * preceding bytes require one, and it does not begin a combining accent. */
-static bool is_plain_utf8_at(const uint8_t *text, size_t i)
-{
-    bool expects_continuation = (i > 0 && text[i - 1] >= 0xC0) || (i > 1 && text[i - 2] >= 0xE0) ||
-                                (i > 2 && text[i - 3] >= 0xF0);
-
-    return ((text[i] & 0xC0) == 0x80) == expects_continuation && !begins_accent(text[i]);
-}
-
-/* Applies is_plain_utf8_at to the bytes from `at` to `end`, a block at a time. Text in other
- * encodings fails this test. */
-static bool is_plain_utf8(const uint8_t *text, size_t at, size_t end)
-{
-    bool is_right = true;
-    block wrong = {0};
-
-    for (; at < end && at < 3; at++) {
-        is_right &= is_plain_utf8_at(text, at);
-    }
-    for (; end - at >= BLOCK_BYTES; at += BLOCK_BYTES) {
-        const uint8_t *now = text + at;
-        block b = block_load(now);
-
-        wrong |= (block)((b & 0xFE) == 0xCC) |
-                 ((block)((b & 0xC0) == 0x80) ^ ((block)(block_load(now - 1) >= 0xC0) |
-                                                        (block)(block_load(now - 2) >= 0xE0) |
-                                                        (block)(block_load(now - 3) >= 0xF0)));
-    }
-    for (; at < end; at++) {
-        is_right &= is_plain_utf8_at(text, at);
-    }
-    return is_right && block_bits(wrong) == 0;
-}
-
 static bool has_quote(struct bytes text)
 {
     return memchr(text.data, '"', text.size) != NULL;
@@ -363,36 +305,18 @@ void rows_filled(struct rows *r, size_t size)
     struct input *in = &r->input;
     struct bytes text = bytes_of(in->data + in->end, size);
 
-    r->checks_encoding = (r->checks_encoding && in->start < in->end) ||
-                         (!is_ascii(text) && !is_plain_utf8(in->data, in->end, in->end + size));
     r->checks_quotes = r->keys.options.kind == RECORD_KEY_FIELD && r->quoted.count == 0 &&
                        ((r->checks_quotes && has_quote(input_unread(in))) || has_quote(text));
     input_filled(in, size);
-}
-
-void rows_end(struct rows *r)
-{
-    struct bytes left = input_unread(&r->input);
-
-    r->checks_encoding |= left.size > 0 && left.data[left.size - 1] >= 0x80;
-    input_end(&r->input);
-}
-
-static bool has_accent(struct bytes text)
-{
-    while (text.size > 0 && !begins_accent(text.data[0])) {
-        text = bytes_skip(text, 1);
-    }
-    return text.size > 0;
+    r->checks_encoding =
+            r->filled_bytes < ENCODING_SAMPLE_BYTES && !bytes_is_utf8(input_unread(in));
+    r->filled_bytes += size;
 }
 
 /* Raw and NUL-terminated records need not be text, so their encoding is not reported. */
 void rows_note_bad_encoding(struct rows *r, struct bytes key)
 {
-    bool is_utf8 = bytes_is_utf8(key);
-
-    if (!r->options->is_raw && !r->options->ends_with_nul && (!is_utf8 || has_accent(key))) {
-        r->is_decomposed = is_utf8;
+    if (!r->options->is_raw && !r->options->ends_with_nul && !bytes_is_utf8(key)) {
         note_warning(r, &r->bad_encoding);
     }
 }
@@ -417,6 +341,24 @@ static void check_column_order(struct rows *r, struct bytes record)
     }
 }
 
+/* True if the field begins with a quote that it does not close. Quotes inside a field, as in
+ * `5" pipe`, are ordinary text. */
+static bool opens_quote(const uint8_t *at, const uint8_t *end)
+{
+    bool is_open = false;
+
+    while (at < end && *at == ' ') {
+        at++;
+    }
+    if (at == end || *at != '"') {
+        return false;
+    }
+    for (; at < end; at = block_search(at + 1, end, '"')) {
+        is_open ^= !is_open || at[-1] != '\\' || at + 1 == end;
+    }
+    return is_open;
+}
+
 /* Notes the first line in which a quoted delimiter comes before the end of the key. A line that
  * lacks the key's field is reported for that reason instead. */
 __attribute__((noinline)) static void check_quotes(struct rows *r, const struct row *row)
@@ -428,9 +370,14 @@ __attribute__((noinline)) static void check_quotes(struct rows *r, const struct 
     if (r->keys.fields_count > 1) {
         (void)input_field(line, r->keys.last, delimiter, &last);
     }
-    if (quotes_hide_delimiter(line, (size_t)(last.data - line.data) + last.size, delimiter)) {
-        note_warning(r, &r->quoted);
-        r->checks_quotes = false;
+    for (const uint8_t *at = line.data; r->checks_quotes && at < last.data + last.size; at++) {
+        const uint8_t *end = block_search(at, line.data + line.size, delimiter);
+
+        if (opens_quote(at, end) && has_quote(bytes_skip(line, (size_t)(end - line.data)))) {
+            note_warning(r, &r->quoted);
+            r->checks_quotes = false;
+        }
+        at = end;
     }
 }
 

@@ -51,12 +51,9 @@ struct rows {
     uint64_t leading_blanks; /* The blank lines of this file that precede its CSV header. */
     struct rows_warning keyless; /* records without the key's field */
     uint64_t skipped; /* lines that were too long */
-    /* The text in `input` may be invalid UTF-8 or contain combining accents, so its keys need
-     * checking. */
-    bool checks_encoding;
-    /* True if the key in `bad_encoding` has combining accents, and false if it is not UTF-8. */
-    bool is_decomposed;
-    struct rows_warning bad_encoding; /* the first row whose key has an unusual encoding */
+    uint64_t filled_bytes; /* The size of all input so far. */
+    bool checks_encoding; /* The text in `input` is not valid UTF-8, so its keys need checking. */
+    struct rows_warning bad_encoding; /* the first row whose key is not UTF-8 */
     uint64_t first_line_hash; /* Without a header: the hash of the first line of the first file. */
     /* The sum of the hashes of that line's fields, which does not depend on their order. */
     uint64_t first_fields_hash;
@@ -64,7 +61,7 @@ struct rows {
     struct rows_warning reordered;
     struct rows_warning irregular; /* rows with missing fields or misplaced quotes */
     /* Without --csv, the first line in which quotes seem to hide a delimiter before or inside
-     * the key (cli/formats/quotes.h). Later lines are not checked, so the count is 0 or 1. */
+     * the key. Later lines are not checked, so the count is 0 or 1. */
     struct rows_warning quoted;
     /* True while `quoted` is empty and the unread input may contain a quote. */
     bool checks_quotes;
@@ -96,13 +93,11 @@ void rows_forget_columns(struct rows *r);
  * this many lines. The file's header and first record must have been read. */
 void rows_jump(struct rows *r, uint64_t lines);
 
-/* Report that bytes were read into rows.input, or that the file has ended. Call these instead of
- * input_filled and input_end. */
+/* Reports that bytes were read into rows.input. Call this instead of input_filled. */
 void rows_filled(struct rows *r, size_t size);
-void rows_end(struct rows *r);
 
-/* rows_check_key records the first key that is not UTF-8 or has combining accents. It is inline
- * because most input needs no check, and calls rows_note_bad_encoding otherwise. */
+/* rows_check_key records the first key that is not UTF-8. It is inline because most input needs no
+ * check, and calls rows_note_bad_encoding otherwise. */
 void rows_note_bad_encoding(struct rows *r, struct bytes key);
 static inline void rows_check_key(struct rows *r, struct bytes key)
 {

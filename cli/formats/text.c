@@ -4,116 +4,83 @@
 
 enum {
     DEL = 0x7F,
-    /* Control characters are their own bit numbers. These two follow them. */
-    DEL_BIT = 32,
-    HIGH_BIT = 33,
-    MARKS_MIN = 5,
     HEAD_BYTES = 256,
-    LONE_BYTES_MIN = 3,
+    KINDS_MIN = 4,
     DENSE_BYTES_MIN = 16, /* The share of stray bytes means nothing in a shorter file. */
 };
 
-#define BIT(n) (UINT64_C(1) << (n))
+/* The control characters of text. Hive, FIX and IRC use ^A to ^C, and ^\ to ^_ are ASCII's
+ * separators. */
+static const char USUAL[] = "\t\n\f\r\a\b\x1B\x01\x02\x03\x1C\x1D\x1E\x1F";
 
-/* Hive and FIX separate fields with ^A. */
-static const uint64_t COMMON =
-        BIT('\t') | BIT('\n') | BIT('\f') | BIT('\r') | BIT(0x1B) | BIT(0x01);
-/* These are stray, but no marks: Hive nests values with them, and IRC marks up text. */
-static const uint64_t MARKUP = BIT(0x02) | BIT(0x03);
-/* These are marks, but not stray: terminal codes, the end of a DOS file, and ASCII's separators. */
-static const uint64_t OCCASIONAL = BIT('\a') | BIT('\b') | BIT('\v') | BIT(0x1A) | BIT(0x1C) |
-                                   BIT(0x1D) | BIT(0x1E) | BIT(0x1F);
-
-static void end_line(struct text *t, uint64_t end)
+static void add_byte(struct text *t, uint8_t c)
 {
-    t->stray_lines_size += t->is_line_stray ? end - t->line_begin : 0;
-    t->line_begin = end;
-    t->is_line_stray = false;
-}
+    bool continues_run = c == 0 && t->is_after_nul;
 
-/* `at` is the size before the control character. */
-static void note_control(struct text *t, uint8_t c, uint64_t at)
-{
-    uint64_t bit = BIT(c == DEL ? DEL_BIT : c);
-
-    t->marks |= bit;
-    if (c == '\n') {
-        end_line(t, at + 1);
-    }
-    if ((bit & (COMMON | OCCASIONAL)) != 0) {
+    t->is_after_nul = c == 0;
+    if (continues_run) {
         return;
     }
-    t->is_line_stray = true;
-    t->head_strays |= at < HEAD_BYTES ? bit : 0;
-    if (c != 0) {
-        t->stray_controls++;
-    } else if (t->nul_runs == 0 || at > t->nul_run_at) {
-        t->lone_bytes += t->nul_runs > 0 && at == t->nul_run_at + 1 ? 1 : 0;
-        t->nul_runs++;
-        t->nul_run_at = at;
+    t->size++;
+    if ((c < ' ' || c == DEL) && memchr(USUAL, c, sizeof(USUAL) - 1) == NULL) {
+        t->strays++;
+        t->kinds |= UINT64_C(1) << (c % 64);
     }
 }
 
-/* Examines the first `size` bytes of a block, whose other bytes are spaces. */
-static inline void examine_block(struct text *t, const uint8_t *data, size_t size)
+/* A quick test that nearly all blocks of text pass. */
+static bool is_ordinary(block b)
 {
-    block b = block_load(data);
-    size_t nuls = 0;
+    block line_controls = (block)(b == '\t') | (block)(b == '\n') | (block)(b == '\r');
 
-    t->marks |= block_bits((block)(b > DEL)) == 0 ? 0 : BIT(HIGH_BIT);
-    for (uint32_t bits = block_bits((block)(b < ' ') | (block)(b == DEL)); bits != 0;
-            bits &= bits - 1) {
-        size_t i = (size_t)__builtin_ctz(bits);
-
-        note_control(t, data[i], t->size + i - nuls);
-        nuls += data[i] == 0 ? 1 : 0;
-    }
-    t->size += size - nuls;
+    return block_bits(((block)(b < ' ') & ~line_controls) | (block)(b == DEL)) == 0;
 }
 
-static bool has_binary_lines(const struct text *t)
+static bool has_many_kinds(const struct text *t)
 {
-    bool has_open_line = t->line_begin < t->size;
-    uint64_t stray_size = t->stray_lines_size + (t->is_line_stray ? t->size - t->line_begin : 0);
-    int marks = __builtin_popcountll(t->marks & ~(COMMON | MARKUP)) + (t->line_begin == 0 ? 1 : 0) +
-                (has_open_line && t->size < TEXT_SAMPLE_BYTES ? 1 : 0);
-
-    return marks >= MARKS_MIN &&
-           (3 * stray_size >= t->size || (stray_size > 0 && t->size < HEAD_BYTES));
-}
-
-static bool has_wide_characters(const struct text *t)
-{
-    uint64_t units = t->size + t->nul_runs;
-    /* In UTF-16, every ASCII character is a lone byte, so a few of them in ASCII text are fields. */
-    uint64_t lone_share = (t->marks & BIT(HIGH_BIT)) == 0 && t->stray_controls == 0 ? 4 : 16;
-
-    return (units >= DENSE_BYTES_MIN && 5 * (t->stray_controls + t->nul_runs) >= 2 * units) ||
-           (t->lone_bytes >= LONE_BYTES_MIN && lone_share * t->lone_bytes >= t->size);
+    return __builtin_popcountll(t->kinds) >= KINDS_MIN;
 }
 
 static bool is_binary(const struct text *t)
 {
-    return has_binary_lines(t) || __builtin_popcountll(t->head_strays) >= MARKS_MIN ||
-           has_wide_characters(t) || (t->size == 0 && t->nul_runs > 0);
+    if (has_many_kinds(t)) {
+        return 50 * t->strays >= t->size;
+    }
+    if (t->size < DENSE_BYTES_MIN) {
+        return t->size == 1 && t->is_after_nul; /* The file consists of NUL bytes. */
+    }
+    return 4 * t->strays >= t->size;
+}
+
+/* Examines bytes until the sample has `size_max` of them. Returns the rest. */
+static struct bytes add_bytes(struct text *t, struct bytes next, uint64_t size_max)
+{
+    size_t at = 0;
+
+    while (at < next.size && t->size < size_max) {
+        if (next.size - at >= BLOCK_BYTES && is_ordinary(block_load(next.data + at))) {
+            t->size += BLOCK_BYTES;
+            t->is_after_nul = false;
+            at += BLOCK_BYTES;
+        } else {
+            add_byte(t, next.data[at++]);
+        }
+    }
+    return bytes_skip(next, at);
 }
 
 enum text_verdict text_examine(struct text *t, struct bytes next, bool is_last)
 {
+    if (t->verdict == TEXT_UNDECIDED && t->size < HEAD_BYTES) {
+        next = add_bytes(t, next, HEAD_BYTES);
+        if (has_many_kinds(t)) {
+            t->verdict = TEXT_IS_BINARY;
+        }
+    }
     if (t->verdict != TEXT_UNDECIDED) {
         return t->verdict;
     }
-    for (; next.size >= BLOCK_BYTES && t->size < TEXT_SAMPLE_BYTES; next.size -= BLOCK_BYTES) {
-        examine_block(t, next.data, BLOCK_BYTES);
-        next.data += BLOCK_BYTES;
-    }
-    if (next.size > 0 && t->size < TEXT_SAMPLE_BYTES) {
-        uint8_t padded[BLOCK_BYTES];
-
-        memset(padded, ' ', sizeof(padded));
-        memcpy(padded, next.data, next.size);
-        examine_block(t, padded, next.size);
-    }
+    (void)add_bytes(t, next, TEXT_SAMPLE_BYTES);
     if (is_last || t->size >= TEXT_SAMPLE_BYTES) {
         t->verdict = is_binary(t) ? TEXT_IS_BINARY : TEXT_IS_TEXT;
     }

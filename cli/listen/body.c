@@ -192,18 +192,10 @@ static int check_records(const struct rows_options *options, const struct body *
 static int check_format(
         const struct rows_options *options, const struct body *body, struct error *err)
 {
-    struct bytes text = bytes_of(body->data, body->size);
-    const struct magic *magic;
+    const char *format =
+            magic_find(bytes_of(body->data, body->size), body->has_lines, &options->keys);
 
-    if (text.size == 0 ||
-            magic_find_for_keys(text, body->has_lines, &options->keys, &magic) != MAGIC_FOUND) {
-        return 0;
-    }
-    if (magic->filter == NULL) {
-        return error_set(err, ERR_INVALID, "the body %s", magic->what);
-    }
-    return error_set(
-            err, ERR_INVALID, "the body %s; convert it with: %s", magic->what, magic->filter);
+    return format == NULL ? 0 : error_set(err, ERR_INVALID, "the body %s", format);
 }
 
 static bool must_be_text(const struct rows_options *options, const struct body *body)

@@ -78,7 +78,7 @@ static int next_row(struct rows *rows, int fd, off_t *offset, struct row *row, s
             return error_set(err, ERR_IO, "cannot read %s: %s", rows->name, strerror(errno));
         }
         if (size == 0) {
-            rows_end(rows);
+            input_end(&rows->input);
         }
         rows_filled(rows, (size_t)size);
         *offset = size == 0 ? -1 : *offset + size;

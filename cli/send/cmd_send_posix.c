@@ -17,13 +17,11 @@
 #include "cli/common/settings_posix.h"
 #include "cli/formats/magic.h"
 #include "cli/formats/text.h"
-#include "cli/send/input/suggestion_posix.h"
 #include "cli/send/replay_posix.h"
 #include "clients/c/sources_sinks/source_status_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {
-    SUGGESTION_MAX = 4096, /* The size limit of a message that suggests a command. */
     FAIL_MS = 500, /* How long to wait for sinks that have just started, and for the answers. */
     NAME_MS = 5000, /* How long a run with unreadable input waits for its name. */
 };
@@ -64,8 +62,7 @@ struct send_options send_options_of(const struct cli *cli)
 {
     const struct cli_value *flag = cli->flag;
 
-    return (struct send_options){.files = {.cli = cli,
-                                         .stage = cli->arguments[0],
+    return (struct send_options){.files = {.stage = cli->arguments[0],
                                          .rows = {.keys = keys_of(flag),
                                                  .is_raw = flag[CLI_RAW].given,
                                                  .ends_with_nul = flag[CLI_NULL].given,
@@ -96,18 +93,6 @@ static int check_readable(const char *path)
     return (flags & O_ACCMODE) == O_WRONLY ? EBADF : S_ISDIR(st.st_mode) ? EISDIR : 0;
 }
 
-static int refuse_magic(const struct send_input_options *options, size_t index,
-        enum compression compression, const struct magic *magic, struct error *err)
-{
-    const char *name = send_input_shown_name(send_input_path_at(options, index));
-    char *text = suggestion(options, index, compression, magic, SUGGESTION_MAX);
-
-    cmd_notice("%s %s", name, text);
-    (void)error_set(err, ERR_INVALID, "%s %s", name, text);
-    free(text);
-    return ERR_INVALID;
-}
-
 /* Returns false for a pipe or a file that is mostly NULs, which are checked as they are read. */
 static bool is_binary_file(const char *path)
 {
@@ -121,7 +106,7 @@ static bool is_binary_file(const char *path)
     return text.verdict == TEXT_IS_BINARY;
 }
 
-/* Reads the first rows as they will be read when they are sent. Prints a message if it fails. */
+/* Reads the first rows as they will be read when they are sent. */
 static int check_rows(const struct send_input_options *options, size_t index, struct rows *rows,
         struct error *err)
 {
@@ -129,7 +114,7 @@ static int check_rows(const struct send_input_options *options, size_t index, st
     size_t room;
     uint8_t *text;
     struct input_file_preview preview;
-    const struct magic *magic;
+    const char *format;
     struct row row;
     int rc;
 
@@ -140,18 +125,16 @@ static int check_rows(const struct send_input_options *options, size_t index, st
     if (preview.is_complete) {
         input_end(&rows->input);
     }
-    if (preview.size > 0 && send_input_are_checked(options) &&
-            magic_find_for_keys(bytes_of(text, preview.size), preview.is_complete,
-                    &options->rows.keys, &magic) == MAGIC_FOUND) {
-        return refuse_magic(options, index, preview.compression, magic, err);
+    format = magic_find(bytes_of(text, preview.size), preview.is_complete, &options->rows.keys);
+    if (send_input_are_checked(options) && format != NULL) {
+        return input_file_refuse(rows->name, preview.compression, format, err);
     }
     if (send_input_are_checked(options) && is_binary_file(path)) {
-        rc = error_set(err, ERR_INVALID, "%.300s " TEXT_REFUSAL "; " TEXT_REMEDY, rows->name);
-        return cmd_fail(rc, "%s", err->text);
+        return error_set(err, ERR_INVALID, "%.300s " TEXT_REFUSAL "; " TEXT_REMEDY, rows->name);
     }
     while ((rc = rows_next(rows, &row, err)) > ROWS_MORE) {
     }
-    return rc == 0 ? 0 : cmd_fail(rc, "%s", err->text);
+    return rc;
 }
 
 /* Checks that the files can be read, that they are text, and that their first rows have keys.
@@ -171,11 +154,10 @@ static int check_input(const struct send_input_options *options, struct error *e
         } else {
             rc = error_set(err, ERR_IO, "cannot read %s: %s", send_input_shown_name(path),
                     strerror(reason));
-            (void)cmd_fail(rc, "%s", err->text);
         }
     }
     rows_close(&rows);
-    return rc == 0 ? CLI_EXIT_DONE : CLI_EXIT_FAILURE;
+    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_FAILURE, "%s", err->text);
 }
 
 /* --- reporting unreadable input to the sinks --- */

@@ -553,16 +553,12 @@ static void warn_of_irregular(const struct rows_warning *odd)
             (unsigned long long)odd->line, odd->file);
 }
 
-static void warn_of_bad_encoding(const struct rows *rows)
+static void warn_of_bad_encoding(const struct rows_warning *bad)
 {
     cmd_notice(
-            rows->is_decomposed
-                    ? "line %llu of %s contains decomposed accents (Unicode NFD), so its key "
-                      "differs from the same text with composed accents; uconv -x nfc converts the "
-                      "file"
-                    : "line %llu of %s is not UTF-8, so its key differs from the same text in "
-                      "UTF-8; iconv converts the file, for example from WINDOWS-1252",
-            (unsigned long long)rows->bad_encoding.line, rows->bad_encoding.file);
+            "line %llu of %s is not UTF-8, so its key differs from the same text in UTF-8; iconv "
+            "converts the file, for example from WINDOWS-1252",
+            (unsigned long long)bad->line, bad->file);
 }
 
 static void warn_of_quoted(const struct rows_warning *quoted)
@@ -603,7 +599,7 @@ static void warn_of_doubtful_records(const struct send_input *f)
         warn_of_keyless(f);
     }
     if (f->rows.bad_encoding.count > 0 && !f->options->accepts_binary) {
-        warn_of_bad_encoding(&f->rows);
+        warn_of_bad_encoding(&f->rows.bad_encoding);
     }
     if (f->rows.quoted.count > 0) {
         warn_of_quoted(&f->rows.quoted);

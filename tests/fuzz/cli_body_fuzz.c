@@ -63,10 +63,7 @@ static uint64_t read_all(const struct rows_options *options, const struct body *
 
 static bool has_foreign_format(const struct rows_options *options, const struct body *body)
 {
-    struct bytes text = bytes_of(body->data, body->size);
-    const struct magic *magic;
-
-    return magic_find_for_keys(text, body->has_lines, &options->keys, &magic) == MAGIC_FOUND;
+    return magic_find(bytes_of(body->data, body->size), body->has_lines, &options->keys) != NULL;
 }
 
 static void try_body(struct bytes input)

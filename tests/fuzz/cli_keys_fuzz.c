@@ -8,7 +8,6 @@
 #include "base/writer.h"
 #include "cli/formats/input.h"
 #include "cli/formats/json_error.h"
-#include "cli/formats/quotes.h"
 #include "cli/formats/record_key.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -47,7 +46,6 @@ static void add_record(
 
         assert(json_error_explain(line, &err) == ERR_INVALID);
     }
-    (void)quotes_hide_delimiter(bytes_of(copy, record.size), record.size / 2, ',');
     assert(!result->w.failed);
     free(copy);
 }

@@ -482,7 +482,7 @@ static int leave_inside_line(struct follow *f)
                 f->leaving.next.file.name,
                 f->options.joins_lines ? "" : "; if rotations cut lines, add --join-lines");
     }
-    rows_end(f->rows);
+    input_end(&f->rows->input);
     f->state = FOLLOW_COMMITTING;
     return FOLLOW_AGAIN;
 }

@@ -273,7 +273,11 @@ static int check_text(struct open_file *file, struct error *err)
 static int check_format(struct open_file *file, bool is_live, struct error *err)
 {
     const struct send_input_options *options = file->directory->options;
-    const struct magic *magic;
+    /* A first line that merely does not look like JSON or CSV is a bad line like any other. */
+    bool has_any_first_line =
+            options->skips_bad ||
+            (file->directory->has_position && options->rows.keys.kind == RECORD_KEY_JSON);
+    const char *format;
     uint8_t begin[MAGIC_BYTES];
     size_t size;
     int rc = read_plain(file, 0, begin, sizeof(begin), &size, err);
@@ -292,14 +296,10 @@ static int check_format(struct open_file *file, bool is_live, struct error *err)
     if (rc != 0 || file->is_unchecked || begin[0] == '\0') {
         return rc;
     }
-    /* A first line that merely does not look like JSON or CSV is a bad line like any other. */
-    if (send_input_are_checked(options) &&
-            (options->skips_bad || (file->directory->has_position &&
-                                           options->rows.keys.kind == RECORD_KEY_JSON)
-                            ? magic_find(bytes_of(begin, size), false, false, &magic)
-                            : magic_find_for_keys(bytes_of(begin, size), false, &options->rows.keys,
-                                      &magic)) == MAGIC_FOUND) {
-        return error_set(err, ERR_INVALID, "%.300s %s", file->name, magic->what);
+    format = magic_find(
+            bytes_of(begin, size), false, has_any_first_line ? NULL : &options->rows.keys);
+    if (send_input_are_checked(options) && format != NULL) {
+        return error_set(err, ERR_INVALID, "%.300s %s", file->name, format);
     }
     return is_live ? check_text(file, err) : 0;
 }

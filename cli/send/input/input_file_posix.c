@@ -172,6 +172,16 @@ int input_file_read(
     return rc;
 }
 
+int input_file_refuse(
+        const char *name, enum compression compression, const char *problem, struct error *err)
+{
+    if (compression == COMPRESSION_GZIP || compression == COMPRESSION_ZSTD) {
+        return error_set(err, ERR_INVALID, "%.250s is a %s file whose content %s", name,
+                decompress_name(compression), problem);
+    }
+    return error_set(err, ERR_INVALID, "%.300s %s", name, problem);
+}
+
 /* --- previews --- */
 
 static struct input_file_preview peek_at(int fd, bool decompresses, struct writer output)

@@ -57,6 +57,10 @@ int input_file_rewind(struct input_file *f, struct error *err);
 /* True if input_file_read must be called again without waiting for the descriptor. */
 bool input_file_is_pending(const struct input_file *f);
 
+/* Returns ERR_INVALID, with `problem` as a message about the file's decompressed content. */
+int input_file_refuse(
+        const char *name, enum compression compression, const char *problem, struct error *err);
+
 struct input_file_preview {
     size_t size;
     bool is_complete; /* the bytes are the whole content of an intact file */

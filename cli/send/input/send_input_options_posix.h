@@ -5,8 +5,6 @@
 #include "cli/send/spool/spool_posix.h"
 #include "clients/c/weft.h"
 
-struct cli;
-
 /* The calls through which a pipe supervises the sending of its output. The first two return 0, or
  * an error that ends the command. */
 struct send_input_hooks {
@@ -24,7 +22,6 @@ struct send_input_hooks {
 };
 
 struct send_input_options {
-    const struct cli *cli; /* The flags to repeat in a suggested command, or NULL. */
     const char *stage;
     char *const *paths; /* `-` is standard input */
     size_t paths_count; /* 0 if only standard input is read */

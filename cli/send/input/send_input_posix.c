@@ -11,7 +11,6 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "cli/formats/magic.h"
-#include "cli/send/input/suggestion_posix.h"
 #include "clients/c/sources_sinks/source_posix.h"
 #include "shuffle/wire/record.h"
 
@@ -219,9 +218,7 @@ static int check_format(struct send_input *f, struct error *err)
 {
     const struct input *in = &f->rows.input;
     struct bytes begin = input_unread(in);
-    const struct magic *magic;
-    enum magic_status status;
-    char *text;
+    const char *format;
 
     f->needs_input = f->is_inspecting;
     if (f->is_inspecting || in->count > 0 || in->is_skipping || f->resume.is_verifying ||
@@ -232,16 +229,12 @@ static int check_format(struct send_input *f, struct error *err)
             f->has_positions) {
         begin.size--; /* This line feed is not part of the file. */
     }
-    status = magic_find_for_keys(begin, in->ended, &f->options->rows.keys, &magic);
-    f->needs_input = status == MAGIC_MORE || (status == MAGIC_NONE && awaits_end_of_file(f, begin));
-    if (status != MAGIC_FOUND) {
-        return 0;
+    format = magic_find(begin, in->ended, &f->options->rows.keys);
+    if (format != NULL) {
+        return input_file_refuse(f->rows.name, f->file.compression, format, err);
     }
-    text = suggestion(f->options, f->next - 1, f->file.compression, magic,
-            sizeof(err->text) - strlen(f->rows.name) - 2);
-    (void)error_set(err, ERR_INVALID, "%s %s", f->rows.name, text);
-    free(text);
-    return ERR_INVALID;
+    f->needs_input = (begin.size == 0 && !in->ended) || awaits_end_of_file(f, begin);
+    return 0;
 }
 
 /* The verdict on a pipe may take until its end, so its lines wait while they look binary. */
@@ -416,7 +409,7 @@ static void end_file(struct send_input *f, uint8_t *room)
         add_bytes(f, 1, true);
     }
     f->is_inside_line = false;
-    rows_end(&f->rows);
+    input_end(&f->rows.input);
     close_file(f);
 }
 

@@ -437,54 +437,29 @@ class Records(Advice):
         self.works(node, "send", stage, *args, **kwargs)
         return sink.communicate(timeout=30)[0]
 
+    def converted(self, node, path, *flags):
+        """Passes a refused file through the command that `weft send` suggests."""
+        said = self.refused(node, "; convert it with: ", "send", "words", path, *flags)
+        unpack = "gzip -dc" if "is a gzip file whose content" in said else "cat"
+        command = f"{unpack} {path} | {said.split('; convert it with: ')[1]}"
+        return subprocess.check_output(command, shell=True)
+
     def test_files_that_are_no_lines(self):
         node = self.cluster.node(1).start()
-        lines = self.path("lines", "madder\nindigo\n")
+        self.path("lines", "madder\nindigo\n")
         shell(f"cd {self.cluster.dir}; tar czf lines.tgz lines; xz -k lines; bzip2 -k lines; "
               "iconv -t UTF-16 lines > wide; gzip -k wide; tr '\\n' '\\r' < lines > returns")
-        self.spawn(node, "recv", "words", "--follow")
-        for name in ("lines.tgz", "lines.xz", "lines.bz2", "wide", "wide.gz", "returns"):
+        self.refused(node, "extract its files", "send", "words", self.path("lines.tgz"))
+        for name in ("lines.xz", "lines.bz2", "wide", "wide.gz", "returns"):
             with self.subTest(name):
-                said = self.refused(node, "; try ", "send", "words", self.path(name))
-                command = re.search("; try (.*) [|] weft send words", said).group(1)
-                converted = subprocess.run(command, shell=True, check=True, capture_output=True)
-                with open(lines, "rb") as f:
-                    self.assertEqual(converted.stdout.lstrip(b"\xef\xbb\xbf"), f.read())
-                self.works(node, "send", "words", input=converted.stdout)
-
-    def pasted(self, node, *args, **kwargs):
-        """Pastes the command that a `weft send` suggests; what a sink gets then."""
-        said = self.refused(node, "; try ", "send", *args, cwd=self.cluster.dir, **kwargs)
-        sink = self.spawn(node, "recv", args[0])
-        path = os.path.dirname(WEFT) + os.pathsep + os.environ["PATH"]
-        subprocess.run(["bash", "-c", said.split("; try ", 1)[1]], check=True, timeout=30,
-                       env={**os.environ, "PATH": path}, cwd=self.cluster.dir)
-        return sink.communicate(timeout=30)[0].decode().removeprefix("\ufeff")
-
-    def test_a_suggested_command_sends_the_same(self):
-        """With keys that the lines do not have, a command without them fails."""
-        node = self.cluster.node(1).start()
-        table = "id\tthe city\n1\tUlm\n"
-        key = ["--csv", "--delimiter", "\t", "--key-field", "the city", "--sinks", "1", "-q"]
-        for name in ("it's $HOME `x`", "-t.csv", "a\tb\x1f'\\.csv"):
-            with self.subTest(name):
-                with open(self.path(name), "wb") as f:
-                    f.write(table.encode("utf-16"))
-                said = self.pasted(node, "words", "./" + name, *key)
-                self.assertEqual(said, table)
-        plain = self.path("plain.csv", table)
-        shell(f"xz -k {plain}")
-        packed = plain + ".xz"
-        self.assertEqual(self.pasted(node, "words", packed, plain, packed, *key),
-                         table + 2 * "1\tUlm\n")
-        with open(packed, "rb") as f:
-            self.assertEqual(self.pasted(node, "words", *key, stdin=f), table)
+                self.assertEqual(self.converted(node, self.path(name)), b"madder\nindigo\n")
 
     def test_json_arrays(self):
         node = self.cluster.node(1).start()
         rows = [{"id": 2**63 + 1, "city": "Ulm"}, {"id": 3, "city": "Zürich"}]
         path = self.path("rows.json", json.dumps(rows, indent=2))
-        said = self.pasted(node, "words", path, "--json", "id")
+        lines = self.converted(node, path, "--json", "id")
+        said = self.flows(node, "words", "--json", "id", input=lines)
         self.assertEqual([json.loads(line) for line in said.splitlines()], rows)
 
     def test_data_after_a_compressed_file(self):
@@ -518,7 +493,7 @@ class Records(Advice):
         node, path = self.cluster.node(1).start(), self.path("sales.xlsx")
         with zipfile.ZipFile(path, "w") as f:
             f.writestr("[Content_Types].xml", "<Types/>")
-        self.refused(node, "save it as CSV in UTF-8, and send that file", "send", "words", path)
+        self.refused(node, "save it as CSV in UTF-8", "send", "words", path)
         table = self.path("sales.csv", "\ufeffid,city\r\n1,Ulm\r\n")
         self.assertEqual(self.flows(node, "words", table, "--csv", "--key-field", "city"),
                          b"\xef\xbb\xbfid,city\r\n1,Ulm\r\n")

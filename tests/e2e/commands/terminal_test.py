@@ -225,13 +225,12 @@ class OnTerminal(ClusterTest):
         packed = self.path("words.xz", lzma.compress(b"a\n"))
         result = node.run("send", "words", text, packed)  # and waits for no sink
         self.assertEqual(result.returncode, 1, result)
-        command = f"weft send words {text} <(xz -dc {packed}) --socket {node.socket}"
         self.assertRegex(result.stderr.decode(),
-                         f"^weft: {re.escape(packed)} is .*; try {re.escape(command)}\n$")
+                         f"^weft: {re.escape(packed)} is .*; convert it with: xz -dc\n$")
         sink = self.spawn(node, "recv", "words")
         result = node.run("send", "words", input=lzma.compress(b"a\n"))
         self.assertEqual(result.returncode, 1, result)
-        self.assertIn(b"try \xe2\x80\xa6 | xz -dc | weft send words", result.stderr)
+        self.assertIn(b"convert it with: xz -dc", result.stderr)
         self.assertEqual(sink.communicate(timeout=30)[0], b"")
 
     @needs("namespaces")

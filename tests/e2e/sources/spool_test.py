@@ -168,8 +168,8 @@ class Spool(Files):
         path = os.path.join(self.spool, "two lines.xz")
         with lzma.open(path, "wb") as f:
             f.write(b"1\n2\n")
-        command = self.fails().split("replace it with the output of ")[1].split(";")[0]
-        self.put("converted", lines_of(subprocess.check_output(command, shell=True)))
+        command = self.fails().split("convert it with: ")[1].split(";")[0]
+        self.put("converted", lines_of(subprocess.check_output([*command.split(), path])))
         os.unlink(path)
         self.end_well(self.send_from(1))
         self.assertEqual(lines_in(self.dirs[1]), [b"1", b"2"])

@@ -481,23 +481,6 @@ TEST(every_flag_belongs_to_a_command_and_every_command_has_help)
     }
 }
 
-TEST(given_flags_are_printed_with_shell_quoting)
-{
-    char text[LINE_BYTES] = "";
-    FILE *out = tmpfile();
-    struct line line;
-
-    assert_non_null(out);
-    assert_int_equal(parse(&line, "weft run --set a=1 --set b=it's"), 0);
-    cli_print_flags(&line.cli, out);
-    assert_int_equal(parse(&line, "weft recv orders --follow"), 0);
-    cli_print_flags(&line.cli, out);
-    rewind(out);
-    assert_non_null(fgets(text, sizeof(text), out));
-    assert_string_equal(text, " --set a=1 --set 'b=it'\\''s' --follow");
-    (void)fclose(out);
-}
-
 TEST(invalid_partition_is_a_usage_error)
 {
     static const char *const values[] = {

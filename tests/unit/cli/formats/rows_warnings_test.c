@@ -25,7 +25,7 @@ static int read_file(struct rows *r, const char *name, struct bytes text, struct
     assert_true(text.size <= room);
     memcpy(to, text.data, text.size);
     rows_filled(r, text.size);
-    rows_end(r);
+    input_end(&r->input);
     while ((rc = rows_next(r, &row, err)) > ROWS_MORE) {
         records += rc == ROWS_RECORD;
     }
@@ -119,12 +119,11 @@ TEST(the_first_key_with_an_unusual_encoding_is_reported)
     static const struct {
         const char *text;
         uint64_t line; /* The line of the warning, or 0 if there is no warning. */
-        bool is_decomposed;
     } cases[] = {
-            {"Ulm\nK\xc3\xb6ln\nBonn\nFrankfurt am Main\nFreiburg im Breisgau\n", 0, false},
-            {"Ulm\nK\xf6ln\nM\xfcnchen\nFrankfurt am Main\nFreiburg im Breisgau\n", 2, false},
-            {"K\xc3\xb6ln\nUlm\nKo\xcc\x88ln\nFrankfurt am Main\nFreiburg im Breisgau\n", 3, true},
-            {"Ulm\nK\xc3", 2, false},
+            {"Ulm\nK\xc3\xb6ln\nBonn\nFrankfurt am Main\nFreiburg im Breisgau\n", 0},
+            {"Ulm\nK\xf6ln\nM\xfcnchen\nFrankfurt am Main\nFreiburg im Breisgau\n", 2},
+            {"K\xc3\xb6ln\nUlm\nKo\xcc\x88ln\nFrankfurt am Main\nFreiburg im Breisgau\n", 0},
+            {"Ulm\nK\xc3", 2},
     };
     const struct rows_options options = {0};
 
@@ -135,7 +134,6 @@ TEST(the_first_key_with_an_unusual_encoding_is_reported)
         assert_true(read_file(&r, "t", bytes_text(cases[i].text), NULL) >= 2);
         assert_int_equal(r.bad_encoding.count, cases[i].line != 0);
         assert_int_equal(r.bad_encoding.line, cases[i].line);
-        assert_int_equal(r.is_decomposed, cases[i].is_decomposed);
         rows_close(&r);
     }
 }

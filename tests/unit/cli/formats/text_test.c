@@ -78,8 +78,6 @@ TEST(strings_in_a_binary_container_are_binary)
 
 TEST(wide_characters_and_zeroed_files_are_binary)
 {
-    assert_int_equal(
-            judge(BYTES(""), BYTES("7\0,\0\xA2\x8BUS\xF2]\xCF~6e0R\n\0"), 10), TEXT_IS_BINARY);
     assert_int_equal(judge(BYTES(""), BYTES("\0\0\0a\0\0\0\n"), 10), TEXT_IS_BINARY);
     assert_int_equal(judge(BYTES(""),
                              BYTES("4\x04"
@@ -93,6 +91,9 @@ TEST(verdict_is_reached_at_the_end_of_the_sample)
 {
     struct text t = {0};
 
+    for (size_t i = 0; i < 100; i++) {
+        (void)text_examine(&t, BYTES("a line\n"), false);
+    }
     for (size_t size = 4096; size < TEXT_SAMPLE_BYTES - 4096; size += 4096) {
         assert_int_equal(text_examine(&t, noise(4096), false), TEXT_UNDECIDED);
     }

@@ -255,8 +255,6 @@ TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
             {&FIELD, "a\xFC,Z\xC3\xBCrich\n", CLI_EXIT_DONE, ""},
             {&FIELD, "a,b\nc,Z\xFCrich\nd,\xFC\n", CLI_EXIT_DONE,
                     "line 2 of standard input is not UTF-8"},
-            {&LINE, "\xD0\xA6\nZu\xCC\x88rich\n", CLI_EXIT_DONE,
-                    "line 2 of standard input contains decomposed accents"},
             {&LINE, "a\nZ\xFCrich\n\xFC\n", CLI_EXIT_DONE, "line 2 of standard input is not UTF-8"},
             {&FIRST, "a,b\na\n\n", CLI_EXIT_DONE, "2 of 3 lines have no field 1"},
             {&FIRST, "a;b\n", CLI_EXIT_FAILURE, "no line contains the key field 1"},
