@@ -81,7 +81,7 @@ if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE MATCHES "^Rel"
         AND NOT WEFT_SANITIZE)
     target_compile_options(weft_flags INTERFACE -flto=auto)
     weft_compile_with(-fno-lto agreement conf sim cli/admin cli/common cli/run
-        node/admission node/http node/monitor)
+        base/http node/admission node/http node/monitor)
     set(CMAKE_AR ${CMAKE_C_COMPILER_AR})
     set(CMAKE_RANLIB ${CMAKE_C_COMPILER_RANLIB})
     set(WEFT_KEEP_CODE -ffat-lto-objects)
@@ -123,9 +123,14 @@ function(weft_folder folder)
     endif()
 endfunction()
 
-weft_folder(base
+weft_folder(base WITHOUT http/
     CORE PkgConfig::WEFT_XXHASH PkgConfig::WEFT_SODIUM PkgConfig::WEFT_JSONC
     ADAPTORS PkgConfig::WEFT_UV)
+weft_folder(base/http
+    ADAPTORS weft_base_adaptors ${CMAKE_DL_LIBS} $<TARGET_NAME_IF_EXISTS:PkgConfig::WEFT_HTTP>)
+# libmicrohttpd is loaded at run time, except in a static executable: the build needs only its
+# header.
+target_include_directories(weft_base_http_adaptors SYSTEM PUBLIC ${WEFT_HTTP_HEADER_INCLUDE_DIRS})
 weft_folder(kv CORE weft_base)
 weft_folder(gossip CORE weft_kv PkgConfig::WEFT_ZSTD ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
 weft_folder(shuffle CORE weft_base ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
@@ -137,16 +142,12 @@ weft_folder(clients/c CORE weft_api
     ADAPTORS weft_api_adaptors weft_base_adaptors)
 weft_folder(cli WITHOUT "run/|main_posix"
     CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
-    ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_adaptors weft_node_adaptors)
+    ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_http_adaptors weft_node_adaptors)
 
 weft_folder(agreement CORE weft_shuffle)
 weft_folder(node CORE weft_gossip weft_agreement weft_api PkgConfig::WEFT_ZLIB
     ADAPTORS weft_gossip_adaptors weft_shuffle_adaptors weft_conf_adaptors
-    weft_api_adaptors PkgConfig::WEFT_UV ${CMAKE_DL_LIBS}
-    $<TARGET_NAME_IF_EXISTS:PkgConfig::WEFT_HTTP>)
-# libmicrohttpd is loaded at run time, except in a static executable: the build needs only its
-# header.
-target_include_directories(weft_node_adaptors SYSTEM PUBLIC ${WEFT_HTTP_HEADER_INCLUDE_DIRS})
+    weft_api_adaptors weft_base_http_adaptors PkgConfig::WEFT_UV)
 
 # The simulator of whole nodes is a library of its own, as strict as a core: it
 # drives the node's core where the adaptors over libuv would. Its own adaptors

@@ -17,7 +17,7 @@ weft_folder(embedded ADAPTORS weft_node_adaptors weft_clients_c_adaptors)
 set(embedded_parts weft_embedded_adaptors
     weft_node_adaptors weft_node weft_agreement weft_gossip_adaptors weft_gossip
     weft_kv weft_api_adaptors weft_api weft_shuffle_adaptors weft_shuffle weft_conf_adaptors
-    weft_conf weft_base_adaptors weft_base)
+    weft_conf weft_base_http_adaptors weft_base_adaptors weft_base)
 list(TRANSFORM embedded_parts REPLACE "(.+)" "$<TARGET_FILE:\\1>" OUTPUT_VARIABLE embedded_inputs)
 set(embedded_libraries UV INIH ZSTD ZLIB XXHASH JSONC)
 

@@ -140,6 +140,7 @@ foreach(folder base kv gossip shuffle conf agreement api clients node cli)
         $<TARGET_NAME_IF_EXISTS:weft_${folder}_adaptors>
         $<TARGET_NAME_IF_EXISTS:weft_${folder}>)
 endforeach()
+target_link_libraries(base_tests PRIVATE weft_base_http_adaptors)
 target_link_libraries(clients_tests PRIVATE weft_clients_c_adaptors)
 target_link_libraries(cli_tests PRIVATE weft_node)
 target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/conf/manual/settings_text.c)

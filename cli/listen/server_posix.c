@@ -14,8 +14,7 @@
 #include "cli/common/cmd.h"
 #include "cli/formats/decompress.h"
 #include "cli/listen/socket_posix.h"
-#include "node/http/access_posix.h"
-#include "node/http/resource.h"
+#include "base/http/access_posix.h"
 #include "node/monitor/answers/report_json.h"
 
 /* A connection, with its current request.
@@ -339,7 +338,7 @@ static const char *read_url(struct server_client *c, const char *url)
     url += strcspn(url, "/") + strlen("//");
     size = strcspn(url, "/");
     (void)snprintf(host, sizeof(host), "%.*s", (int)size, url);
-    c->has_foreign_url = !admin_host_is_safe(host) || memchr(url, '@', size) != NULL;
+    c->has_foreign_url = !access_is_safe_host(host) || memchr(url, '@', size) != NULL;
     return url[size] == '\0' ? "/" : url + size;
 }
 

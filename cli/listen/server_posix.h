@@ -16,7 +16,7 @@
 #include "cli/listen/intake_posix.h"
 #include "cli/listen/refusals.h"
 #include "conf/conf.h"
-#include "node/http/microhttpd_posix.h"
+#include "base/http/microhttpd_posix.h"
 
 enum {
     SERVER_CONNECTIONS_MAX = 512,

@@ -17,7 +17,7 @@
 
 #include "base/text/write_json.h"
 #include "node/core/version.h"
-#include "node/http/microhttpd_posix.h"
+#include "base/http/microhttpd_posix.h"
 
 /* The license notices, which packaging/notices.cmake collects. */
 static const unsigned char notices[] = {

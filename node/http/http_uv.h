@@ -34,7 +34,7 @@
 #include "conf/conf.h"
 #include "node/core/node.h"
 #include "node/http/linger_uv.h"
-#include "node/http/microhttpd_posix.h"
+#include "base/http/microhttpd_posix.h"
 #include "node/http/resource.h"
 #include "shuffle/link/accept_uv.h"
 

@@ -5,7 +5,7 @@
 #include <sys/resource.h>
 
 #include "base/xmalloc.h"
-#include "node/http/access_posix.h"
+#include "base/http/access_posix.h"
 #include "node/http/call_uv.h"
 #include "node/monitor/answers/report_json.h"
 

@@ -1,11 +1,9 @@
 #include "node/http/resource.h"
 
 #include <assert.h>
-#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "base/addr.h"
 #include "base/macros.h"
 
 /* These arrays are generated from the files in node/http/console. */
@@ -85,26 +83,4 @@ bool admin_resource_methods(const char *path, char methods[static ADMIN_METHODS_
 struct bytes admin_resource_key(const struct admin_resource *resource, const char *path)
 {
     return bytes_text(has_key(resource) ? path + strlen(resource->path) : "");
-}
-
-/* Host names are case-insensitive, and a port may follow. */
-static bool is_localhost(const char *host)
-{
-    for (const char *letter = "localhost"; *letter != '\0'; letter++, host++) {
-        if (tolower((unsigned char)*host) != *letter) {
-            return false;
-        }
-    }
-    return *host == '\0' || *host == ':';
-}
-
-bool admin_host_is_safe(const char *host)
-{
-    struct addr addr;
-
-    if (host == NULL) {
-        return false;
-    }
-    return addr_parse(bytes_text(host), &addr) || addr_parse_host(bytes_text(host), &addr) ||
-           is_localhost(host);
 }

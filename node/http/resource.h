@@ -60,6 +60,3 @@ bool admin_resource_methods(const char *path, char methods[static ADMIN_METHODS_
 /* Returns the name of the KV entry that follows the resource's path, or nothing if there is
  * none. */
 struct bytes admin_resource_key(const struct admin_resource *resource, const char *path);
-
-/* Returns true if the Host header is a numeric address or localhost. `host` may be NULL. */
-bool admin_host_is_safe(const char *host);

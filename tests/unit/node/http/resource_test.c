@@ -31,19 +31,3 @@ TEST(unknown_path_differs_from_unknown_method)
     assert_true(admin_resource_methods("/v1/kv/a/b", methods));
     assert_string_equal(methods, "GET, HEAD, PUT, DELETE");
 }
-
-TEST(only_addresses_and_localhost_are_safe_hosts)
-{
-    static const char *const safe[] = {"127.0.0.1:7743", "127.0.0.1", "[::1]:7743", "localhost",
-            "localhost:7743", "10.0.0.2:80"};
-    static const char *const unsafe[] = {"", "evil.example", "localhost.evil",
-            "127.0.0.1.evil.example", "127.0.0.1:7743:1", " localhost"};
-
-    for (size_t i = 0; i < COUNT_OF(safe); i++) {
-        assert_true(admin_host_is_safe(safe[i]));
-    }
-    for (size_t i = 0; i < COUNT_OF(unsafe); i++) {
-        assert_false(admin_host_is_safe(unsafe[i]));
-    }
-    assert_false(admin_host_is_safe(NULL));
-}

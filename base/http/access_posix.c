@@ -1,11 +1,11 @@
-#include "node/http/access_posix.h"
+#include "base/http/access_posix.h"
 
+#include <ctype.h>
 #include <string.h>
 #include <strings.h>
 
 #include "base/addr_posix.h"
 #include "base/macros.h"
-#include "node/http/resource.h"
 
 /* Returns true for a header that proxies add to the requests that they forward. */
 static bool is_proxy_header(const char *name)
@@ -31,6 +31,28 @@ static enum MHD_Result check_header(
     return *(bool *)found ? MHD_NO : MHD_YES;
 }
 
+/* Host names are case-insensitive, and a port may follow. */
+static bool is_localhost(const char *host)
+{
+    for (const char *letter = "localhost"; *letter != '\0'; letter++, host++) {
+        if (tolower((unsigned char)*host) != *letter) {
+            return false;
+        }
+    }
+    return *host == '\0' || *host == ':';
+}
+
+bool access_is_safe_host(const char *host)
+{
+    struct addr addr;
+
+    if (host == NULL) {
+        return false;
+    }
+    return addr_parse(bytes_text(host), &addr) || addr_parse_host(bytes_text(host), &addr) ||
+           is_localhost(host);
+}
+
 bool access_is_direct(const struct microhttpd *mhd, struct MHD_Connection *connection)
 {
     const struct sockaddr *from =
@@ -40,7 +62,7 @@ bool access_is_direct(const struct microhttpd *mhd, struct MHD_Connection *conne
 
     (void)mhd->get_connection_values(connection, MHD_HEADER_KIND, check_header, &is_proxied);
     return addr_posix_from_sockaddr(from, &addr) && addr_is_loopback(&addr) &&
-           admin_host_is_safe(mhd->lookup_connection_value(connection, MHD_HEADER_KIND, "Host")) &&
+           access_is_safe_host(mhd->lookup_connection_value(connection, MHD_HEADER_KIND, "Host")) &&
            !is_proxied;
 }
 

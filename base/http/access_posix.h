@@ -3,7 +3,10 @@
 
 #include <stdbool.h>
 
-#include "node/http/microhttpd_posix.h"
+#include "base/http/microhttpd_posix.h"
+
+/* Returns true if the Host header is a numeric address or localhost. `host` may be NULL. */
+bool access_is_safe_host(const char *host);
 
 /* Returns true if the request comes from a loopback address, has not passed through a proxy, and has
  * no Host header that could result from DNS rebinding. It may come from any user. */

@@ -1,4 +1,4 @@
-#include "node/http/microhttpd_posix.h"
+#include "base/http/microhttpd_posix.h"
 
 #include "base/macros.h"
 
