@@ -142,7 +142,7 @@ weft_folder(clients/c CORE weft_api
     ADAPTORS weft_api_adaptors weft_base_adaptors)
 weft_folder(cli WITHOUT "run/|main_posix"
     CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
-    ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_http_adaptors weft_node_adaptors)
+    ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_http_adaptors)
 
 weft_folder(agreement CORE weft_shuffle)
 weft_folder(node CORE weft_gossip weft_agreement weft_api PkgConfig::WEFT_ZLIB

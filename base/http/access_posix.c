@@ -1,6 +1,5 @@
 #include "base/http/access_posix.h"
 
-#include <ctype.h>
 #include <string.h>
 #include <strings.h>
 
@@ -31,17 +30,6 @@ static enum MHD_Result check_header(
     return *(bool *)found ? MHD_NO : MHD_YES;
 }
 
-/* Host names are case-insensitive, and a port may follow. */
-static bool is_localhost(const char *host)
-{
-    for (const char *letter = "localhost"; *letter != '\0'; letter++, host++) {
-        if (tolower((unsigned char)*host) != *letter) {
-            return false;
-        }
-    }
-    return *host == '\0' || *host == ':';
-}
-
 bool access_is_safe_host(const char *host)
 {
     struct addr addr;
@@ -50,27 +38,27 @@ bool access_is_safe_host(const char *host)
         return false;
     }
     return addr_parse(bytes_text(host), &addr) || addr_parse_host(bytes_text(host), &addr) ||
-           is_localhost(host);
+           strcasecmp(host, "localhost") == 0 ||
+           strncasecmp(host, "localhost:", strlen("localhost:")) == 0;
 }
 
-bool access_is_direct(const struct microhttpd *mhd, struct MHD_Connection *connection)
+bool access_is_direct(const struct http_connection *c)
 {
+    const struct microhttpd *mhd = &c->server->mhd;
     const struct sockaddr *from =
-            mhd->get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+            mhd->get_connection_info(c->mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
     bool is_proxied = false;
     struct addr addr;
 
-    (void)mhd->get_connection_values(connection, MHD_HEADER_KIND, check_header, &is_proxied);
+    (void)mhd->get_connection_values(c->mhd, MHD_HEADER_KIND, check_header, &is_proxied);
     return addr_posix_from_sockaddr(from, &addr) && addr_is_loopback(&addr) &&
-           access_is_safe_host(mhd->lookup_connection_value(connection, MHD_HEADER_KIND, "Host")) &&
-           !is_proxied;
+           access_is_safe_host(http_header(c, "Host")) && !is_proxied;
 }
 
-bool access_has_token(
-        const struct microhttpd *mhd, struct MHD_Connection *connection, const char *token)
+bool access_has_token(const struct http_connection *c, const char *token)
 {
     static const char scheme[] = "Bearer ";
-    const char *given = mhd->lookup_connection_value(connection, MHD_HEADER_KIND, "Authorization");
+    const char *given = http_header(c, "Authorization");
     size_t size = strlen(token);
     unsigned difference = 0;
 

@@ -34,14 +34,14 @@ static void accept_client(struct listener *l, uint64_t now_ms)
 {
     struct sockaddr_storage from;
     socklen_t size = sizeof(from);
-    bool is_full = l->server.clients_count >= SERVER_CONNECTIONS_MAX;
+    bool is_full = l->server.http.connections_count >= SERVER_CONNECTIONS_MAX;
     int fd = is_full ? -1 : accept(l->listen_fd, (struct sockaddr *)&from, &size);
 
     if (fd >= 0) {
-        server_add(&l->server, fd, (struct sockaddr *)&from, size);
+        http_add(&l->server.http, now_ms, fd, (struct sockaddr *)&from);
     } else if (is_full || (errno != EAGAIN && errno != ECONNABORTED)) {
         /* There is no free connection, descriptor or memory. */
-        server_evict(&l->server, now_ms);
+        http_evict(&l->server.http, now_ms);
         l->accept_ms = now_ms + ACCEPT_PAUSE_MS;
     }
 }

@@ -1,9 +1,9 @@
-/* The HTTP server of `weft send --listen`: libmicrohttpd, driven by the command's loop.
+/* The HTTP server of `weft send --listen`: base/http/http_posix.h, driven by the command's loop.
  *
  * A request that is refused is still read to its end, and its body is discarded. Answering earlier would
  * close the connection, and a client that is still sending would see a reset instead of the answer. Only
  * a client that has sent `Expect: 100-continue` is refused at once. A request that does not arrive
- * in time is answered at its deadline, with a lingering close as in nginx.
+ * in time is answered at its deadline, with a lingering close.
  *
  * Bounds. The first SERVER_SMALL_BYTES of each body are always accepted, so that large and slow uploads
  * cannot block ordinary requests. All other bytes share SERVER_SHARED_BYTES until their requests are
@@ -16,7 +16,7 @@
 #include "cli/listen/intake_posix.h"
 #include "cli/listen/refusals.h"
 #include "conf/conf.h"
-#include "base/http/microhttpd_posix.h"
+#include "base/http/http_posix.h"
 
 enum {
     SERVER_CONNECTIONS_MAX = 512,
@@ -40,15 +40,11 @@ struct server {
     bool is_stopping; /* Once the owner has set this, new requests are refused. */
 
     struct intake intake;
-    struct microhttpd mhd;
-    struct MHD_Daemon *daemon;
-    struct server_client *clients;
-    size_t clients_count;
+    struct http_server http; /* The owner adds the connections, and evicts some to make room. */
     size_t requests_count; /* The requests that have begun, and whose answers are not sent yet. */
     size_t shared_bytes;
     uint64_t sweep_ms; /* When to look for incomplete headers, or UINT64_MAX. */
     struct refusals refusals;
-    bool must_run; /* A connection was resumed, which libmicrohttpd does not notice by itself. */
 };
 
 /* Returns a descriptor that becomes readable when server_advance has work, or ERR_IO. */
@@ -56,13 +52,6 @@ int server_init(struct server *s, struct error *err);
 
 /* No request may be left. */
 void server_close(struct server *s);
-
-/* Serves a new connection, and takes ownership of `fd`. */
-void server_add(struct server *s, int fd, const struct sockaddr *from, socklen_t from_size);
-
-/* Makes room for a client that is waiting. Evicts all clients that have hung up or are lingering,
- * or else the client that has been silent longest, if there is one. */
-void server_evict(struct server *s, uint64_t now_ms);
 
 /* Does all that is possible without waiting, and returns the time of the next call. */
 uint64_t server_advance(struct server *s, uint64_t now_ms);

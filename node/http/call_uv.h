@@ -7,24 +7,19 @@
 
 /* An HTTP connection and the single request that it carries. */
 struct admin_call {
-    struct admin_call *next;
+    struct http_connection http;
     struct admin_http *self;
-    struct MHD_Connection *connection;
     /* The requested resource, or NULL until the request has been accepted. */
     const struct admin_resource *resource;
-    uint64_t deadline_ms;
-    uint64_t progress_ms; /* When the client last sent or accepted data. */
-    bool has_unread_body; /* The client has yet to send the rest of the request. */
+    char methods[ADMIN_METHODS_BYTES]; /* The methods that the path allows. */
     bool is_answering;
-    bool is_suspended;
     bool is_too_large; /* The request body exceeds ADMIN_BODY_BYTES. */
     uint8_t *body;
     size_t body_bytes;
     struct admin_answer answer;
 };
 
-/* The request handler for libmicrohttpd. It is called with the request's headers, with each part
- * of its body, at the end of the request, and when a suspended connection is resumed. */
-enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, const char *path,
-        const char *method, const char *version, const char *data, size_t *data_bytes,
-        void **context);
+/* The handlers of a request (base/http/http_posix.h). */
+enum MHD_Result admin_call_begin(struct http_connection *c, const char *path, const char *method);
+void admin_call_add_body(struct http_connection *c, struct bytes part);
+enum MHD_Result admin_call_end(struct http_connection *c, const char *path);

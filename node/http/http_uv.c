@@ -1,20 +1,16 @@
 #include "node/http/http_uv.h"
 
-#include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/addr_posix.h"
-#include "base/list.h"
-#include "base/xmalloc.h"
+#include "base/macros.h"
 #include "node/http/call_uv.h"
 
 enum {
-    SWEEP_MS = 1000,
     FLUSH_TURNS = 8,
     FAILURE_REPORT_MS = 60000,
 };
@@ -26,178 +22,121 @@ static uint64_t now_ms(const struct admin_http *self)
 
 /* --- connections --- */
 
-static void on_again(uv_timer_t *timer);
-
-/* Schedules another run of libmicrohttpd. By itself it does not notice that a connection was
- * resumed. */
-static void run_again(struct admin_http *self)
-{
-    (void)uv_timer_start(&self->again, on_again, 0, 0);
-}
-
-static void resume_call(struct admin_call *call)
-{
-    if (call->is_suspended) {
-        call->is_suspended = false;
-        call->self->mhd.resume_connection(call->connection);
-        run_again(call->self);
-    }
-}
-
-static int descriptor(const struct admin_call *call)
-{
-    const union MHD_ConnectionInfo *info = call->self->mhd.get_connection_info(
-            call->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
-
-    return info->connect_fd;
-}
-
-/* Shuts down a connection whose client is too slow. */
-static void abort_call(struct admin_call *call)
-{
-    (void)shutdown(descriptor(call), SHUT_RDWR);
-    resume_call(call);
-    run_again(call->self);
-}
-
-/* Returns true if the connection may be evicted, because its client has stalled or has closed
- * its end in the middle of the request. */
-static bool is_evictable(const struct admin_call *call)
-{
-    uint64_t silent_ms = now_ms(call->self) - call->progress_ms;
-    ssize_t unread;
-    char next;
-
-    if (call->is_suspended) {
-        return false;
-    }
-    if (call->is_answering) {
-        return silent_ms >= ADMIN_STALLED_MS;
-    }
-    unread = recv(descriptor(call), &next, 1, MSG_PEEK | MSG_DONTWAIT);
-    return unread == 0 || (unread < 0 && silent_ms >= ADMIN_SILENT_MS);
-}
-
-static void on_sweep(uv_timer_t *timer);
-
-/* Keeps one connection slot free by evicting the client that has stalled the longest. */
-static void keep_slot_free(struct admin_http *self)
-{
-    struct admin_call *slowest = NULL;
-
-    if (self->calls_count < ADMIN_CONNECTIONS_MAX - 1) {
-        return;
-    }
-    for (struct admin_call *call = self->calls; call != NULL; call = call->next) {
-        if (is_evictable(call) && (slowest == NULL || call->progress_ms <= slowest->progress_ms)) {
-            slowest = call;
-        }
-    }
-    if (slowest != NULL) {
-        abort_call(slowest);
-    } else {
-        (void)uv_timer_start(&self->sweep, on_sweep, ADMIN_SILENT_MS, SWEEP_MS);
-    }
-}
-
-static void start_call(struct admin_http *self, struct MHD_Connection *connection, void **context)
+static void on_open(struct http_connection *c)
 {
     const unsigned unacked_ms = ADMIN_ANSWER_MS;
-    struct admin_call *call = xcalloc(1, sizeof(*call));
+    struct admin_call *call = (struct admin_call *)c;
 
-    keep_slot_free(self);
-    *call = (struct admin_call){.next = self->calls,
-            .self = self,
-            .connection = connection,
-            .answer = {.client = ADMIN_NO_CLIENT},
-            .progress_ms = now_ms(self),
-            .deadline_ms = now_ms(self) + ADMIN_READ_MS};
-    self->calls = call;
-    self->calls_count++;
-    *context = call;
+    call->self = c->server->owner;
+    call->answer.client = ADMIN_NO_CLIENT;
+    c->is_last_request = true;
+    c->deadline_ms = c->progress_ms + ADMIN_READ_MS;
     /* Detect a client whose host disappears without closing the connection. */
-    (void)setsockopt(
-            descriptor(call), IPPROTO_TCP, TCP_USER_TIMEOUT, &unacked_ms, sizeof(unacked_ms));
+    (void)setsockopt(c->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &unacked_ms, sizeof(unacked_ms));
 }
 
-static void end_call(struct admin_call *call)
+static void on_close(struct http_connection *c)
 {
+    struct admin_call *call = (struct admin_call *)c;
     struct admin_http *self = call->self;
 
-    if (call->has_unread_body && call->is_answering) {
-        admin_linger_start(&self->linger, self->loop, descriptor(call));
-    }
     admin_answer_close(&call->answer, now_ms(self));
-    LIST_UNLINK(admin_call, &self->calls, call, next);
-    self->calls_count--;
     self->streams_count -= call->answer.is_stream ? 1 : 0;
     free(call->body);
-    free(call);
     shuffle_accept_resume(&self->accept);
 }
 
-static void on_connection(void *owner, struct MHD_Connection *connection, void **context,
-        enum MHD_ConnectionNotificationCode code)
+/* An idle event stream gets a comment line instead of being closed, because only a failed write
+ * reveals that the client of a suspended connection is gone. */
+static void on_timeout(struct http_connection *c)
 {
-    if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-        start_call(owner, connection, context);
+    struct admin_call *call = (struct admin_call *)c;
+
+    if (call->answer.is_stream && c->is_suspended) {
+        call->answer.separator = ":\n\n";
+        c->deadline_ms = c->server->now_ms + ADMIN_ANSWER_MS;
+        http_resume(c);
     } else {
-        end_call(*context);
+        http_disconnect(c);
     }
 }
 
-/* Closes the connections that have timed out. An idle event stream gets a comment line instead,
- * because only a failed write reveals that the client of a suspended connection is gone. */
-static void on_sweep(uv_timer_t *timer)
+static uint64_t patience_ms(const struct http_connection *c)
 {
-    struct admin_http *self = timer->data;
+    ssize_t unread;
+    char next;
 
-    for (struct admin_call *call = self->calls; call != NULL; call = call->next) {
-        if (now_ms(self) < call->deadline_ms) {
-            continue;
-        }
-        if (call->answer.is_stream && call->is_suspended) {
-            call->answer.separator = ":\n\n";
-            resume_call(call);
-        } else {
-            abort_call(call);
-        }
+    if (c->is_suspended) {
+        return UINT64_MAX;
     }
-    admin_linger_sweep(&self->linger, now_ms(self));
-    keep_slot_free(self);
+    if (((const struct admin_call *)c)->is_answering) {
+        return ADMIN_STALLED_MS;
+    }
+    unread = recv(c->fd, &next, 1, MSG_PEEK | MSG_DONTWAIT);
+    if (unread > 0) {
+        return UINT64_MAX;
+    }
+    return unread == 0 ? 0 : ADMIN_SILENT_MS;
 }
+
+static const struct http_handlers handlers = {
+        .connection_bytes = sizeof(struct admin_call),
+        .rejects_nul = true,
+        .on_open = on_open,
+        .on_header = admin_call_begin,
+        .on_body = admin_call_add_body,
+        .on_end = admin_call_end,
+        .on_close = on_close,
+        .on_timeout = on_timeout,
+        .patience_ms = patience_ms,
+        .evict = http_disconnect,
+};
 
 /* --- loop --- */
 
-static void run_daemon(struct admin_http *self)
+static bool has_room(void *owner)
 {
-    MHD_UNSIGNED_LONG_LONG wait_ms;
+    const struct admin_http *self = owner;
 
-    (void)self->mhd.run(self->daemon);
-    if (self->mhd.get_timeout(self->daemon, &wait_ms) == MHD_YES) {
-        (void)uv_timer_start(&self->again, on_again, wait_ms, 0);
+    return self->server.connections_count < ADMIN_CONNECTIONS_MAX;
+}
+
+static void on_timer(uv_timer_t *timer);
+
+static void run_server(struct admin_http *self)
+{
+    uint64_t deadline_ms;
+
+    http_run(&self->server, now_ms(self));
+    deadline_ms = http_expire(&self->server);
+    if (!has_room(self)) {
+        http_evict(&self->server, now_ms(self));
+        deadline_ms = MIN(deadline_ms, now_ms(self) + ADMIN_SILENT_MS);
+    }
+    if (deadline_ms != UINT64_MAX) {
+        (void)uv_timer_start(&self->timer, on_timer, deadline_ms - now_ms(self), 0);
     }
     self->on_turn(self->owner);
 }
 
-static void on_again(uv_timer_t *timer)
+static void on_timer(uv_timer_t *timer)
 {
-    run_daemon(timer->data);
+    run_server(timer->data);
 }
 
 static void on_ready(uv_poll_t *poll, int status, int events)
 {
     (void)status;
     (void)events;
-    run_daemon(poll->data);
+    run_server(poll->data);
 }
 
 void admin_http_perform(struct admin_http *self, const struct local_action *action)
 {
-    struct admin_call *call = self->calls;
+    struct admin_call *call = (struct admin_call *)self->server.connections;
 
     while (call != NULL && call->answer.client != action->client) {
-        call = call->next;
+        call = (struct admin_call *)call->http.next;
     }
     if (call == NULL || action->type == LOCAL_READ) {
         return;
@@ -206,78 +145,42 @@ void admin_http_perform(struct admin_http *self, const struct local_action *acti
         call->answer.client = ADMIN_NO_CLIENT;
         call->answer.is_cut_off = true;
     }
-    resume_call(call);
+    if (call->http.is_suspended) {
+        http_resume(&call->http);
+        (void)uv_timer_start(&self->timer, on_timer, 0, 0);
+    }
 }
 
 void admin_http_flush(struct admin_http *self)
 {
-    for (int i = 0; i < FLUSH_TURNS && self->daemon != NULL; i++) {
-        (void)self->mhd.run(self->daemon);
+    for (int i = 0; i < FLUSH_TURNS && self->server.daemon != NULL; i++) {
+        http_run(&self->server, now_ms(self));
     }
-}
-
-/* Decodes a URL. Text with %00 is replaced by an empty string, because it would otherwise be
- * truncated at the NUL and could match another resource. */
-static size_t unescape(void *owner, struct MHD_Connection *connection, char *text)
-{
-    const struct admin_http *self = owner;
-
-    (void)connection;
-    if (strstr(text, "%00") != NULL) {
-        text[0] = '\0';
-    }
-    return self->mhd.http_unescape(text);
-}
-
-static void watch_daemon(struct admin_http *self)
-{
-    int fd = self->mhd.get_daemon_info(self->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
-
-    (void)uv_poll_init(self->loop, &self->poll, fd);
-    (void)uv_timer_init(self->loop, &self->again);
-    (void)uv_timer_init(self->loop, &self->sweep);
-    self->poll.data = self;
-    self->again.data = self;
-    self->sweep.data = self;
-    (void)uv_poll_start(&self->poll, UV_READABLE, on_ready);
-    (void)uv_timer_start(&self->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
 }
 
 static int start_server(struct admin_http *self, struct error *err)
 {
-    int code = microhttpd_load(&self->mhd, err);
+    int fd;
 
-    if (code != 0) {
-        return code;
+    self->server = (struct http_server){.handlers = &handlers, .owner = self};
+    fd = http_start(&self->server, err);
+    if (fd < 0) {
+        return fd;
     }
-    self->daemon = self->mhd.start_daemon(
-            MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_NO_LISTEN_SOCKET, 0, NULL, NULL,
-            admin_request, self, MHD_OPTION_NOTIFY_CONNECTION, on_connection, self,
-            MHD_OPTION_UNESCAPE_CALLBACK, unescape, self, MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1,
-            MHD_OPTION_END);
-    if (self->daemon == NULL) {
-        return error_set(err, ERR_IO, "cannot start the HTTP server: %s", strerror(errno));
-    }
-    watch_daemon(self);
+    (void)uv_poll_init(self->loop, &self->poll, fd);
+    (void)uv_timer_init(self->loop, &self->timer);
+    self->poll.data = self;
+    self->timer.data = self;
+    (void)uv_poll_start(&self->poll, UV_READABLE, on_ready);
     return 0;
 }
 
-static bool has_room(void *owner)
-{
-    const struct admin_http *self = owner;
-
-    return self->calls_count < ADMIN_CONNECTIONS_MAX;
-}
-
-/* Passes a connection to libmicrohttpd, which is started first if necessary. The library does not
- * accept connections itself, because it would spin while the process has no free descriptor. */
 static void on_accepted(void *owner, int fd, const struct sockaddr *from)
 {
     struct admin_http *self = owner;
-    size_t size = sizeof(struct sockaddr_in6);
     struct error err;
 
-    if (self->daemon == NULL && start_server(self, &err) != 0) {
+    if (self->server.daemon == NULL && start_server(self, &err) != 0) {
         if (now_ms(self) >= self->next_failure_ms) {
             self->next_failure_ms = now_ms(self) + FAILURE_REPORT_MS;
             self->on_failed(self->owner, err.text);
@@ -285,12 +188,8 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
         (void)close(fd);
         return;
     }
-    if (from->sa_family == AF_INET) {
-        size = sizeof(struct sockaddr_in);
-    }
-    /* The library closes the descriptor even if this call fails. */
-    (void)self->mhd.add_connection(self->daemon, fd, from, (socklen_t)size);
-    run_daemon(self);
+    http_add(&self->server, now_ms(self), fd, from);
+    run_server(self);
 }
 
 int admin_http_init(
@@ -317,25 +216,12 @@ int admin_http_init(
     return 0;
 }
 
-/* libmicrohttpd must not be stopped with suspended connections. */
-static void stop_server(struct admin_http *self)
-{
-    for (struct admin_call *call = self->calls; call != NULL; call = call->next) {
-        resume_call(call);
-    }
-    (void)uv_poll_stop(&self->poll);
-    self->mhd.stop_daemon(self->daemon);
-    self->daemon = NULL;
-    admin_linger_close(&self->linger);
-    uv_close((uv_handle_t *)&self->poll, NULL);
-    uv_close((uv_handle_t *)&self->again, NULL);
-    uv_close((uv_handle_t *)&self->sweep, NULL);
-}
-
 void admin_http_close(struct admin_http *self)
 {
-    if (self->daemon != NULL) {
-        stop_server(self);
+    if (self->server.daemon != NULL) {
+        uv_close((uv_handle_t *)&self->poll, NULL);
+        uv_close((uv_handle_t *)&self->timer, NULL);
+        http_stop(&self->server);
     }
     if (self->is_listening) {
         self->is_listening = false;
@@ -345,7 +231,7 @@ void admin_http_close(struct admin_http *self)
 
 void admin_http_abandon(const struct admin_http *self)
 {
-    for (const struct admin_call *call = self->calls; call != NULL; call = call->next) {
-        (void)close(descriptor(call));
+    for (const struct http_connection *c = self->server.connections; c != NULL; c = c->next) {
+        (void)close(c->fd);
     }
 }

@@ -1,4 +1,4 @@
-/* The admin HTTP server: libmicrohttpd, driven by our loop.
+/* The admin HTTP server: base/http/http_posix.h, driven by the node's loop.
  *
  * The response is read from the node as fast as the client accepts it (node/http/answer.h). While
  * there is nothing to read, the connection is suspended, since libmicrohttpd would ask again at
@@ -12,12 +12,11 @@
  * has no time limit. It sends a keepalive every ADMIN_PING_MS, which fails if the client is
  * gone, and it is closed if the client reads nothing for ADMIN_ANSWER_MS or leaves 1 MiB unread.
  *
- * One connection slot is kept free, so that slow clients cannot block others. When only that
- * slot is left, the server evicts the client that has been silent longest, provided that it has
- * been silent for ADMIN_SILENT_MS during its request or for ADMIN_STALLED_MS during the
- * response. A client that has closed its end in the middle of its request can be evicted
- * immediately, since libmicrohttpd does not always notice that. If no client qualifies, new
- * connections wait in the listen backlog.
+ * When the last connection slot is taken, the server evicts the client that has been silent
+ * longest, provided that it has been silent for ADMIN_SILENT_MS during its request or for
+ * ADMIN_STALLED_MS during the response. A client that has closed its end in the middle of its
+ * request can be evicted immediately, since libmicrohttpd does not always notice that. If no client
+ * qualifies, new connections wait in the listen backlog.
  *
  * The server starts at the first connection. If it cannot start, for example for lack of file
  * descriptors, that connection is closed and the next one tries again.
@@ -30,11 +29,10 @@
 
 #include "base/addr.h"
 #include "base/error.h"
+#include "base/http/http_posix.h"
 #include "base/trust_posix.h"
 #include "conf/conf.h"
 #include "node/core/node.h"
-#include "node/http/linger_uv.h"
-#include "base/http/microhttpd_posix.h"
 #include "node/http/resource.h"
 #include "shuffle/link/accept_uv.h"
 
@@ -44,13 +42,12 @@ enum {
     ADMIN_BODY_BYTES = 64 * 1024,
     ADMIN_READ_MS = 10000,
     ADMIN_ANSWER_MS = 60000,
+    ADMIN_LINGER_MS = 10000, /* The body of a refused request is discarded for this long. */
     /* When slots are scarce, a client can be evicted after being silent for this long. */
     ADMIN_SILENT_MS = 100, /* This applies in the middle of a request. */
     ADMIN_STALLED_MS = 250, /* This applies in the middle of a response. */
     ADMIN_PING_MS = 5000, /* The keepalive interval of an event stream. */
 };
-
-struct admin_call;
 
 struct admin_http {
     uv_loop_t *loop;
@@ -68,15 +65,10 @@ struct admin_http {
     uint64_t next_failure_ms; /* `on_failed` is not called again before this time. */
 
     /* The remaining fields are set up when the first connection arrives. */
-    struct microhttpd mhd;
-    struct MHD_Daemon *daemon; /* NULL until the server has started. */
-    struct admin_call *calls; /* The list of all connections. */
-    size_t calls_count;
+    struct http_server server;
     size_t streams_count;
-    struct admin_linger linger;
     uv_poll_t poll;
-    uv_timer_t again; /* Fires when libmicrohttpd has more work to do. */
-    uv_timer_t sweep; /* Enforces the time limits. */
+    uv_timer_t timer;
 };
 
 /* Listens at `at`. The caller sets the callbacks, `owner`, `token` and `trust`. */

@@ -1,5 +1,6 @@
 #include <dirent.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/resource.h>
@@ -7,23 +8,10 @@
 #include "base/xmalloc.h"
 #include "base/http/access_posix.h"
 #include "node/http/call_uv.h"
-#include "node/monitor/answers/report_json.h"
 
 static uint64_t now_ms(const struct admin_call *call)
 {
     return uv_now(call->self->loop);
-}
-
-/* Suspends the connection until the node has an answer or an event for it. */
-static void suspend_call(struct admin_call *call)
-{
-    call->is_suspended = true;
-    call->self->mhd.suspend_connection(call->connection);
-}
-
-static const char *header(const struct admin_call *call, const char *name)
-{
-    return call->self->mhd.lookup_connection_value(call->connection, MHD_HEADER_KIND, name);
 }
 
 /* --- responses --- */
@@ -31,34 +19,26 @@ static const char *header(const struct admin_call *call, const char *name)
 static void add_header(const struct admin_call *call, struct MHD_Response *response,
         const char *name, const char *value)
 {
-    (void)call->self->mhd.add_response_header(response, name, value);
+    (void)call->self->server.mhd.add_response_header(response, name, value);
+}
+
+static void begin_response(struct admin_call *call)
+{
+    call->is_answering = true;
+    call->http.deadline_ms = now_ms(call) + ADMIN_ANSWER_MS;
 }
 
 static enum MHD_Result respond(
         struct admin_call *call, unsigned status, const char *type, struct MHD_Response *response)
 {
-    const struct microhttpd *mhd = &call->self->mhd;
-    enum MHD_Result result;
-
-    add_header(call, response, "Content-Type", type);
-    add_header(call, response, "Cache-Control", "no-store");
-    add_header(call, response, "X-Content-Type-Options", "nosniff");
-    add_header(call, response, "Connection", "close");
-    if (status == MHD_HTTP_UNAUTHORIZED) {
-        add_header(call, response, "WWW-Authenticate", "Bearer");
-    }
-    call->is_answering = true;
-    call->progress_ms = now_ms(call);
-    call->deadline_ms = call->progress_ms + ADMIN_ANSWER_MS;
-    result = mhd->queue_response(call->connection, status, response);
-    mhd->destroy_response(response);
-    return result;
+    begin_response(call);
+    return http_respond(&call->http, status, type, response);
 }
 
 static struct MHD_Response *response_of(
         const struct admin_call *call, struct bytes body, enum MHD_ResponseMemoryMode mode)
 {
-    return call->self->mhd.create_response_from_buffer(
+    return call->self->server.mhd.create_response_from_buffer(
             body.size, (void *)(uintptr_t)body.data, mode);
 }
 
@@ -78,15 +58,30 @@ static enum MHD_Result respond_page(struct admin_call *call, const struct admin_
     return respond(call, MHD_HTTP_OK, resource->type, response);
 }
 
-/* Creates a response of the form {"error": SENTENCE}, like the node's own errors. */
-static struct MHD_Response *error_of(const struct admin_call *call, const char *sentence)
+/* True if a request that has not been accepted is about to send a body. */
+static bool has_unread_body(const struct admin_call *call)
 {
-    return response_of(call, bytes_text(report_error(sentence)), MHD_RESPMEM_MUST_FREE);
+    const struct http_connection *c = &call->http;
+
+    return call->resource == NULL && !http_header_is(c, "Expect", "100-continue") &&
+           (http_header(c, "Content-Length") != NULL ||
+                   http_header(c, "Transfer-Encoding") != NULL);
 }
 
 static enum MHD_Result respond_error(struct admin_call *call, unsigned status, const char *sentence)
 {
-    return respond(call, status, "application/json", error_of(call, sentence));
+    char *json = http_error_json(sentence);
+    enum MHD_Result result = MHD_YES;
+
+    begin_response(call);
+    if (has_unread_body(call)) {
+        http_respond_early(&call->http, status, json);
+        http_linger(&call->http, ADMIN_LINGER_MS);
+    } else {
+        result = http_respond_json(&call->http, status, json);
+    }
+    free(json);
+    return result;
 }
 
 /* The content callback for libmicrohttpd, which returns the available part of the response body. */
@@ -96,9 +91,9 @@ static ssize_t read_answer(void *owner, uint64_t at, char *out, size_t size)
     size_t taken = admin_answer_read(&call->answer, out, size);
 
     (void)at;
-    call->progress_ms = now_ms(call);
+    call->http.progress_ms = now_ms(call);
     if (call->answer.is_stream) {
-        call->deadline_ms = call->progress_ms + ADMIN_ANSWER_MS;
+        call->http.deadline_ms = call->http.progress_ms + ADMIN_ANSWER_MS;
     }
     if (taken > 0) {
         return (ssize_t)taken;
@@ -109,8 +104,8 @@ static ssize_t read_answer(void *owner, uint64_t at, char *out, size_t size)
     if (call->answer.is_cut_off) {
         return MHD_CONTENT_READER_END_WITH_ERROR;
     }
-    call->deadline_ms = now_ms(call) + ADMIN_PING_MS;
-    suspend_call(call);
+    call->http.deadline_ms = now_ms(call) + ADMIN_PING_MS;
+    http_suspend(&call->http);
     return 0;
 }
 
@@ -132,7 +127,7 @@ static unsigned status_of(const struct admin_call *call)
  * each short event must arrive immediately. */
 static void compress_response(struct admin_call *call, struct MHD_Response *response)
 {
-    if (admin_gzip_is_accepted(header(call, MHD_HTTP_HEADER_ACCEPT_ENCODING))) {
+    if (admin_gzip_is_accepted(http_header(&call->http, MHD_HTTP_HEADER_ACCEPT_ENCODING))) {
         admin_answer_compress(&call->answer);
     }
     if (call->answer.gzip != NULL) {
@@ -148,7 +143,7 @@ static enum MHD_Result respond_answer(struct admin_call *call)
                                : "application/json";
     struct MHD_Response *response;
 
-    response = call->self->mhd.create_response_from_callback(
+    response = call->self->server.mhd.create_response_from_callback(
             MHD_SIZE_UNKNOWN, 32 * 1024, read_answer, call, NULL);
     if (call->answer.is_stream) {
         /* This stops nginx from buffering the events. */
@@ -161,26 +156,18 @@ static enum MHD_Result respond_answer(struct admin_call *call)
 
 /* --- access --- */
 
-static bool is_trusted(const struct admin_call *call)
-{
-    const union MHD_ConnectionInfo *info = call->self->mhd.get_connection_info(
-            call->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
-
-    return trust_check_connection(call->self->trust, info->connect_fd, false, NULL) == 0;
-}
-
 static bool is_allowed(const struct admin_call *call, enum admin_access access)
 {
     const struct admin_http *self = call->self;
 
-    if (access == ADMIN_PROBE || access_has_token(&self->mhd, call->connection, self->token)) {
+    if (access == ADMIN_PROBE || access_has_token(&call->http, self->token)) {
         return true;
     }
     if (access == ADMIN_METRICS) {
-        return !addr_is_loopback(&self->bound) || access_is_direct(&self->mhd, call->connection);
+        return !addr_is_loopback(&self->bound) || access_is_direct(&call->http);
     }
-    return access == ADMIN_READ && self->token[0] == '\0' &&
-           access_is_direct(&self->mhd, call->connection) && is_trusted(call);
+    return access == ADMIN_READ && self->token[0] == '\0' && access_is_direct(&call->http) &&
+           trust_check_connection(self->trust, call->http.fd, false, NULL) == 0;
 }
 
 static enum MHD_Result respond_denied(struct admin_call *call)
@@ -258,14 +245,9 @@ static enum MHD_Result respond_too_large(struct admin_call *call)
     return respond_error(call, MHD_HTTP_CONTENT_TOO_LARGE, "the value is too large for a KV entry");
 }
 
-static bool has_body(const struct admin_call *call)
-{
-    return header(call, "Content-Length") != NULL || header(call, "Transfer-Encoding") != NULL;
-}
-
 static bool is_declared_too_large(const struct admin_call *call)
 {
-    const char *length = header(call, "Content-Length");
+    const char *length = http_header(&call->http, "Content-Length");
     uint64_t bytes;
 
     return length != NULL && bytes_to_u64(bytes_text(length), &bytes) && bytes > ADMIN_BODY_BYTES;
@@ -274,7 +256,8 @@ static bool is_declared_too_large(const struct admin_call *call)
 /* Returns a query parameter, or NULL if the request does not have it. */
 static const char *argument(const struct admin_call *call, const char *name)
 {
-    return call->self->mhd.lookup_connection_value(call->connection, MHD_GET_ARGUMENT_KIND, name);
+    return call->self->server.mhd.lookup_connection_value(
+            call->http.mhd, MHD_GET_ARGUMENT_KIND, name);
 }
 
 /* Parses the query parameter `node`. Returns 0 on success, or an HTTP error status. */
@@ -335,8 +318,8 @@ static struct flag read_flag(const struct admin_call *call, const char *name)
     struct flag flag = {.name = name};
 
     if (call->resource->command == REQUEST_KV_SET) {
-        (void)call->self->mhd.get_connection_values(
-                call->connection, MHD_GET_ARGUMENT_KIND, note_flag, &flag);
+        (void)call->self->server.mhd.get_connection_values(
+                call->http.mhd, MHD_GET_ARGUMENT_KIND, note_flag, &flag);
     }
     return flag;
 }
@@ -389,31 +372,29 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
     if (!admin_answer_request(&call->answer, call->self->node, now_ms(call), &request)) {
         return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE, "the node has too many clients");
     }
-    call->deadline_ms = UINT64_MAX; /* The node enforces its own timeouts. */
+    call->http.deadline_ms = UINT64_MAX; /* The node enforces its own timeouts. */
     if (call->answer.is_stream) {
         return respond_answer(call);
     }
-    suspend_call(call);
+    http_suspend(&call->http);
     return MHD_YES;
 }
 
 static enum MHD_Result respond_not_found(struct admin_call *call, const char *path)
 {
-    char methods[ADMIN_METHODS_BYTES];
-    struct MHD_Response *response;
-
-    if (!admin_resource_methods(path, methods)) {
+    if (!admin_resource_methods(path, call->methods)) {
         return respond_error(call, MHD_HTTP_NOT_FOUND, "there is no such resource; see weft(1)");
     }
-    response = error_of(call, "this method is not allowed here; see the Allow header");
-    add_header(call, response, "Allow", methods);
-    return respond(call, MHD_HTTP_METHOD_NOT_ALLOWED, "application/json", response);
+    call->http.allowed_methods = call->methods;
+    return respond_error(call, MHD_HTTP_METHOD_NOT_ALLOWED,
+            "this method is not allowed here; see the Allow header");
 }
 
 /* Routes and authorises a request. Sets `resource` if the request needs the node, and responds
  * immediately otherwise. */
-static enum MHD_Result begin_call(struct admin_call *call, const char *path, const char *method)
+enum MHD_Result admin_call_begin(struct http_connection *c, const char *path, const char *method)
 {
+    struct admin_call *call = (struct admin_call *)c;
     const struct admin_resource *resource = admin_resource_find(method, path);
 
     if (resource == NULL) {
@@ -449,39 +430,23 @@ static enum MHD_Result begin_call(struct admin_call *call, const char *path, con
     return MHD_YES;
 }
 
-static void add_body(struct admin_call *call, const char *data, size_t size)
+void admin_call_add_body(struct http_connection *c, struct bytes part)
 {
-    call->progress_ms = now_ms(call);
-    if (call->body_bytes + size > ADMIN_BODY_BYTES) {
+    struct admin_call *call = (struct admin_call *)c;
+
+    if (call->body_bytes + part.size > ADMIN_BODY_BYTES) {
         call->is_too_large = true;
         return;
     }
-    call->body = xrealloc(call->body, call->body_bytes + size);
-    memcpy(call->body + call->body_bytes, data, size);
-    call->body_bytes += size;
+    call->body = xrealloc(call->body, call->body_bytes + part.size);
+    memcpy(call->body + call->body_bytes, part.data, part.size);
+    call->body_bytes += part.size;
 }
 
-enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, const char *path,
-        const char *method, const char *version, const char *data, size_t *data_bytes,
-        void **context)
+enum MHD_Result admin_call_end(struct http_connection *c, const char *path)
 {
-    const struct admin_http *self = owner;
-    const union MHD_ConnectionInfo *info =
-            self->mhd.get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
-    struct admin_call *call = info->socket_context;
+    struct admin_call *call = (struct admin_call *)c;
 
-    (void)version;
-    (void)context;
-    if (call->resource == NULL) {
-        call->has_unread_body = has_body(call);
-        return begin_call(call, path, method);
-    }
-    if (*data_bytes > 0) {
-        add_body(call, data, *data_bytes);
-        *data_bytes = 0;
-        return MHD_YES;
-    }
-    call->has_unread_body = false;
     if (call->answer.client == ADMIN_NO_CLIENT && !call->answer.is_cut_off) {
         return submit(call, path);
     }
@@ -492,6 +457,6 @@ enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, co
         return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
                 "the node does not have enough memory for the answer");
     }
-    suspend_call(call);
+    http_suspend(&call->http);
     return MHD_YES;
 }

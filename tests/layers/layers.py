@@ -97,7 +97,7 @@ ARROWS = {
     "cli/recv": ["cli/common", "clients/c/sources_sinks"],
     "cli/pipe": ["cli/send", "cli/recv", "clients/c/batches"],
     "cli/run": ["cli/common", "clients/c/sources_sinks", "node/daemon", "sim/scenario"],
-    "cli/listen": ["cli/send", "node/http"],
+    "cli/listen": ["base/http", "cli/send"],
     "cli": ["cli/admin", "cli/listen", "cli/pipe", "cli/run"],
 }
 
