@@ -4,12 +4,10 @@
 #include "cli/admin/admin.h"
 #include "cli/common/cli_verbs.h"
 #include "cli/common/settings_posix.h"
-#include "cli/listen/cmd_listen_posix.h"
-#include "cli/pipe/pipe_posix.h"
 #include "cli/recv/recv_posix.h"
 #include "cli/run/run.h"
 #include "cli/run/stray_argument_posix.h"
-#include "cli/send/send_posix.h"
+#include "cli/send/cmd_send_posix.h"
 
 static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
         [CLI_DEV] = cmd_dev,
@@ -59,10 +57,10 @@ static int run_command(struct cli *cli)
     struct cli_value *node = &cli->flag[cli->flag[CLI_TO].given ? CLI_TO : CLI_NODE];
     int code = cmd_find_node(cli, node->text, &node->number);
 
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
-    return cli->flag[CLI_LISTEN].given ? cmd_listen(cli) : commands[cli->verb](cli);
+    return commands[cli->verb](cli);
 }
 
 int main(int argc, char **argv)
@@ -74,20 +72,20 @@ int main(int argc, char **argv)
     cmd_fill_closed_stdio();
     if (argc <= 1) {
         cli_help(&(struct cli){0}, stdout);
-        return cmd_finish(CLI_EXIT_USAGE);
+        return cmd_finish(CMD_EXIT_USAGE);
     }
     if (cli_parse(&cli, argc, argv, &err) != 0) {
         if (cli.has_stray_argument) {
             return stray_argument_fail(&cli, err.text);
         }
-        return cmd_fail(CLI_EXIT_USAGE, "%s", err.text);
+        return cmd_fail(CMD_EXIT_USAGE, "%s", err.text);
     }
     if (signal(SIGPIPE, SIG_IGN) == SIG_ERR) {
-        return cmd_fail(CLI_EXIT_FAILURE, "cannot ignore SIGPIPE");
+        return cmd_fail(CMD_EXIT_FAILURE, "cannot ignore SIGPIPE");
     }
     if (cli.flag[CLI_HELP].given) {
         cli_help(&cli, stdout);
-        return cmd_finish(CLI_EXIT_DONE);
+        return cmd_finish(CMD_EXIT_DONE);
     }
     if (cli.flag[CLI_PROGRAM_VERSION].given) {
         return cmd_version(&cli);

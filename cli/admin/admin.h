@@ -1,7 +1,7 @@
 /* The commands that inspect or change a cluster by sending requests to the local node. */
 #pragma once
 
-#include "cli/common/cmd.h"
+#include "cli/common/ask.h"
 #include "cli/common/show.h"
 
 struct progress;

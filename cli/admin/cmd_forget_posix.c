@@ -15,13 +15,13 @@ static int fetch_view(const struct cli *cli, struct json_object **view)
 {
     const struct request request = {
             .command = REQUEST_PIPELINE, .stage = bytes_text(cli->arguments[0])};
-    uint64_t deadline_ms = cmd_deadline_ms(cli);
+    uint64_t deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli));
     struct client client;
     struct client_answer answer;
     int code = cmd_connect(cli, deadline_ms, &client);
 
     *view = NULL;
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         client_call(&client, &request);
         if (cmd_await_answer(cli, &client, deadline_ms, &answer, NULL) == 0) {
             *view = json_parse(answer.json);
@@ -81,15 +81,15 @@ int cmd_forget_partitions(const struct cli *cli)
     struct json_object *sinks;
     int code = fetch_view(cli, &view);
 
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return cmd_finish(code);
     }
     code = cmd_request(cli);
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         confirm(cli);
     }
     sinks = json_field(json_item(json_field(view, "stages"), 0), "sink_rows");
-    for (size_t i = 0; code == CLI_EXIT_DONE && i < json_count(sinks); i++) {
+    for (size_t i = 0; code == CMD_EXIT_DONE && i < json_count(sinks); i++) {
         if (is_forgotten(cli, json_item(sinks, i))) {
             warn_of_directory(json_item(sinks, i));
         }

@@ -39,11 +39,11 @@ int cmd_keys_gen(const struct cli *cli)
     key[KEYRING_KEY_TEXT_BYTES] = '\0';
     if (fstat(STDOUT_FILENO, &out) == 0 && S_ISREG(out.st_mode) && (out.st_mode & S_IRWXO) != 0 &&
             fchmod(STDOUT_FILENO, S_IRUSR | S_IWUSR) != 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "cannot set the mode of the key file");
+        return cmd_fail(CMD_EXIT_FAILURE, "cannot set the mode of the key file");
     }
     (void)fputs(key, stdout);
     keyring_wipe(key, sizeof(key));
-    return cmd_finish(CLI_EXIT_DONE);
+    return cmd_finish(CMD_EXIT_DONE);
 }
 
 /* Repeats a request until every node has applied it. `key` is the new cluster key or a
@@ -63,7 +63,7 @@ static int change(struct change *c, enum request_command command, const char *ke
         struct client_answer answer;
         int code = cmd_ask(c->cli, &request, "fingerprint", answer_by_ms, &client, &answer);
 
-        if (code != CLI_EXIT_DONE) {
+        if (code != CMD_EXIT_DONE) {
             return code;
         }
         (void)answer_text(answer.json, 0, "waits_for", node);
@@ -77,10 +77,10 @@ static int change(struct change *c, enum request_command command, const char *ke
         if (node[0] == '\0') {
             (void)printf("%s key %s%s\n", done, id,
                     skipped[0] == '\0' ? "" : ", except the nodes that have no cluster key at all");
-            return CLI_EXIT_DONE;
+            return CMD_EXIT_DONE;
         }
         if (!cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle)) {
-            return cmd_fail(CLI_EXIT_TIMED_OUT,
+            return cmd_fail(CMD_EXIT_TIMED_OUT,
                     "timed out: %s; repeat the command when that is resolved", obstacle);
         }
         answer_by_ms = cmd_repeat_deadline_ms(c->deadline_ms);
@@ -112,9 +112,9 @@ static int load_keys(const char *path, struct keyring *ring, struct error *err)
 static int add_keys(struct change *c, const struct keyring *ring)
 {
     char key[KEYRING_KEY_TEXT_BYTES];
-    int code = CLI_EXIT_DONE;
+    int code = CMD_EXIT_DONE;
 
-    for (size_t i = 0; i < ring->count && code == CLI_EXIT_DONE; i++) {
+    for (size_t i = 0; i < ring->count && code == CMD_EXIT_DONE; i++) {
         keyring_key_text(ring->keys[i].secret, key);
         code = change(c, REQUEST_KEYS_ADD, key, added);
     }
@@ -134,7 +134,7 @@ static int rotate(struct change *c, const struct keyring *ring)
     int code = cmd_ask(c->cli, &(struct request){.command = REQUEST_KEYS}, "fingerprint",
             c->deadline_ms, &client, &answer);
 
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
     while (count < REQUEST_KEYS_MAX && answer_text(answer.json, count, "fingerprint", old[count])) {
@@ -142,10 +142,10 @@ static int rotate(struct change *c, const struct keyring *ring)
     }
     client_close(&client);
     code = add_keys(c, ring);
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         code = change(c, REQUEST_KEYS_USE, keyring_id_text(ring->keys[0].id, first), used);
     }
-    for (size_t i = 0; i < count && code == CLI_EXIT_DONE; i++) {
+    for (size_t i = 0; i < count && code == CMD_EXIT_DONE; i++) {
         uint64_t id;
 
         if (!keyring_id_parse(bytes_text(old[i]), &id) || keyring_find(ring, id) == NULL) {
@@ -164,7 +164,7 @@ static int install_keys(struct change *c)
     int code;
 
     if (keyring_init(&ring, bytes_of(NULL, 0), &err) != 0 || load_keys(path, &ring, &err) != 0) {
-        code = cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+        code = cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     } else {
         code = c->cli->verb == CLI_KEYS_ADD ? add_keys(c, &ring) : rotate(c, &ring);
     }
@@ -174,7 +174,7 @@ static int install_keys(struct change *c)
 
 int cmd_keys_change(const struct cli *cli)
 {
-    struct change c = {.cli = cli, .deadline_ms = cmd_deadline_ms(cli)};
+    struct change c = {.cli = cli, .deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli))};
     char socket[CONF_SOCKET_BYTES];
     int code;
 

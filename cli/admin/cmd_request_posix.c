@@ -130,7 +130,7 @@ static uint64_t deadline_of(const struct cli *cli)
 {
     return cli_verbs[cli->verb].waits_for_alignment && !cli->flag[CLI_TIMEOUT].given
                    ? client_now_ms() + settings_align_timeout_ms(cli) + BARRIER_GRACE_MS
-                   : cmd_deadline_ms(cli);
+                   : cmd_deadline_ms(cli_timeout_ms(cli));
 }
 
 /* Waits for a leaving node to exit, which closes the connection. */
@@ -162,13 +162,13 @@ static int request(const struct cli *cli, const struct request *request)
     struct client_answer answer;
     int code = cmd_ask(cli, request, kind_of(cli)->field, deadline_ms, &client, &answer);
 
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         if (shows_names(cli)) {
             cmd_show_with_names(kind_of(cli)->view, answer.json, &client);
         } else {
             code = print_answer(cli, &answer);
         }
-        if (cli_verbs[cli->verb].stops_node && code == CLI_EXIT_DONE &&
+        if (cli_verbs[cli->verb].stops_node && code == CMD_EXIT_DONE &&
                 wait_for_end(cli, &client, deadline_ms) != 0) {
             code = cmd_timed_out(cli);
         }
@@ -188,12 +188,12 @@ int cmd_request(const struct cli *cli)
         uint64_t id = 0;
         int code = cmd_find_node(cli, cli->arguments[i], &id);
 
-        if (code != CLI_EXIT_DONE) {
+        if (code != CMD_EXIT_DONE) {
             return code;
         }
         (void)snprintf(digits, sizeof(digits), "%" PRIu64, id);
         if (request_add_node(&r, bytes_text(digits), &err) != 0) {
-            return cmd_fail(CLI_EXIT_USAGE, "%s", err.text);
+            return cmd_fail(CMD_EXIT_USAGE, "%s", err.text);
         }
     }
     return request(cli, &r);
@@ -253,7 +253,7 @@ static int fail_goal(const struct cli *cli, const struct goal *goal,
     int code;
 
     if (goal->flag == CLI_WAIT_VOTERS) {
-        return cmd_fail(CLI_EXIT_TIMED_OUT, "%s (timed out after %s)", missing,
+        return cmd_fail(CMD_EXIT_TIMED_OUT, "%s (timed out after %s)", missing,
                 cli->flag[CLI_TIMEOUT].text);
     }
     code = cmd_timed_out(cli);
@@ -272,13 +272,13 @@ static int ask_until(const struct cli *cli, const struct goal *goal, uint64_t de
     char missing[MISSING_BYTES];
     char socket[CONF_SOCKET_BYTES];
     struct progress progress;
-    int code = CLI_EXIT_DONE;
+    int code = CMD_EXIT_DONE;
 
     progress_init(&progress, !cli->flag[CLI_QUIET].given, false);
     progress_watch_node(&progress, settings_peek_socket(cli, socket));
-    while (code == CLI_EXIT_DONE) {
+    while (code == CMD_EXIT_DONE) {
         code = cmd_ask(cli, &request, kind->field, answer_by_ms, client, answer);
-        if (code != CLI_EXIT_DONE || !are_missing(cli, goal, answer, missing)) {
+        if (code != CMD_EXIT_DONE || !are_missing(cli, goal, answer, missing)) {
             break;
         }
         if (!cmd_wait(&progress, began_ms, deadline_ms, missing)) {
@@ -294,20 +294,20 @@ int cmd_members(const struct cli *cli)
 {
     static const struct goal voters = {CLI_WAIT_VOTERS, CLI_INFO, show_missing_voters};
     static const struct goal members = {CLI_WAIT, CLI_MEMBERS, show_missing};
-    uint64_t deadline_ms = cmd_deadline_ms(cli);
+    uint64_t deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli));
     struct client client;
     struct client_answer answer;
     int code;
 
     if (cli->flag[CLI_WAIT_VOTERS].given) {
         code = ask_until(cli, &voters, deadline_ms, &client, &answer);
-        if (code != CLI_EXIT_DONE) {
+        if (code != CMD_EXIT_DONE) {
             return code;
         }
         client_close(&client);
     }
     code = ask_until(cli, &members, deadline_ms, &client, &answer);
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         code = print_answer(cli, &answer);
         client_close(&client);
     }
@@ -338,12 +338,12 @@ int cmd_kv_set(const struct cli *cli)
         r.value = read_value(input);
     }
     if (ferror(stdin) != 0) {
-        code = cmd_fail(CLI_EXIT_FAILURE, "cannot read standard input: %s", strerror(errno));
+        code = cmd_fail(CMD_EXIT_FAILURE, "cannot read standard input: %s", strerror(errno));
     } else if (r.value.size > VALUE_MAX) {
         code = cmd_fail(
-                CLI_EXIT_FAILURE, "the value is larger than the limit of %d KiB", VALUE_MAX >> 10);
+                CMD_EXIT_FAILURE, "the value is larger than the limit of %d KiB", VALUE_MAX >> 10);
     } else if (!bytes_is_utf8(r.value)) {
-        code = cmd_fail(CLI_EXIT_FAILURE,
+        code = cmd_fail(CMD_EXIT_FAILURE,
                 "the value is not valid UTF-8; encode it first, for instance with base64");
     } else {
         code = request(cli, &r);
@@ -373,7 +373,7 @@ static int watch(const struct cli *cli, struct client *client, uint64_t deadline
             break;
         }
         if (rc != 0) {
-            return cmd_fail(CLI_EXIT_FAILURE, "%s",
+            return cmd_fail(CMD_EXIT_FAILURE, "%s",
                     printed > 0 && rc == ERR_IO && client->ended
                             ? "the watch was closed, because the node stopped or because the "
                               "changes were read too slowly"
@@ -388,17 +388,17 @@ static int watch(const struct cli *cli, struct client *client, uint64_t deadline
             break;
         }
     }
-    return CLI_EXIT_DONE;
+    return CMD_EXIT_DONE;
 }
 
 int cmd_kv_watch(const struct cli *cli)
 {
-    uint64_t deadline_ms = cmd_deadline_ms(cli);
+    uint64_t deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli));
     struct request r = request_of(cli);
     struct client client;
     int code = cmd_connect(cli, deadline_ms, &client);
 
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
     client_call(&client, &r);

@@ -35,14 +35,16 @@ int cmd_stages(const struct cli *cli)
     struct client clients[2];
     struct client_answer answers[2];
     uint64_t next_ms = client_now_ms() + SAMPLE_MS;
-    int code = cmd_ask(cli, &request, "node", cmd_deadline_ms(cli), &clients[0], &answers[0]);
+    int code = cmd_ask(
+            cli, &request, "node", cmd_deadline_ms(cli_timeout_ms(cli)), &clients[0], &answers[0]);
 
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return cmd_finish(code);
     }
     (void)poll(NULL, 0, client_remaining_ms(next_ms));
-    code = cmd_ask(cli, &request, "node", cmd_deadline_ms(cli), &clients[1], &answers[1]);
-    if (code == CLI_EXIT_DONE) {
+    code = cmd_ask(
+            cli, &request, "node", cmd_deadline_ms(cli_timeout_ms(cli)), &clients[1], &answers[1]);
+    if (code == CMD_EXIT_DONE) {
         print(cli, answers[0].json, answers[1].json, &clients[1]);
         client_close(&clients[1]);
     }

@@ -23,10 +23,11 @@ int cmd_find_node(const struct cli *cli, const char *text, uint64_t *id)
     int code;
 
     if (text == NULL || bytes_to_u64(bytes_text(text), id)) {
-        return CLI_EXIT_DONE;
+        return CMD_EXIT_DONE;
     }
-    code = cmd_ask(cli, &list_members, "gossip_id", cmd_deadline_ms(cli), &client, &answer);
-    if (code != CLI_EXIT_DONE) {
+    code = cmd_ask(cli, &list_members, "gossip_id", cmd_deadline_ms(cli_timeout_ms(cli)), &client,
+            &answer);
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
     members = json_parse(answer.json);
@@ -39,9 +40,9 @@ int cmd_find_node(const struct cli *cli, const char *text, uint64_t *id)
     json_close(members);
     client_close(&client);
     if (count == 1) {
-        return CLI_EXIT_DONE;
+        return CMD_EXIT_DONE;
     }
-    return cmd_fail(CLI_EXIT_USAGE, "\"%s\" is %s weft members", text,
+    return cmd_fail(CMD_EXIT_USAGE, "\"%s\" is %s weft members", text,
             count == 0 ? "not a node id or the name of a known member; see"
                        : "the name of several nodes; use an id from");
 }

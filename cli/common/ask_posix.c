@@ -1,5 +1,4 @@
-/* Connects a command to its node, sends a request and waits for the answer. */
-#include "cli/common/cmd.h"
+#include "cli/common/ask.h"
 
 #include <poll.h>
 
@@ -34,7 +33,7 @@ int cmd_fail_answer(const struct client_answer *answer)
     int exit = answer->exit;
 
     if (exit == 0 || error.size == 0) {
-        exit = cmd_fail(CLI_EXIT_NO_NODE, "cannot parse the answer: the program at this socket is "
+        exit = cmd_fail(CMD_EXIT_NO_NODE, "cannot parse the answer: the program at this socket is "
                                           "not a compatible Weft node");
     } else {
         (void)cmd_fail(exit, "%.*s", (int)error.size, (const char *)error.data);
@@ -50,10 +49,10 @@ int cmd_timed_out(const struct cli *cli)
     const char *event = missing_event(cli);
 
     if (event == NULL) {
-        return cmd_fail(CLI_EXIT_NO_NODE,
+        return cmd_fail(CMD_EXIT_NO_NODE,
                 "the node did not answer within %s; it may be paused or overloaded", text);
     }
-    return cmd_fail(CLI_EXIT_TIMED_OUT, "%s (timed out after %s)", event, text);
+    return cmd_fail(CMD_EXIT_TIMED_OUT, "%s (timed out after %s)", event, text);
 }
 
 /* While a socket is being created its permissions may be wrong too, so ERR_DENIED is
@@ -94,7 +93,7 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
     bool is_reported = false;
     int rc = settings_socket(cli, path);
 
-    if (rc != CLI_EXIT_DONE) {
+    if (rc != CMD_EXIT_DONE) {
         return rc;
     }
     while ((rc = client_connect(client, path, &err)) != 0 &&
@@ -106,7 +105,7 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
         if (is_reported) {
             cmd_notice("connected to the node");
         }
-        return CLI_EXIT_DONE;
+        return CMD_EXIT_DONE;
     }
     if (rc == CLIENT_BUSY) {
         return cmd_timed_out(cli);
@@ -115,9 +114,9 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
         start_hint(cli, path, hint);
     }
     if (!cli->flag[CLI_TIMEOUT].given) {
-        return cmd_fail(CLI_EXIT_NO_NODE, "%s%s", err.text, hint);
+        return cmd_fail(CMD_EXIT_NO_NODE, "%s%s", err.text, hint);
     }
-    return cmd_fail(CLI_EXIT_NO_NODE, "%s%s (waited %s)", err.text, hint,
+    return cmd_fail(CMD_EXIT_NO_NODE, "%s%s (waited %s)", err.text, hint,
             format_ms(client_now_ms() - began_ms, waited));
 }
 
@@ -153,9 +152,9 @@ static int fail_call(const struct cli *cli, int rc, const struct error *err)
         return cmd_timed_out(cli);
     }
     if (cli_verbs[cli->verb].stops_node) {
-        return cmd_fail(CLI_EXIT_FAILURE, "%s, so it may not have shut down cleanly", err->text);
+        return cmd_fail(CMD_EXIT_FAILURE, "%s, so it may not have shut down cleanly", err->text);
     }
-    return cmd_fail(rc == ERR_DENIED ? CLI_EXIT_FAILURE : CLI_EXIT_NO_NODE, "%s", err->text);
+    return cmd_fail(rc == ERR_DENIED ? CMD_EXIT_FAILURE : CMD_EXIT_NO_NODE, "%s", err->text);
 }
 
 int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
@@ -165,7 +164,7 @@ int cmd_ask(const struct cli *cli, const struct request *request, const char *fi
     int code = cmd_connect(cli, deadline_ms, client);
     int rc;
 
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
     client_call(client, request);
@@ -175,7 +174,7 @@ int cmd_ask(const struct cli *cli, const struct request *request, const char *fi
     } else if (!answer_has_field(answer->json, field)) {
         code = cmd_fail_answer(answer);
     }
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         client_close(client);
     }
     return code;

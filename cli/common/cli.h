@@ -16,16 +16,6 @@
 
 #include "base/error.h"
 
-enum cli_exit {
-    CLI_EXIT_DONE = 0, /* success, or the answer is "yes" */
-    CLI_EXIT_FAILURE = 1, /* the node answered with "no", or with an error */
-    CLI_EXIT_USAGE = 2,
-    CLI_EXIT_NO_NODE = 3,
-    CLI_EXIT_TIMED_OUT = 5,
-    CLI_EXIT_CONFIG = 78,
-    CLI_EXIT_SIGNAL = 128, /* plus the number of the signal */
-};
-
 enum cli_verb_id {
     CLI_DEV,
     CLI_RUN,
@@ -132,6 +122,7 @@ enum {
     CLI_SETS_MAX = 64, /* how often --set may be given */
     CLI_LISTS = 3, /* The number of flags whose repeated values are joined. */
     CLI_LIST_BYTES = 17 << 10, /* The longest list of sources fits. */
+    CLI_CODES = 256, /* The number of exit codes. */
     CLI_DEV_NODES_MAX = 16,
     CLI_NO_TIMEOUT = 0, /* no timeout */
 };
@@ -189,8 +180,8 @@ bool cli_is_number_list(const struct cli_value *value);
  * invalid. */
 bool cli_read_partition(const struct cli_value *value, uint32_t *index, uint32_t *count);
 
-/* True if this exit code of a pipe's program means success: it is 0, or listed in --ok-exit. */
-bool cli_is_ok_exit(const struct cli *cli, uint8_t code);
+/* Marks each code in the value of --ok-exit. Returns false if the list is malformed. */
+bool cli_read_exit_codes(const struct cli_value *value, bool is_listed[static CLI_CODES]);
 
 /* Returns true if the command has --wait or --wait-voters. */
 bool cli_waits_for_cluster(const struct cli *cli);

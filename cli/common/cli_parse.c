@@ -13,7 +13,6 @@
 
 enum {
     SUFFIX_BYTES_MAX = 32,
-    EXIT_CODES = 256,
     VERB_BYTES = 2 * EDIT_WORD_BYTES, /* The name of a command has up to two words. */
 };
 
@@ -551,14 +550,13 @@ static int check_names(const struct cli *cli, struct error *err)
     return check_source_names(cli, err);
 }
 
-/* Marks each code of a comma-separated list. Returns false if the list is malformed. */
-static bool read_exit_codes(const char *text, bool is_listed[EXIT_CODES])
+bool cli_read_exit_codes(const struct cli_value *value, bool is_listed[static CLI_CODES])
 {
-    for (const char *at = text;; at++) {
+    for (const char *at = value->given ? value->text : "0";; at++) {
         size_t size = strcspn(at, ",");
         uint64_t code;
 
-        if (!bytes_to_u64(bytes_of(at, size), &code) || code >= EXIT_CODES) {
+        if (!bytes_to_u64(bytes_of(at, size), &code) || code >= CLI_CODES) {
             return false;
         }
         is_listed[code] = true;
@@ -572,9 +570,9 @@ static bool read_exit_codes(const char *text, bool is_listed[EXIT_CODES])
 static int check_exit_codes(const struct cli *cli, struct error *err)
 {
     const struct cli_value *codes = &cli->flag[CLI_OK_EXIT];
-    bool is_listed[EXIT_CODES];
+    bool is_listed[CLI_CODES];
 
-    if (codes->given && !read_exit_codes(codes->text, is_listed)) {
+    if (!cli_read_exit_codes(codes, is_listed)) {
         return error_set(err, ERR_INVALID,
                 "--ok-exit is \"%.100s\", but must be a list of exit codes from 0 to 255, such as "
                 "1 or 1,3",
@@ -802,17 +800,6 @@ bool cli_is_number_list(const struct cli_value *value)
         count++;
     }
     return count > 0 && bytes_to_u64(list, &number) && number > 0;
-}
-
-bool cli_is_ok_exit(const struct cli *cli, uint8_t code)
-{
-    const struct cli_value *codes = &cli->flag[CLI_OK_EXIT];
-    bool is_listed[EXIT_CODES] = {[0] = true};
-
-    if (codes->given) {
-        (void)read_exit_codes(codes->text, is_listed);
-    }
-    return is_listed[code];
 }
 
 const char *cli_source_names(const struct cli *cli)

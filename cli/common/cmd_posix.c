@@ -35,7 +35,7 @@ void cmd_fill_closed_stdio(void)
 
 static void exit_on_signal(int number)
 {
-    _exit(CLI_EXIT_SIGNAL + number);
+    _exit(CMD_EXIT_SIGNAL + number);
 }
 
 void cmd_exit_on_signals(void)
@@ -102,14 +102,14 @@ void cmd_await_second_signal(void)
 
 int cmd_end(int exit)
 {
-    if (exit > CLI_EXIT_SIGNAL) {
+    if (exit > CMD_EXIT_SIGNAL) {
         sigset_t only;
 
         (void)sigemptyset(&only);
-        (void)sigaddset(&only, exit - CLI_EXIT_SIGNAL);
-        (void)signal(exit - CLI_EXIT_SIGNAL, SIG_DFL);
+        (void)sigaddset(&only, exit - CMD_EXIT_SIGNAL);
+        (void)signal(exit - CMD_EXIT_SIGNAL, SIG_DFL);
         (void)pthread_sigmask(SIG_UNBLOCK, &only, NULL);
-        (void)raise(exit - CLI_EXIT_SIGNAL);
+        (void)raise(exit - CMD_EXIT_SIGNAL);
     }
     return exit;
 }
@@ -131,15 +131,11 @@ int cmd_fail(int exit, const char *format, ...)
     return exit;
 }
 
-uint64_t cmd_deadline_ms(const struct cli *cli)
+uint64_t cmd_deadline_ms(uint64_t timeout_ms)
 {
-    uint64_t timeout_ms = cli_timeout_ms(cli);
     uint64_t now_ms = client_now_ms();
 
-    if (timeout_ms == CLI_NO_TIMEOUT || timeout_ms > UINT64_MAX - now_ms) {
-        return UINT64_MAX;
-    }
-    return now_ms + timeout_ms;
+    return timeout_ms == 0 || timeout_ms > UINT64_MAX - now_ms ? UINT64_MAX : now_ms + timeout_ms;
 }
 
 size_t cmd_terminal_width(FILE *out)
@@ -173,5 +169,5 @@ int cmd_finish(int exit)
     if ((fflush(stdout) == 0 && ferror(stdout) == 0) || errno == EPIPE) {
         return exit;
     }
-    return cmd_fail(CLI_EXIT_FAILURE, "cannot write to standard output: %s", strerror(errno));
+    return cmd_fail(CMD_EXIT_FAILURE, "cannot write to standard output: %s", strerror(errno));
 }

@@ -68,7 +68,7 @@ void settings_close(struct settings *settings)
 int settings_check(const struct settings *settings)
 {
     (void)fputs(conf_report_text(&settings->report), stderr);
-    return settings->report.mistakes > 0 ? CLI_EXIT_CONFIG : CLI_EXIT_DONE;
+    return settings->report.mistakes > 0 ? CMD_EXIT_CONFIG : CMD_EXIT_DONE;
 }
 
 uint64_t settings_align_timeout_ms(const struct cli *cli)
@@ -134,16 +134,16 @@ static int check_named_file(const struct cli *cli, const struct settings *s, con
     char own[SOCKET_PATH_BYTES];
 
     if (!cli->flag[CLI_CONFIG].given || origin->source == CONF_FLAG) {
-        return CLI_EXIT_DONE;
+        return CMD_EXIT_DONE;
     }
     if (s->has_bad_file) {
         return settings_check(s);
     }
     if (origin->source == CONF_FILE || s->file_socket[0] == '\0' ||
             (socket_path(s->file_socket, own, NULL) == 0 && is_same_file(own, path))) {
-        return CLI_EXIT_DONE;
+        return CMD_EXIT_DONE;
     }
-    return cmd_fail(CLI_EXIT_USAGE,
+    return cmd_fail(CMD_EXIT_USAGE,
             "%s names the socket %s, but WEFT_NODE_SOCKET names %s; unset the variable, or choose "
             "a socket with -S",
             cli->flag[CLI_CONFIG].text, s->file_socket, path);
@@ -159,19 +159,19 @@ int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES])
                         : cli->sets_count > 0       ? NULL
                                                     : getenv("WEFT_NODE_SOCKET");
     struct settings *s = settings_open(cli, NULL);
-    int code = CLI_EXIT_DONE;
+    int code = CMD_EXIT_DONE;
     struct error err;
 
     if (named == NULL || *named == '\0') {
         code = settings_check(s);
     } else if (conf_value_parse(
                        &s->conf, conf_find("node", "socket"), bytes_text(named), 0, &err) != 0) {
-        code = cmd_fail(CLI_EXIT_USAGE, "node.socket: %s", err.text);
+        code = cmd_fail(CMD_EXIT_USAGE, "node.socket: %s", err.text);
     }
-    if (code == CLI_EXIT_DONE && socket_path_find(s->conf.node.socket, path, &err) != 0) {
-        code = cmd_fail(CLI_EXIT_CONFIG, "%s", err.text);
+    if (code == CMD_EXIT_DONE && socket_path_find(s->conf.node.socket, path, &err) != 0) {
+        code = cmd_fail(CMD_EXIT_CONFIG, "%s", err.text);
     }
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         code = check_named_file(cli, s, path);
     }
     settings_close(s);

@@ -19,7 +19,7 @@ struct settings {
 struct settings *settings_open(const struct cli *cli, const char *file);
 void settings_close(struct settings *settings);
 
-/* Prints the errors on standard error. Returns CLI_EXIT_CONFIG if there are any. */
+/* Prints the errors on standard error. Returns CMD_EXIT_CONFIG if there are any. */
 int settings_check(const struct settings *settings);
 
 /* Returns checkpoint.align_timeout, or its default if the setting is invalid. */

@@ -33,7 +33,6 @@ struct run {
     int stdin_fd; /* The pipe to the program's standard input, or -1 once it is closed. */
     int unread_fd; /* the program's end of that pipe, which shows what it has not read */
     int stdout_fd; /* The pipe from the program's standard output, or -1 once it is closed. */
-    char terminator; /* the byte that ends each record */
     char *input; /* the bytes from `start` to `end` have yet to be written */
     size_t start;
     size_t end;
@@ -45,11 +44,7 @@ struct run {
 
 static struct run run_of(const struct filter *filter)
 {
-    return (struct run){.filter = filter,
-            .stdin_fd = -1,
-            .unread_fd = -1,
-            .stdout_fd = -1,
-            .terminator = filter->cli->flag[CLI_NULL].given ? '\0' : '\n'};
+    return (struct run){.filter = filter, .stdin_fd = -1, .unread_fd = -1, .stdout_fd = -1};
 }
 
 /* --- starting --- */
@@ -69,7 +64,7 @@ static int start_program(struct run *r, struct error *err)
         (void)close(in[1]);
         return rc;
     }
-    rc = supervisor_start(r->filter->supervisor, r->filter->command,
+    rc = supervisor_start(r->filter->supervisor, r->filter->options->command,
             &(struct supervisor_files){
                     .in_fd = in[0], .out_fd = out[1], .lock_fd = r->filter->out_fd});
     (void)close(out[1]);
@@ -79,7 +74,9 @@ static int start_program(struct run *r, struct error *err)
     (void)fcntl(r->stdin_fd, F_SETFL, O_NONBLOCK);
     (void)fcntl(r->stdin_fd, F_SETPIPE_SZ, BUFFER_BYTES);
     (void)fcntl(r->stdout_fd, F_SETPIPE_SZ, BUFFER_BYTES);
-    return rc == 0 ? 0 : executable_explain(r->filter->command[0], rc, FILTER_UNAVAILABLE, err);
+    return rc == 0 ? 0
+                   : executable_explain(
+                             r->filter->options->command[0], rc, FILTER_UNAVAILABLE, err);
 }
 
 /* --- input --- */
@@ -93,7 +90,7 @@ static void add_record(struct run *r, const struct weft_record *record)
         r->input = xrealloc(r->input, r->capacity);
     }
     memcpy(r->input + r->end, record->data, record->size);
-    r->input[r->end + record->size] = r->terminator;
+    r->input[r->end + record->size] = r->filter->options->terminator;
     r->end += size;
     r->outcome.bytes += size;
 }
@@ -136,7 +133,7 @@ static int feed(struct run *r, struct error *err)
         return errno == EAGAIN || errno == EINTR
                        ? 0
                        : error_set(err, ERR_IO, "cannot write the input of %s: %s",
-                                 r->filter->command[0], strerror(errno));
+                                 r->filter->options->command[0], strerror(errno));
     }
     r->start += (size_t)written;
     r->written_bytes += (size_t)written;
@@ -221,7 +218,7 @@ static int take_output(struct run *r, struct error *err)
     }
     if (size < 0) {
         return error_set_system(err, filter_result_of(errno), errno,
-                "cannot write the output of %s", r->filter->command[0]);
+                "cannot write the output of %s", r->filter->options->command[0]);
     }
     if (size == 0) {
         descriptor_close(&r->stdout_fd);
@@ -234,14 +231,14 @@ static int take_output(struct run *r, struct error *err)
 
 static int explain_exit(const struct run *r, struct error *err)
 {
-    const char *name = r->filter->command[0];
+    const char *name = r->filter->options->command[0];
     int status = r->outcome.status;
     int code = WEXITSTATUS(status);
 
     if (WIFSIGNALED(status)) {
         return error_set(err, FILTER_FAILED, "%s was killed by signal %d", name, WTERMSIG(status));
     }
-    if (cli_is_ok_exit(r->filter->cli, (uint8_t)code)) {
+    if (r->filter->options->is_ok_exit[code]) {
         return FILTER_DONE;
     }
     if (code == EXIT_NOT_EXECUTABLE || code == EXIT_NOT_FOUND) {
@@ -260,7 +257,7 @@ static int take_status(struct run *r, struct error *err)
                          : error_set(err, ERR_IO,
                                    "the supervisor process of %s was killed; stop what is left of "
                                    "the program, and start the pipe again",
-                                   r->filter->command[0]);
+                                   r->filter->options->command[0]);
 }
 
 static void report_lingering(struct run *r)
@@ -269,7 +266,7 @@ static void report_lingering(struct run *r)
     cmd_notice(
             "%s has exited, but a process that it started still has its output open, and the pipe "
             "waits for that process; if it is meant to keep running, start it with >/dev/null",
-            r->filter->command[0]);
+            r->filter->options->command[0]);
 }
 
 /* A program that has closed its output may still read its input, and a child of a program that

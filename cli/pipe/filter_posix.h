@@ -6,10 +6,8 @@
 #pragma once
 
 #include "base/error.h"
+#include "cli/pipe/pipe_options_posix.h"
 #include "cli/pipe/supervisor_posix.h"
-#include "clients/c/weft.h"
-
-struct cli;
 
 enum filter_result {
     FILTER_DONE, /* the program exited with 0, or with a code of --ok-exit */
@@ -19,8 +17,7 @@ enum filter_result {
 };
 
 struct filter {
-    const struct cli *cli;
-    char *const *command; /* with its arguments; ends with NULL */
+    const struct pipe_options *options;
     struct weft_batches *batches; /* the current batch is the input */
     struct supervisor *supervisor;
     int out_fd;

@@ -27,12 +27,12 @@ enum {
 static int fail_in_directory(const struct pipe_directory *d, const char *action, const char *name)
 {
     return cmd_fail(
-            CLI_EXIT_FAILURE, "cannot %s %s/%s: %s", action, d->path, name, strerror(errno));
+            CMD_EXIT_FAILURE, "cannot %s %s/%s: %s", action, d->path, name, strerror(errno));
 }
 
 int pipe_directory_exit_code(int rc, const struct error *err)
 {
-    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_FAILURE, "%s", err->text);
+    return rc == 0 ? CMD_EXIT_DONE : cmd_fail(CMD_EXIT_FAILURE, "%s", err->text);
 }
 
 /* --- what the cores call --- */
@@ -93,7 +93,7 @@ static int report_failed(struct pipe_directory *d)
     char count[FORMAT_TEXT_BYTES];
 
     if (files > 0) {
-        return cmd_fail(CLI_EXIT_FAILURE,
+        return cmd_fail(CMD_EXIT_FAILURE,
                 "%s/" PIPE_FAILED
                 " holds %s file%s of records that were set aside; correct the records, send them "
                 "to %s again with the flags of their first send, and remove the file%s",
@@ -101,20 +101,20 @@ static int report_failed(struct pipe_directory *d)
                 files == 1 ? "" : "s");
     }
     if (records > 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "the output is incomplete, because %s record%s set aside",
+        return cmd_fail(CMD_EXIT_FAILURE, "the output is incomplete, because %s record%s set aside",
                 format_count(records, count), records == 1 ? " was" : "s were");
     }
     if (d->files.has_job && pipe_files_is_incomplete(&d->files)) {
-        return cmd_fail(CLI_EXIT_FAILURE, "the output is incomplete, because an earlier run of "
+        return cmd_fail(CMD_EXIT_FAILURE, "the output is incomplete, because an earlier run of "
                                           "this job set records aside or lost a source");
     }
-    return CLI_EXIT_DONE;
+    return CMD_EXIT_DONE;
 }
 
 static int open_input(const struct pipe_directory *d, struct sink_dir *dir, struct error *err)
 {
-    sink_dir_init(dir, d->in, bytes_text(d->cli->arguments[0]), NULL);
-    dir->partition = standby_partition(d->cli);
+    sink_dir_init(dir, d->in, bytes_text(d->options->stage), NULL);
+    dir->partition = d->options->partition;
     return sink_dir_open(dir, err);
 }
 
@@ -124,8 +124,8 @@ int pipe_directory_finish_job(struct pipe_directory *d, int *exit)
     struct error err;
     int rc;
 
-    if (report_failed(d) != CLI_EXIT_DONE) {
-        *exit = CLI_EXIT_FAILURE;
+    if (report_failed(d) != CMD_EXIT_DONE) {
+        *exit = CMD_EXIT_FAILURE;
     }
     rc = pipe_files_finish_job(&d->files, &err);
     if (rc == 0) {
@@ -142,7 +142,7 @@ int pipe_directory_finish_job(struct pipe_directory *d, int *exit)
 static bool lacks_listed_source(const struct pipe_directory *d)
 {
     struct sink_dir in;
-    const struct job_list list = {.names = cli_source_names(d->cli), .dir = &in};
+    const struct job_list list = {.names = d->options->source_names, .dir = &in};
     struct shuffle_job_names names;
 
     if (list.names == NULL) {
@@ -175,26 +175,26 @@ int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
     struct pipe_job job;
     struct error err;
 
-    if (d->cli->flag[CLI_FOLLOW].given) {
+    if (d->options->sources == 0) {
         /* This pipe never reaches the end of its input, so it reports earlier files now. */
         (void)report_failed(d);
         return pipe_directory_exit_code(pipe_files_finish_job(&d->files, &err), &err);
     }
     if (pipe_files_find_job(&d->files, &job, &err) != 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+        return cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     }
     if (job.is_unfinished) {
         cmd_notice(RUN_FILE_RESUMING, d->path);
     } else if (pipe_files_is_incomplete(&d->files) && pipe_files_finish_job(&d->files, &err) != 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text); /* The marker was of an abandoned job. */
+        return cmd_fail(CMD_EXIT_FAILURE, "%s", err.text); /* The marker was of an abandoned job. */
     }
     if (job.has_ended && (lacks_listed_source(d) || lacks_incomplete_marker(d))) {
         return continue_earlier_job(d, &job);
     }
     d->has_ended = job.has_ended;
-    *exit = job.end == RUN_ENDED_WITH_LOSS ? cmd_fail(CLI_EXIT_FAILURE, RUN_FILE_LOSS)
-                                           : CLI_EXIT_DONE;
-    return CLI_EXIT_DONE;
+    *exit = job.end == RUN_ENDED_WITH_LOSS ? cmd_fail(CMD_EXIT_FAILURE, RUN_FILE_LOSS)
+                                           : CMD_EXIT_DONE;
+    return CMD_EXIT_DONE;
 }
 
 /* --- opening --- */
@@ -219,27 +219,28 @@ static int lock_directory(struct pipe_directory *d, struct status_reporter *repo
 {
     struct standby standby;
 
-    standby_init(&standby, d->cli, d->path, cmd_deadline_ms(d->cli));
+    standby_init(&standby, d->options->send.shows_progress, d->path,
+            cmd_deadline_ms(d->options->timeout_ms));
     while (directory_lock(d->fd, &d->lock_fd) != 0) {
         if (errno != EWOULDBLOCK) {
             return fail_in_directory(d, "lock", DIRECTORY_LOCK_FILE);
         }
-        if (!d->cli->flag[CLI_PARTITION].given) {
-            return cmd_fail(CLI_EXIT_FAILURE,
+        if (d->options->partition.count == 0) {
+            return cmd_fail(CMD_EXIT_FAILURE,
                     "another pipe is using %s; each pipe needs its own --dir", d->path);
         }
         status_reporter_stand_by(reporter);
         if (!standby_pause(&standby)) {
-            return CLI_EXIT_TIMED_OUT;
+            return CMD_EXIT_TIMED_OUT;
         }
     }
     standby_end(&standby);
     if (!descriptor_has_name(d->fd, AT_FDCWD, d->path, 0)) {
-        return cmd_fail(CLI_EXIT_FAILURE,
+        return cmd_fail(CMD_EXIT_FAILURE,
                 "%s was moved or replaced while this pipe waited for its lock; start it again",
                 d->path);
     }
-    return CLI_EXIT_DONE;
+    return CMD_EXIT_DONE;
 }
 
 static int take_over(struct pipe_directory *d, struct error *err)
@@ -251,9 +252,9 @@ static int take_over(struct pipe_directory *d, struct error *err)
     d->fence = (struct fence){.directory = directory};
     d->files = (struct pipe_files){.directory = directory,
             .fence = &d->fence,
-            .stage = d->cli->arguments[0],
-            .has_job = !d->cli->flag[CLI_FOLLOW].given,
-            .list = cli_source_names(d->cli),
+            .stage = d->options->stage,
+            .has_job = d->options->sources > 0,
+            .list = d->options->source_names,
             .remove_batches = remove_batches,
             .on_set_aside = on_set_aside,
             .context = d};
@@ -270,14 +271,14 @@ static int take_over(struct pipe_directory *d, struct error *err)
     return rc == 0 ? pipe_files_check_stage(&d->files, err) : rc;
 }
 
-int pipe_directory_open(
-        struct pipe_directory *d, const struct cli *cli, struct status_reporter *reporter)
+int pipe_directory_open(struct pipe_directory *d, const struct pipe_options *options,
+        struct status_reporter *reporter)
 {
     struct error err;
     int code;
 
-    *d = (struct pipe_directory){.cli = cli,
-            .path = cli->flag[CLI_DIR].text,
+    *d = (struct pipe_directory){.options = options,
+            .path = options->directory,
             .fd = -1,
             .lock_fd = -1,
             .spool = SPOOL_CLOSED};
@@ -294,10 +295,10 @@ int pipe_directory_open(
         return fail_in_directory(d, "create files in", "");
     }
     code = check_partition(d);
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         code = lock_directory(d, reporter);
     }
-    return code == CLI_EXIT_DONE ? pipe_directory_exit_code(take_over(d, &err), &err) : code;
+    return code == CMD_EXIT_DONE ? pipe_directory_exit_code(take_over(d, &err), &err) : code;
 }
 
 void pipe_directory_close(struct pipe_directory *d)

@@ -5,18 +5,16 @@
 #pragma once
 
 #include "cli/pipe/pipe_files.h"
-#include "cli/send/spool/spool_posix.h"
-#include "clients/c/weft.h"
+#include "cli/pipe/pipe_options_posix.h"
 
 enum {
     PIPE_PATH_BYTES = 4096,
 };
 
-struct cli;
 struct status_reporter;
 
 struct pipe_directory {
-    const struct cli *cli;
+    const struct pipe_options *options;
     const char *path;
     int fd;
     int lock_fd; /* The directory's lock file, or -1. */
@@ -32,8 +30,8 @@ struct pipe_directory {
 
 /* Creates, checks and locks the directory that --dir names. The pipe of a partition waits for the
  * lock, and tells `reporter` that it is a standby. Call pipe_directory_close also after a failure. */
-int pipe_directory_open(
-        struct pipe_directory *d, const struct cli *cli, struct status_reporter *reporter);
+int pipe_directory_open(struct pipe_directory *d, const struct pipe_options *options,
+        struct status_reporter *reporter);
 void pipe_directory_close(struct pipe_directory *d);
 
 /* Resumes the unfinished job of an earlier pipe, if there is one. With --follow, there is no job

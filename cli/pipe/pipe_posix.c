@@ -2,24 +2,20 @@
 
 #include <poll.h>
 #include <pthread.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
-#include "base/xmalloc.h"
 #include "cli/common/cmd.h"
 #include "cli/common/executable_posix.h"
-#include "cli/common/settings_posix.h"
 #include "cli/pipe/outdated_posix.h"
 #include "cli/pipe/dead_letters_posix.h"
 #include "cli/pipe/handover_posix.h"
 #include "cli/pipe/pipe_directory_posix.h"
 #include "cli/pipe/runner_posix.h"
 #include "cli/recv/standby_posix.h"
-#include "cli/send/send_posix.h"
 #include "clients/c/batches/batches_posix.h"
 #include "clients/c/sources_sinks/source_posix.h"
 #include "shuffle/wire/passed_position.h"
@@ -38,16 +34,13 @@ enum {
 };
 
 struct pipe {
-    const struct cli *cli;
+    const struct pipe_options *options;
     struct pipe_directory dir;
     struct outdated outdated; /* used only with a partition */
     struct dead_letters dead_letters; /* Only the thread of a reporter uses this. */
     struct handover handover; /* used only without a partition */
-    char socket[CONF_SOCKET_BYTES];
     uint64_t deadline_ms; /* the end of the waits that follow the lock */
     bool has_seen_node;
-    uint64_t part_bytes; /* size limit for each of `in` and `out` */
-    char **command; /* the program, with its arguments and NULL */
     struct supervisor supervisor;
     struct runner runner;
     bool is_finished; /* the input has ended, and all output is committed */
@@ -59,7 +52,7 @@ struct pipe {
 
 static bool has_partition(const struct pipe *p)
 {
-    return p->cli->flag[CLI_PARTITION].given;
+    return p->options->partition.count > 0;
 }
 
 /* --- reports to the node --- */
@@ -76,13 +69,13 @@ static uint64_t find_passed(void *context, uint64_t settled_epoch)
 
 static struct status_subject subject_of(struct pipe *p)
 {
-    return (struct status_subject){.socket = p->socket,
-            .stage = p->cli->arguments[0],
+    return (struct status_subject){.socket = p->options->send.socket,
+            .stage = p->options->stage,
             .kind = "pipe",
-            .directory = p->cli->flag[CLI_DIR].text,
+            .directory = p->options->directory,
             .batches = p->dir.in,
-            .to = p->cli->arguments[1],
-            .partition = standby_partition(p->cli),
+            .to = p->options->send.files.stage,
+            .partition = p->options->partition,
             .count_failed = count_failed,
             .find_passed = has_partition(p) ? NULL : find_passed,
             .context = p};
@@ -117,10 +110,10 @@ static bool process_batches(struct pipe *p, uint64_t epoch)
 
     switch (runner_run(&p->runner)) {
     case RUNNER_DONE:
-        return pipe_directory_commit_output(&p->dir, epoch) == CLI_EXIT_DONE;
+        return pipe_directory_commit_output(&p->dir, epoch) == CMD_EXIT_DONE;
     case RUNNER_GAVE_UP:
         rc = pipe_files_set_aside(&p->dir.files, epoch, p->runner.outcome.records, &err);
-        return pipe_directory_exit_code(rc, &err) == CLI_EXIT_DONE;
+        return pipe_directory_exit_code(rc, &err) == CMD_EXIT_DONE;
     case RUNNER_STOPPED:
         break;
     }
@@ -131,7 +124,7 @@ static bool is_still_owner(const struct pipe *p)
 {
     struct error err;
 
-    return pipe_directory_exit_code(fence_check(&p->dir.fence, &err), &err) == CLI_EXIT_DONE;
+    return pipe_directory_exit_code(fence_check(&p->dir.fence, &err), &err) == CMD_EXIT_DONE;
 }
 
 /* Waits for the next batches. Returns WEFT_AGAIN if the thread must exit. */
@@ -145,7 +138,7 @@ static int next_batches(const struct pipe *p, uint64_t *epoch)
         struct weft_poll batches = weft_batches_poll(p->dir.batches);
         struct pollfd fds[] = {{batches.fd, batches.events, 0}, {p->stop_fd, POLLIN, 0}};
 
-        if (needs_operator && !p->cli->flag[CLI_QUIET].given &&
+        if (needs_operator && p->options->send.shows_progress &&
                 batches_need_operator(p->dir.batches) &&
                 strcmp(explained.text, weft_batches_error(p->dir.batches)) != 0) {
             (void)error_set(&explained, 0, "%s", weft_batches_error(p->dir.batches));
@@ -169,7 +162,7 @@ static bool await_handover(const struct pipe *p)
 
     while (!has_partition(p) && !handover_is_complete(&p->handover, &why)) {
         status_set_text(reporter, why.text);
-        if (client_now_ms() >= notice_ms && !p->cli->flag[CLI_QUIET].given) {
+        if (client_now_ms() >= notice_ms && p->options->send.shows_progress) {
             cmd_notice("%s", why.text);
             notice_ms = UINT64_MAX;
         }
@@ -210,7 +203,7 @@ static bool inherit_failure(struct pipe *p)
     if (pipe_files_has_failed_input(&p->dir.files)) {
         rc = pipe_files_mark_incomplete(&p->dir.files, &err);
     }
-    return pipe_directory_exit_code(rc, &err) == CLI_EXIT_DONE;
+    return pipe_directory_exit_code(rc, &err) == CMD_EXIT_DONE;
 }
 
 static bool end_input(struct pipe *p)
@@ -218,7 +211,7 @@ static bool end_input(struct pipe *p)
     struct error err;
     int rc = pipe_files_end_input(&p->dir.files, &err);
 
-    return pipe_directory_exit_code(rc, &err) == CLI_EXIT_DONE;
+    return pipe_directory_exit_code(rc, &err) == CMD_EXIT_DONE;
 }
 
 static void *run_batches(void *context)
@@ -236,7 +229,7 @@ static void *run_batches(void *context)
         rc = process_batches(p, epoch) ? next_batches(p, &epoch) : WEFT_AGAIN;
     }
     if (rc == WEFT_ERROR) {
-        p->exit = cmd_fail(CLI_EXIT_FAILURE, "%s", weft_batches_error(p->dir.batches));
+        p->exit = cmd_fail(CMD_EXIT_FAILURE, "%s", weft_batches_error(p->dir.batches));
     }
     /* An error of the batches, such as a lost history, may recur at every start. In an
      * incomplete job, the position of the last output must be committed before on_finish replaces it. */
@@ -251,42 +244,41 @@ static void *run_batches(void *context)
 
 static struct runner runner_of(struct pipe *p)
 {
-    return (struct runner){.filter = {.cli = p->cli,
-                                   .command = p->command,
+    return (struct runner){.filter = {.options = p->options,
                                    .batches = p->dir.batches,
                                    .supervisor = &p->supervisor,
                                    .stop_fd = p->stop_fd},
             .files = &p->dir.files,
             .reporter = batches_reporter(p->dir.batches),
             .spool = &p->dir.spool,
-            .part_bytes = p->part_bytes,
             .signal_fd = p->signal_fd};
 }
 
 static void open_batches(struct pipe *p)
 {
-    uint32_t interval_ms = (uint32_t)p->cli->flag[CLI_COMMIT_INTERVAL].number;
+    uint32_t interval_ms = p->options->interval_ms;
     struct status_subject subject = subject_of(p);
 
-    subject.separators = p->cli->flag[CLI_NULL].given ? SHUFFLE_GRANT_NULS : SHUFFLE_GRANT_LINES;
-    p->dir.batches = batches_open_for_pipe(&subject, cli_sources(p->cli),
-            (struct job_list){.names = cli_source_names(p->cli)},
+    subject.separators = send_input_separator(&p->options->send.files);
+    p->dir.batches = batches_open_for_pipe(&subject, p->options->sources,
+            (struct job_list){.names = p->options->source_names},
             interval_ms != 0 ? interval_ms : INTERVAL_MS);
     weft_batches_set_timeout(p->dir.batches, 0);
-    weft_batches_set_max_bytes(p->dir.batches, p->part_bytes);
+    weft_batches_set_max_bytes(p->dir.batches, p->options->part_bytes);
 }
 
 /* The pipe of a partition must not wait for its node while it holds the lock, because a standby on
  * another node could take over. */
 static int connect_node(struct pipe *p, struct client *client)
 {
-    int rc = has_partition(p) ? client_connect(client, p->socket, NULL) : ERR_IO;
+    int rc = has_partition(p) ? client_connect(client, p->options->send.socket, NULL) : ERR_IO;
 
     if (rc == ERR_NOT_FOUND) {
         return NODE_ABSENT;
     }
     p->has_seen_node = true;
-    return rc == 0 ? CLI_EXIT_DONE : cmd_connect(p->cli, p->deadline_ms, client);
+    return rc == 0 ? CMD_EXIT_DONE
+                   : p->options->connect(p->options->context, p->deadline_ms, client);
 }
 
 /* Returns true if the directory is accepted or `code` has been set, and false to try again. */
@@ -298,7 +290,7 @@ static bool try_partition(struct pipe *p, struct client *client, struct error *r
         report_exit(p, reason->text);
     }
     if (rc != 0) {
-        *code = rc == ERR_DENIED ? cmd_fail(CLI_EXIT_FAILURE, "%s", reason->text) : NODE_ABSENT;
+        *code = rc == ERR_DENIED ? cmd_fail(CMD_EXIT_FAILURE, "%s", reason->text) : NODE_ABSENT;
         return rc != CLIENT_TIMED_OUT;
     }
     if (p->dir.batches == NULL) {
@@ -309,7 +301,7 @@ static bool try_partition(struct pipe *p, struct client *client, struct error *r
     if (rc == WEFT_OK && unsent_mark_unchecked(&p->outdated.unsent, reason) != 0) {
         rc = WEFT_ERROR;
     }
-    *code = rc == WEFT_ERROR ? cmd_fail(CLI_EXIT_FAILURE, "%s", reason->text) : CLI_EXIT_DONE;
+    *code = rc == WEFT_ERROR ? cmd_fail(CMD_EXIT_FAILURE, "%s", reason->text) : CMD_EXIT_DONE;
     return rc != WEFT_AGAIN;
 }
 
@@ -321,13 +313,13 @@ static int await_partition(struct pipe *p)
     struct client client;
     int code = connect_node(p, &client);
 
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
-    standby_init(&standby, p->cli, p->dir.path, p->deadline_ms);
+    standby_init(&standby, p->options->send.shows_progress, p->dir.path, p->deadline_ms);
     while (!try_partition(p, &client, &standby.reason, &code)) {
         if (!standby_pause(&standby)) {
-            code = CLI_EXIT_TIMED_OUT;
+            code = CMD_EXIT_TIMED_OUT;
             break;
         }
     }
@@ -345,8 +337,8 @@ static int start_thread(struct pipe *p, const struct rows_options *rows)
     p->runner = runner_of(p);
     runner_init(&p->runner, rows);
     return p->stop_fd >= 0 && pthread_create(&p->thread, NULL, run_batches, p) == 0
-                   ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_FAILURE,
+                   ? CMD_EXIT_DONE
+                   : cmd_fail(CMD_EXIT_FAILURE,
                              "cannot start a thread: out of threads or file descriptors");
 }
 
@@ -375,7 +367,7 @@ static int on_named(void *context, uint64_t committed, struct error *err)
     if (rc != 0 || !has_partition(p)) {
         return rc;
     }
-    rc = outdated_check_finally(&p->outdated, p->socket, committed, err);
+    rc = outdated_check_finally(&p->outdated, p->options->send.socket, committed, err);
     if (rc == ERR_DENIED) {
         report_exit(p, err->text);
     }
@@ -397,7 +389,7 @@ static void on_finish(void *context, struct weft_source *source)
 {
     struct pipe *p = context;
 
-    if (p->exit != CLI_EXIT_DONE || pipe_files_is_incomplete(&p->dir.files)) {
+    if (p->exit != CMD_EXIT_DONE || pipe_files_is_incomplete(&p->dir.files)) {
         source_put_position(source, bytes_text(SHUFFLE_INCOMPLETE_POSITION));
     }
 }
@@ -407,71 +399,44 @@ static void on_finish(void *context, struct weft_source *source)
 static int send_output(struct pipe *p)
 {
     const struct send_input_hooks hooks = {on_named, on_take, on_send, on_finish, p};
-    struct send_options options = send_options_of(p->cli);
+    struct send_options options = p->options->send;
     struct client client;
     int code;
 
-    options.files.stage = p->cli->arguments[1];
     options.files.rows.is_unchecked = true;
     options.files.spool = &p->dir.spool;
     options.files.hooks = &hooks;
     options.files.name = p->dir.spool.source;
+    options.deadline_ms = cmd_deadline_ms(p->options->timeout_ms);
     p->deadline_ms = options.deadline_ms;
-    code = has_partition(p) && !p->dir.has_ended ? await_partition(p) : CLI_EXIT_DONE;
-    if (code == CLI_EXIT_DONE) {
+    code = has_partition(p) && !p->dir.has_ended ? await_partition(p) : CMD_EXIT_DONE;
+    if (code == CMD_EXIT_DONE) {
         code = connect_node(p, &client);
     }
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         options.stop_fd = cmd_catch_signals();
-        options.socket = p->socket;
         p->signal_fd = options.stop_fd;
-        code = p->dir.has_ended ? CLI_EXIT_DONE : start_thread(p, &options.files.rows);
+        code = p->dir.has_ended ? CMD_EXIT_DONE : start_thread(p, &options.files.rows);
     }
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         code = send_run(client_release(&client), &options);
         stop_thread(p);
     }
-    if (code == CLI_EXIT_DONE && (p->dir.has_ended || batches_are_over(p->dir.batches))) {
+    if (code == CMD_EXIT_DONE && (p->dir.has_ended || batches_are_over(p->dir.batches))) {
         report_exit(p, NULL);
     }
     weft_batches_close(p->dir.batches);
     p->dir.batches = NULL;
     runner_close(&p->runner);
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         code = pipe_directory_finish_job(&p->dir, &p->exit);
     }
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
     spool_end_source(&p->dir.spool);
     p->is_finished = true;
     return p->exit;
-}
-
-static char **command_of(const struct cli *cli)
-{
-    size_t count = cli->arguments_count - 2;
-    char **command = xcalloc(count + 1, sizeof(*command));
-
-    memcpy(command, cli->arguments + 2, count * sizeof(*command));
-    return command;
-}
-
-/* Returns a third of --max-bytes, rounded up. */
-static uint64_t part_bytes_of(const struct cli *cli)
-{
-    const struct cli_value *max = &cli->flag[CLI_MAX_BYTES];
-
-    return ((max->given ? max->number : WEFT_BATCHES_MAX_BYTES) - 1) / 3 + 1;
-}
-
-static int prepare_program(struct pipe *p)
-{
-    struct error err;
-
-    return executable_check(p->command[0], &err) == 0 && supervisor_open(&p->supervisor, &err) == 0
-                   ? CLI_EXIT_DONE
-                   : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
 }
 
 static int recover(struct pipe *p)
@@ -480,7 +445,7 @@ static int recover(struct pipe *p)
     int rc = pipe_files_recover(&p->dir.files, &err);
 
     if (rc == 0 && has_partition(p)) {
-        p->outdated = (struct outdated){.partition = standby_partition(p->cli),
+        p->outdated = (struct outdated){.partition = p->options->partition,
                 .unsent = {.directory = p->dir.files.directory, .stage = p->dir.files.stage}};
         rc = unsent_survey(&p->outdated.unsent, &err);
     }
@@ -493,14 +458,14 @@ static int open_directory(struct pipe *p)
     struct status_reporter standby;
     int code;
 
-    p->handover = (struct handover){.dir = &p->dir, .stage = subject.stage, .socket = p->socket};
+    p->handover = (struct handover){
+            .dir = &p->dir, .stage = subject.stage, .socket = p->options->send.socket};
     status_reporter_init(&standby, &subject);
-    code = pipe_directory_open(&p->dir, p->cli, &standby);
+    code = pipe_directory_open(&p->dir, p->options, &standby);
     status_reporter_stop(&standby, false);
     status_reporter_close(&standby, false);
-    p->dead_letters = (struct dead_letters){.fd = p->dir.fd,
-            .stage = p->cli->arguments[0],
-            .terminator = p->cli->flag[CLI_NULL].given ? '\0' : '\n'};
+    p->dead_letters = (struct dead_letters){
+            .fd = p->dir.fd, .stage = p->options->stage, .terminator = p->options->terminator};
     return code;
 }
 
@@ -509,15 +474,15 @@ static int run_pipe(struct pipe *p)
 {
     int code = open_directory(p);
 
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         code = pipe_directory_resume_job(&p->dir, &p->exit);
     }
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         p->dir.spool.is_pipe_output = true;
         atomic_store(&p->dir.spool.is_followed, !p->dir.has_ended);
         code = recover(p);
     }
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         code = send_output(p);
     }
     if (code != NODE_ABSENT) {
@@ -530,7 +495,7 @@ static int run_pipe(struct pipe *p)
 static bool is_node_absent(const struct pipe *p, struct error *why)
 {
     struct client client;
-    int rc = client_connect(&client, p->socket, why);
+    int rc = client_connect(&client, p->options->send.socket, why);
 
     if (rc == 0) {
         client_close(&client);
@@ -543,45 +508,42 @@ static int await_restart(const struct pipe *p)
 {
     struct standby standby;
 
-    standby_init(&standby, p->cli, p->dir.path, p->deadline_ms);
+    standby_init(&standby, p->options->send.shows_progress, p->dir.path, p->deadline_ms);
     (void)error_set(&standby.reason, 0, "the node has closed the connection");
     do {
         if (!standby_pause(&standby)) {
-            return CLI_EXIT_TIMED_OUT;
+            return CMD_EXIT_TIMED_OUT;
         }
     } while (is_node_absent(p, &standby.reason));
     standby_end(&standby);
-    return CLI_EXIT_DONE;
+    return CMD_EXIT_DONE;
 }
 
 static int await_first_start(const struct pipe *p)
 {
     struct client client;
-    int code = cmd_connect(p->cli, p->deadline_ms, &client);
+    int code = p->options->connect(p->options->context, p->deadline_ms, &client);
 
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         client_close(&client);
     }
     return code;
 }
 
-int cmd_pipe(const struct cli *cli)
+int pipe_run(const struct pipe_options *options)
 {
-    struct pipe p = {.cli = cli,
-            .part_bytes = part_bytes_of(cli),
-            .command = command_of(cli),
-            .supervisor = SUPERVISOR_CLOSED,
-            .stop_fd = -1};
-    int code = settings_socket(cli, p.socket);
+    struct pipe p = {.options = options, .supervisor = SUPERVISOR_CLOSED, .stop_fd = -1};
+    struct error err;
+    int code = CMD_EXIT_DONE;
 
-    if (code == CLI_EXIT_DONE) {
-        code = prepare_program(&p);
+    if (executable_check(options->command[0], &err) != 0 ||
+            supervisor_open(&p.supervisor, &err) != 0) {
+        return cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     }
-    while (code == CLI_EXIT_DONE && (code = run_pipe(&p)) == NODE_ABSENT) {
+    while (code == CMD_EXIT_DONE && (code = run_pipe(&p)) == NODE_ABSENT) {
         code = p.has_seen_node ? await_restart(&p) : await_first_start(&p);
     }
     supervisor_close(&p.supervisor, false);
-    free(p.command);
     descriptor_close(&p.stop_fd);
-    return cmd_finish(code);
+    return code;
 }

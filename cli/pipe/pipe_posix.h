@@ -14,6 +14,7 @@
  * one run. */
 #pragma once
 
-struct cli;
+#include "cli/pipe/pipe_options_posix.h"
 
-int cmd_pipe(const struct cli *cli);
+/* Returns the exit code, and has printed the reason if it is not 0. */
+int pipe_run(const struct pipe_options *options);

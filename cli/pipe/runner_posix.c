@@ -18,7 +18,6 @@
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
 #include "cli/pipe/filter_posix.h"
-#include "cli/recv/standby_posix.h"
 #include "cli/send/replay_posix.h"
 #include "shuffle/wire/record.h"
 
@@ -51,7 +50,7 @@ bool runner_is_interrupted(const struct runner *r)
 
 static const char *program_of(const struct runner *r)
 {
-    return r->filter.command[0];
+    return r->filter.options->command[0];
 }
 
 /* --- checking the output ---
@@ -275,7 +274,7 @@ static int run_once(struct runner *r, struct error *err)
     if (rc == FILTER_DONE) {
         rc = check_input_was_read(r, err);
     }
-    if (rc == FILTER_DONE && r->filter.cli->flag[CLI_MAX_FAILURES].given) {
+    if (rc == FILTER_DONE && r->filter.options->failures_max > 0) {
         rc = check_output(r, err);
     }
     rc = sync_output(r, rc, err);
@@ -311,11 +310,11 @@ static int check_room_for_input(const struct runner *r, struct error *err)
     uint64_t used_bytes = pipe_files_measure_failed(r->files).bytes;
     char limit[FORMAT_TEXT_BYTES];
 
-    if (used_bytes > 0 && used_bytes + r->outcome.bytes > r->part_bytes) {
+    if (used_bytes > 0 && used_bytes + r->outcome.bytes > r->filter.options->part_bytes) {
         return error_set(err, FILTER_UNAVAILABLE,
                 "%.300s/" PIPE_FAILED " would exceed %s, a third of --max-bytes; move its "
                 "files elsewhere, or raise the limit",
-                r->files->directory.path, format_bytes(r->part_bytes, limit));
+                r->files->directory.path, format_bytes(r->filter.options->part_bytes, limit));
     }
     return FILTER_DONE;
 }
@@ -324,7 +323,7 @@ static int check_room_for_input(const struct runner *r, struct error *err)
  * A pipe without a partition cannot tell. */
 static bool has_separate_keys(const struct runner *r)
 {
-    struct commit_partition own = standby_partition(r->filter.cli);
+    struct commit_partition own = r->filter.options->partition;
     struct weft_record record;
 
     while (own.count > 1 && weft_batches_record(r->filter.batches, &record) == WEFT_OK) {
@@ -350,7 +349,7 @@ static int prepare_failed_directory(const struct runner *r, struct error *err)
 static int copy_input(struct runner *r, struct error *err)
 {
     int status = r->outcome.status;
-    bool was_signalled = WIFSIGNALED(status) || WEXITSTATUS(status) > CLI_EXIT_SIGNAL;
+    bool was_signalled = WIFSIGNALED(status) || WEXITSTATUS(status) > CMD_EXIT_SIGNAL;
     int rc;
 
     /* A shutdown may signal the program shortly before it signals the pipe. */
@@ -382,25 +381,24 @@ static bool may_mean_success(const struct runner *r)
     int code = WEXITSTATUS(r->outcome.status);
 
     return WIFEXITED(r->outcome.status) && code < EXIT_TIMED_OUT &&
-           !cli_is_ok_exit(r->filter.cli, (uint8_t)code) &&
-           (code == 1 || r->outcome.unread_bytes == 0);
+           !r->filter.options->is_ok_exit[code] && (code == 1 || r->outcome.unread_bytes == 0);
 }
 
 /* Prints what has happened, and the flags that may help. `failures` counts the failures of this
  * input, and is 0 if the input is not the cause. */
 static void report_failure(const struct runner *r, const char *what, uint64_t failures)
 {
-    const struct cli_value *listed = &r->filter.cli->flag[CLI_OK_EXIT];
+    const char *listed = r->filter.options->ok_exits;
     int code = WEXITSTATUS(r->outcome.status);
     struct error ok_exit = {.text = ""};
 
     if (failures > 0 && may_mean_success(r)) {
         (void)error_set(&ok_exit, 0, "; if exit code %d is not an error%s, use --ok-exit %s%s%d",
                 code, code == 1 ? ", as with grep when nothing matches" : "",
-                listed->given ? listed->text : "", listed->given ? "," : "", code);
+                listed != NULL ? listed : "", listed != NULL ? "," : "", code);
     }
     cmd_notice("%s%s%s", what, ok_exit.text,
-            failures > 1 && !r->filter.cli->flag[CLI_MAX_FAILURES].given
+            failures > 1 && r->filter.options->failures_max == 0
                     ? "; to set aside input that keeps failing, add --max-failures 3"
                     : "");
 }
@@ -440,7 +438,7 @@ static int prepare_retry(struct runner *r, uint64_t failures, int pause_ms, stru
 
 static enum runner_result run_with_retries(struct runner *r)
 {
-    const struct cli_value *max = &r->filter.cli->flag[CLI_MAX_FAILURES];
+    uint64_t failures_max = r->filter.options->failures_max;
     int pause_ms = RETRY_MS;
     uint64_t failures = 0;
     struct error err;
@@ -456,7 +454,7 @@ static enum runner_result run_with_retries(struct runner *r)
                     r->reporter, STATUS_PROGRAM, status_is_disk_full(&err) ? NULL : err.text, "");
         }
         failures += rc == FILTER_FAILED;
-        if (rc == FILTER_FAILED && max->given && failures >= max->number) {
+        if (rc == FILTER_FAILED && failures_max > 0 && failures >= failures_max) {
             rc = give_up(r, failures, &err);
         }
         if (rc == FILTER_DONE) {
@@ -481,8 +479,8 @@ static bool has_room(const struct runner *r)
 {
     uint64_t waiting_bytes = spool_bytes(r->spool);
 
-    return waiting_bytes == 0 ||
-           waiting_bytes + pipe_files_measure_failed(r->files).bytes < r->part_bytes;
+    return waiting_bytes == 0 || waiting_bytes + pipe_files_measure_failed(r->files).bytes <
+                                         r->filter.options->part_bytes;
 }
 
 /* Output piles up if the second stage is slow, or has no sink. Returns false if the thread must
@@ -496,11 +494,11 @@ static bool wait_for_room(struct runner *r)
     (void)error_set(&status, 0,
             "%s is paused, because its unsent output for %s%s has reached %s, a third of "
             "--max-bytes",
-            program_of(r), r->filter.cli->arguments[1],
+            program_of(r), r->filter.options->send.files.stage,
             pipe_files_measure_failed(r->files).bytes == 0
                     ? ""
                     : ", together with the input that was set aside,",
-            format_bytes(r->part_bytes, limit));
+            format_bytes(r->filter.options->part_bytes, limit));
     status_set_text(r->reporter, status.text);
     while (!(is_ready = has_room(r)) && !wait_for_stop(r, WAIT_MS)) {
     }

@@ -35,7 +35,6 @@ struct runner {
     struct pipe_files *files;
     struct status_reporter *reporter; /* Tells the node what the program is doing. */
     const struct spool *spool;
-    uint64_t part_bytes; /* a third of --max-bytes */
     int signal_fd; /* a signalfd, which only the main thread reads */
     struct filter_outcome outcome; /* the outcome of the latest run */
     struct output_check check;

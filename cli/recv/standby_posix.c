@@ -10,17 +10,9 @@ enum {
     PAUSE_MS = 20,
 };
 
-struct commit_partition standby_partition(const struct cli *cli)
+void standby_init(struct standby *s, bool shows_progress, const char *path, uint64_t deadline_ms)
 {
-    struct commit_partition partition = {0};
-
-    (void)cli_read_partition(&cli->flag[CLI_PARTITION], &partition.index, &partition.count);
-    return partition;
-}
-
-void standby_init(struct standby *s, const struct cli *cli, const char *path, uint64_t deadline_ms)
-{
-    progress_init(&s->progress, !cli->flag[CLI_QUIET].given, false);
+    progress_init(&s->progress, shows_progress, false);
     (void)error_set(&s->reason, 0, SINK_DIR_AWAITED, path);
     s->deadline_ms = deadline_ms;
 }
@@ -31,7 +23,7 @@ bool standby_pause(struct standby *s)
 
     if (now_ms >= s->deadline_ms) {
         standby_end(s);
-        (void)cmd_fail(CLI_EXIT_TIMED_OUT, "timed out: %s", s->reason.text);
+        (void)cmd_fail(CMD_EXIT_TIMED_OUT, "timed out: %s", s->reason.text);
         return false;
     }
     progress_wait(&s->progress, now_ms, bytes_text(s->reason.text));

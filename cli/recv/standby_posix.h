@@ -2,9 +2,7 @@
  * which another worker is using, or for the cluster to grant the partition. */
 #pragma once
 
-#include "cli/common/cli.h"
 #include "cli/common/progress_posix.h"
-#include "clients/c/exactly_once/files/commit_files.h"
 
 struct standby {
     struct progress progress;
@@ -12,10 +10,7 @@ struct standby {
     uint64_t deadline_ms;
 };
 
-/* Returns the value of --partition. Its count is 0 if the flag was not given. */
-struct commit_partition standby_partition(const struct cli *cli);
-
-void standby_init(struct standby *s, const struct cli *cli, const char *path, uint64_t deadline_ms);
+void standby_init(struct standby *s, bool shows_progress, const char *path, uint64_t deadline_ms);
 
 /* Reports the wait, and sleeps until the next attempt. After the deadline, it prints an error and
  * returns false. */

@@ -268,5 +268,5 @@ int cmd_check_config(const struct cli *cli)
         (void)puts(": the configuration is valid");
     }
     settings_close(s);
-    return cmd_finish(is_valid ? CLI_EXIT_DONE : CLI_EXIT_CONFIG);
+    return cmd_finish(is_valid ? CMD_EXIT_DONE : CMD_EXIT_CONFIG);
 }

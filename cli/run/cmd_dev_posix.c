@@ -119,7 +119,7 @@ static _Noreturn void exec_node(const struct dev *d, unsigned node, int log_fd)
         (void)execl(program, "weft", "run", "-c",
                 dev_cluster_file(&d->cluster, node, ".ini", config), (char *)NULL);
     }
-    _exit(cmd_fail(CLI_EXIT_FAILURE, "cannot execute /proc/self/exe: %s", strerror(errno)));
+    _exit(cmd_fail(CMD_EXIT_FAILURE, "cannot execute /proc/self/exe: %s", strerror(errno)));
 }
 
 static int start_node(struct dev *d, unsigned node, struct error *err)
@@ -441,11 +441,11 @@ static int stop_cluster(struct dev *d)
     signal_nodes(d, SIGTERM);
     signal_nodes(d, SIGCONT); /* The user may have paused a node. */
     if (wait_for_nodes(d)) {
-        return CLI_EXIT_DONE;
+        return CMD_EXIT_DONE;
     }
     signal_nodes(d, SIGKILL);
     (void)wait_for_nodes(d);
-    return cmd_fail(CLI_EXIT_FAILURE,
+    return cmd_fail(CMD_EXIT_FAILURE,
             "killed the nodes that had not stopped yet; committed records are not affected");
 }
 
@@ -459,10 +459,10 @@ static int run_cluster(struct dev *d)
     if (started < 0) {
         cmd_notice("%s", err.text);
         (void)stop_cluster(d);
-        return CLI_EXIT_FAILURE;
+        return CMD_EXIT_FAILURE;
     }
     if (d->has_program) {
-        int failure = started == 0 ? run_programs(d) : CLI_EXIT_SIGNAL + started;
+        int failure = started == 0 ? run_programs(d) : CMD_EXIT_SIGNAL + started;
 
         code = stop_cluster(d);
         return failure != 0 ? failure : code;
@@ -490,12 +490,12 @@ int cmd_dev(const struct cli *cli)
     struct error err;
     int code = programs_open(&d.programs, cli);
 
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
     code = dev_cluster_open(&d.cluster, cli, &err) == 0
                    ? run_cluster(&d)
-                   : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+                   : cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     dev_cluster_close(&d.cluster);
     return cmd_finish(programs_close(&d.programs, code));
 }

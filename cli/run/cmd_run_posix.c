@@ -31,7 +31,7 @@ static int run_node(const struct conf *conf, void (*on_active)(void))
     struct error err = {.text = ""};
     int code = daemon_run(conf, on_active, &err);
 
-    if (err.text[0] != '\0' && code != CLI_EXIT_DONE) {
+    if (err.text[0] != '\0' && code != CMD_EXIT_DONE) {
         (void)cmd_fail(code, "%s", err.text);
     }
     return code;
@@ -83,10 +83,10 @@ static int wait_for_node(struct supervised *s, const char *socket)
     for (;;) {
         wait_for_event(s);
         if (s->programs.fatal_signal != 0) {
-            return CLI_EXIT_SIGNAL + s->programs.fatal_signal;
+            return CMD_EXIT_SIGNAL + s->programs.fatal_signal;
         }
         if (s->node == 0) {
-            return cmd_fail(CLI_EXIT_FAILURE, "did not start %s, because the node has stopped",
+            return cmd_fail(CMD_EXIT_FAILURE, "did not start %s, because the node has stopped",
                     s->programs.cli->arguments[0]);
         }
         if (s->programs.is_node_active) {
@@ -126,7 +126,7 @@ static int supervise(struct supervised *s, const char *socket)
         code = s->programs.policy.exit_code;
     }
     stop_node(s);
-    return code == 0 && s->has_node_failed ? CLI_EXIT_FAILURE : code;
+    return code == 0 && s->has_node_failed ? CMD_EXIT_FAILURE : code;
 }
 
 /* Returns in both the supervisor and the node, each with its own exit code. */
@@ -137,15 +137,15 @@ static int run_with_program(const struct cli *cli, const struct conf *conf)
     struct error err;
     int code = programs_open(&s.programs, cli);
 
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
     if (socket_path(conf->node.socket, socket, &err) != 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+        return cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     }
     s.node = programs_fork_node(&s.programs);
     if (s.node < 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "cannot start the node: %s", strerror(errno));
+        return cmd_fail(CMD_EXIT_FAILURE, "cannot start the node: %s", strerror(errno));
     }
     if (s.node > 0) {
         return programs_close(&s.programs, supervise(&s, socket));
@@ -167,7 +167,7 @@ int cmd_run(const struct cli *cli)
     conf_check(&s->conf, &s->report);
     key_file_check(&s->conf, &s->report);
     code = settings_check(s);
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         code = cli->arguments_count > 0 ? run_with_program(cli, &s->conf)
                                         : run_node(&s->conf, NULL);
     }

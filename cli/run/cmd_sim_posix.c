@@ -64,18 +64,18 @@ static int choose_seed(struct sim *sim)
         s->seed = flag->number;
     } else if (s->lines[SCENARIO_SEED] == 0) {
         if (getrandom(&s->seed, sizeof(s->seed), 0) != (ssize_t)sizeof(s->seed)) {
-            return cmd_fail(CLI_EXIT_FAILURE,
+            return cmd_fail(CMD_EXIT_FAILURE,
                     "cannot get a random seed from the system; specify one with --seed N");
         }
         s->seed %= SEED_MAX;
     }
     if (s->seed > UINT64_MAX - s->runs) {
-        return cmd_fail(CLI_EXIT_USAGE,
+        return cmd_fail(CMD_EXIT_USAGE,
                 "the seeds of %" PRIu64 " runs from %" PRIu64
                 " onwards would exceed 64 bits; use a smaller --seed",
                 s->runs, s->seed);
     }
-    return CLI_EXIT_DONE;
+    return CMD_EXIT_DONE;
 }
 
 static int apply_flags(struct sim *sim)
@@ -86,7 +86,7 @@ static int apply_flags(struct sim *sim)
 
     if (flag[CLI_ONLY].given &&
             scenario_parse_nodes(s, flag[CLI_ONLY].text, &sim->only, &err) != 0) {
-        return cmd_fail(CLI_EXIT_USAGE, "--only: %s", err.text);
+        return cmd_fail(CMD_EXIT_USAGE, "--only: %s", err.text);
     }
     if (flag[CLI_RUNS].given) {
         s->runs = flag[CLI_RUNS].number;
@@ -129,7 +129,7 @@ static int start_worker(struct sim *sim, size_t number)
 
     if (pipe(ends) != 0 || (worker->results = fdopen(ends[0], "rb")) == NULL ||
             (worker->pid = fork()) < 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "cannot start a simulation run: %s", strerror(errno));
+        return cmd_fail(CMD_EXIT_FAILURE, "cannot start a simulation run: %s", strerror(errno));
     }
     if (worker->pid == 0) {
         FILE *out = fdopen(ends[1], "wb");
@@ -140,19 +140,19 @@ static int start_worker(struct sim *sim, size_t number)
         exit(EXIT_SUCCESS);
     }
     (void)close(ends[1]);
-    return CLI_EXIT_DONE;
+    return CMD_EXIT_DONE;
 }
 
 static int start_workers(struct sim *sim)
 {
     long processors = sysconf(_SC_NPROCESSORS_ONLN);
-    int code = CLI_EXIT_DONE;
+    int code = CMD_EXIT_DONE;
 
     sim->workers_count = processors < WORKERS_MAX ? (size_t)processors : (size_t)WORKERS_MAX;
     if (sim->workers_count > sim->scenario.runs) {
         sim->workers_count = (size_t)sim->scenario.runs;
     }
-    for (size_t i = 0; code == CLI_EXIT_DONE && i < sim->workers_count; i++) {
+    for (size_t i = 0; code == CMD_EXIT_DONE && i < sim->workers_count; i++) {
         code = start_worker(sim, i);
     }
     return code;
@@ -194,12 +194,12 @@ static int report_failure(const struct sim *sim, const struct worker *worker)
     (void)waitpid(worker->pid, &status, 0);
     write_replay(sim, sim->scenario.seed + number, replay);
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT) {
-        return cmd_fail(CLI_EXIT_FAILURE,
+        return cmd_fail(CMD_EXIT_FAILURE,
                 "run %zu violated an invariant, which is a bug in Weft and not in the scenario; to "
                 "reproduce it: %s",
                 number + 1, replay);
     }
-    return cmd_fail(CLI_EXIT_FAILURE, "run %zu was terminated by signal %d; to reproduce it: %s",
+    return cmd_fail(CMD_EXIT_FAILURE, "run %zu was terminated by signal %d; to reproduce it: %s",
             number + 1, WIFSIGNALED(status) ? WTERMSIG(status) : 0, replay);
 }
 
@@ -222,7 +222,7 @@ static int read_results(struct sim *sim)
         }
     }
     progress_clear(&progress);
-    return CLI_EXIT_DONE;
+    return CMD_EXIT_DONE;
 }
 
 static int print(struct sim *sim)
@@ -234,7 +234,7 @@ static int print(struct sim *sim)
     } else {
         scenario_result_print(&sim->all, &sim->scenario, &style, stdout);
     }
-    return cmd_finish(CLI_EXIT_DONE);
+    return cmd_finish(CMD_EXIT_DONE);
 }
 
 int cmd_sim(const struct cli *cli)
@@ -242,16 +242,16 @@ int cmd_sim(const struct cli *cli)
     static int (*const steps[])(struct sim *) = {apply_flags, start_workers, read_results, print};
     struct sim *sim = xcalloc(1, sizeof(*sim));
     struct conf_report report;
-    int code = CLI_EXIT_DONE;
+    int code = CMD_EXIT_DONE;
 
     sim->cli = cli;
     report = (struct conf_report){0};
     load(sim, &report);
     if (report.mistakes > 0) {
         (void)fputs(conf_report_text(&report), stderr);
-        code = CLI_EXIT_CONFIG;
+        code = CMD_EXIT_CONFIG;
     }
-    for (size_t i = 0; code == CLI_EXIT_DONE && i < COUNT_OF(steps); i++) {
+    for (size_t i = 0; code == CMD_EXIT_DONE && i < COUNT_OF(steps); i++) {
         code = steps[i](sim);
     }
     scenario_result_close(&sim->all);

@@ -138,5 +138,5 @@ int cmd_version(const struct cli *cli)
             (void)fwrite(notices, 1, sizeof(notices), stdout);
         }
     }
-    return cmd_finish(CLI_EXIT_DONE);
+    return cmd_finish(CMD_EXIT_DONE);
 }

@@ -15,7 +15,7 @@
 #include "base/keyring.h"
 #include "base/trust_posix.h"
 #include "base/xmalloc.h"
-#include "cli/common/cmd.h"
+#include "cli/common/ask.h"
 
 enum {
     DEFAULT_NODES = 3,

@@ -40,9 +40,9 @@ static void write_at_most(struct merger *m, size_t limit)
     } else if (errno == EAGAIN || errno == EINTR) {
         (void)poll(&(struct pollfd){m->fd, POLLOUT, 0}, 1, -1);
     } else if (errno == EPIPE) {
-        _exit(CLI_EXIT_DONE);
+        _exit(CMD_EXIT_DONE);
     } else {
-        _exit(cmd_fail(CLI_EXIT_FAILURE, "cannot write the output: %s", strerror(errno)));
+        _exit(cmd_fail(CMD_EXIT_FAILURE, "cannot write the output: %s", strerror(errno)));
     }
 }
 
@@ -82,7 +82,7 @@ static void check_spill(struct merger *m, bool has_succeeded)
 
     if (!has_succeeded) {
         write_all(m);
-        _exit(cmd_fail(CLI_EXIT_FAILURE,
+        _exit(cmd_fail(CMD_EXIT_FAILURE,
                 "cannot keep the output in a temporary file until a line is complete: %s; set "
                 "TMPDIR, or pass --direct-output",
                 strerror(reason)));

@@ -17,8 +17,8 @@
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
+#include "cli/common/ask.h"
 #include "cli/common/children_posix.h"
-#include "cli/common/cmd.h"
 #include "cli/common/executable_posix.h"
 #include "cli/run/forming_posix.h"
 
@@ -101,7 +101,7 @@ int programs_open(struct programs *p, const struct cli *cli)
     }
     (void)sigprocmask(SIG_BLOCK, &p->signals, NULL);
     (void)signal(SIGCHLD, SIG_DFL); /* waitpid needs the default action. */
-    return CLI_EXIT_DONE;
+    return CMD_EXIT_DONE;
 }
 
 /* Waits for the answer, because the node may be stopped next. A node that is down is skipped. */
@@ -131,7 +131,7 @@ static pid_t fork_child(const sigset_t *blocked)
         return pid;
     }
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent) {
-        _exit(CLI_EXIT_FAILURE);
+        _exit(CMD_EXIT_FAILURE);
     }
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, blocked != NULL ? blocked : &none, NULL);
@@ -422,7 +422,7 @@ static bool is_crash(int number)
  * SIGPIPE, or that the other programs fail without it. */
 static bool is_due_to_closed_output(const struct programs *p, int code)
 {
-    const int broken_pipe = CLI_EXIT_SIGNAL + SIGPIPE;
+    const int broken_pipe = CMD_EXIT_SIGNAL + SIGPIPE;
 
     return (code == broken_pipe || p->policy.exit_code == broken_pipe) &&
            poll(&(struct pollfd){.fd = STDOUT_FILENO}, 1, 0) > 0;
@@ -432,7 +432,7 @@ static bool is_due_to_closed_output(const struct programs *p, int code)
 static void note_program_exit(struct programs *p, size_t copy, int status)
 {
     int number = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
-    int code = number != 0 ? CLI_EXIT_SIGNAL + number : WEXITSTATUS(status);
+    int code = number != 0 ? CMD_EXIT_SIGNAL + number : WEXITSTATUS(status);
     char place[sizeof(" on node4294967295")] = "";
     struct request report = {.command = REQUEST_PROGRAM_ENDED,
             .end = {.exit_code = number != 0 ? 0 : (uint64_t)code, .signal = (uint64_t)number}};
@@ -543,10 +543,10 @@ int programs_close(struct programs *p, int code)
     relay_close(&p->output);
     relay_close(&p->errors);
     if (!wait_for_relays(p, code) && code == 0) {
-        code = CLI_EXIT_SIGNAL + p->fatal_signal;
+        code = CMD_EXIT_SIGNAL + p->fatal_signal;
     }
     if (p->cli->arguments_count > 0 && stop_policy_dies_of_interrupt(&p->policy)) {
-        return cmd_end(CLI_EXIT_SIGNAL + SIGINT); /* This returns only in process 1. */
+        return cmd_end(CMD_EXIT_SIGNAL + SIGINT); /* This returns only in process 1. */
     }
-    return code == 0 && p->has_lost_output ? CLI_EXIT_FAILURE : code;
+    return code == 0 && p->has_lost_output ? CMD_EXIT_FAILURE : code;
 }

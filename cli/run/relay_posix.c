@@ -10,8 +10,8 @@
 #include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
+#include "cli/common/ask.h"
 #include "cli/common/children_posix.h"
-#include "cli/common/cmd.h"
 #include "cli/run/merger_posix.h"
 
 enum {
@@ -104,7 +104,7 @@ static _Noreturn void run(struct feeds *f, int out_fd)
     f->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     for (; f->open_count < f->count; f->open_count++) {
         if (f->epoll_fd < 0 || !watch(f, f->open_count, EPOLL_CTL_ADD)) {
-            _exit(cmd_fail(CLI_EXIT_FAILURE, "cannot relay the output: %s", strerror(errno)));
+            _exit(cmd_fail(CMD_EXIT_FAILURE, "cannot relay the output: %s", strerror(errno)));
         }
     }
     while (f->fds[f->count - 1] >= 0) {
@@ -113,13 +113,13 @@ static _Noreturn void run(struct feeds *f, int out_fd)
     flush(f);
     receive_ready(f);
     if (f->open_count > 0 && fork() > 0) {
-        _exit(CLI_EXIT_DONE);
+        _exit(CMD_EXIT_DONE);
     }
     while (f->open_count > 0) {
         take_turn(f);
     }
     flush(f);
-    _exit(CLI_EXIT_DONE);
+    _exit(CMD_EXIT_DONE);
 }
 
 bool relay_open(struct relay *r, int out_fd, size_t programs_count)

@@ -1,7 +1,7 @@
 /* The commands that run, simulate or describe a node. All other commands are clients of one. */
 #pragma once
 
-#include "cli/common/cmd.h"
+#include "cli/common/ask.h"
 
 int cmd_dev(const struct cli *cli);
 int cmd_run(const struct cli *cli);

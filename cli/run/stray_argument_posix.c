@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/text/format.h"
+#include "cli/common/ask.h"
 #include "cli/common/cli_verbs.h"
-#include "cli/common/cmd.h"
 #include "cli/common/executable_posix.h"
 
 /* The name decides, because some file systems mark every file as executable. */
@@ -50,6 +50,6 @@ int stray_argument_fail(const struct cli *cli, const char *message)
     const struct cli_verb *verb = &cli_verbs[cli->verb];
     struct error advice = advise(cli->verb, cli->arguments[0]);
 
-    return cmd_fail(CLI_EXIT_USAGE, "%s; %s; usage: weft %s%s %s", message, advice.text, verb->name,
+    return cmd_fail(CMD_EXIT_USAGE, "%s; %s; usage: weft %s%s %s", message, advice.text, verb->name,
             cli_verb_takes(cli->verb, CLI_CONFIG) ? " -c FILE" : "", verb->arguments);
 }

@@ -1,6 +1,6 @@
 /* The command `weft send`: reads its flags, checks its input before it waits for sinks, and then
  * runs the source of send_posix.c. */
-#include "cli/send/send_posix.h"
+#include "cli/send/cmd_send_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,10 +13,11 @@
 #include "api/client_posix.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
-#include "cli/common/cmd.h"
+#include "cli/common/ask.h"
 #include "cli/common/settings_posix.h"
 #include "cli/formats/magic.h"
 #include "cli/formats/text.h"
+#include "cli/listen/listen_posix.h"
 #include "cli/send/replay_posix.h"
 #include "clients/c/sources_sinks/source_status_posix.h"
 #include "shuffle/wire/record.h"
@@ -72,7 +73,7 @@ struct send_options send_options_of(const struct cli *cli)
                                          .to = flag[CLI_TO].number,
                                          .name = flag[CLI_NAME].text},
             .sinks = flag[CLI_SINKS].given ? (uint32_t)flag[CLI_SINKS].number : 1,
-            .deadline_ms = cmd_deadline_ms(cli),
+            .deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli)),
             .is_json = cli_is_json(cli),
             .shows_progress = !flag[CLI_QUIET].given,
             .stop_fd = -1};
@@ -157,7 +158,7 @@ static int check_input(const struct send_input_options *options, struct error *e
         }
     }
     rows_close(&rows);
-    return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_FAILURE, "%s", err->text);
+    return rc == 0 ? CMD_EXIT_DONE : cmd_fail(CMD_EXIT_FAILURE, "%s", err->text);
 }
 
 /* --- reporting unreadable input to the sinks --- */
@@ -193,7 +194,7 @@ static void fail_at_sinks(const struct cli *cli, const struct send_options *opti
     struct weft_source *source;
     struct client client;
 
-    if (settings_socket(cli, socket) != CLI_EXIT_DONE ||
+    if (settings_socket(cli, socket) != CMD_EXIT_DONE ||
             client_connect(&client, socket, NULL) != 0) {
         return;
     }
@@ -231,7 +232,7 @@ static void reopen_name(const struct cli *cli, const struct send_input_options *
     struct weft_source *source;
     uint64_t committed;
 
-    if (files->name == NULL || settings_socket(cli, socket) != CLI_EXIT_DONE ||
+    if (files->name == NULL || settings_socket(cli, socket) != CMD_EXIT_DONE ||
             !has_name_finished(socket, files)) {
         return;
     }
@@ -248,7 +249,7 @@ static void report_failure(
     char socket[CONF_SOCKET_BYTES];
     struct source_status status;
 
-    if (settings_socket(cli, socket) == CLI_EXIT_DONE) {
+    if (settings_socket(cli, socket) == CMD_EXIT_DONE) {
         source_status_init(&status, files->stage, files->name);
         source_status_enable(&status, socket);
         source_status_end(&status, err->text);
@@ -263,10 +264,10 @@ static int connect_and_send(const struct cli *cli, struct send_options options)
     struct client client;
     int code = cmd_connect(cli, options.deadline_ms, &client);
 
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
-    options.socket = settings_socket(cli, socket) == CLI_EXIT_DONE ? socket : NULL;
+    options.socket = settings_socket(cli, socket) == CMD_EXIT_DONE ? socket : NULL;
     options.stop_fd = cmd_catch_signals();
     code = send_run(client_release(&client), &options);
     if (code == SEND_AGAIN) {
@@ -283,7 +284,7 @@ static int send_from_spool(const struct cli *cli, struct send_options options)
     int code;
 
     if (spool_open(&spool, cli->flag[CLI_FROM].text, options.files.name, &err) != 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+        return cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     }
     if (spool.was_created && options.shows_progress) {
         cmd_notice("created the directory %s, which did not exist", spool.path);
@@ -294,10 +295,10 @@ static int send_from_spool(const struct cli *cli, struct send_options options)
     options.files.spool = &spool;
     options.files.name = spool.source;
     code = connect_and_send(cli, options);
-    if (code == CLI_EXIT_DONE) {
+    if (code == CMD_EXIT_DONE) {
         spool_end_source(&spool);
         if (spool_check_all_sent(&spool, &err) != 0) {
-            code = cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+            code = cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
         }
     }
     spool_close(&spool);
@@ -319,16 +320,32 @@ static int follow_file(const struct cli *cli, struct send_options options)
     return code;
 }
 
+static int listen_for_records(const struct cli *cli, struct send_options options)
+{
+    char socket[CONF_SOCKET_BYTES];
+    int code = settings_socket(cli, socket);
+
+    if (code != CMD_EXIT_DONE) {
+        return code;
+    }
+    options.socket = socket;
+    return listen_run(&options, cli->flag[CLI_LISTEN].text, cli->flag[CLI_TOKEN_FILE].text,
+            cli->flag[CLI_TIMEOUT].number);
+}
+
 int cmd_send(const struct cli *cli)
 {
     struct send_options options = send_options_of(cli);
     struct error err;
     int code;
 
+    if (cli->flag[CLI_LISTEN].given) {
+        return listen_for_records(cli, options);
+    }
     options.files.paths = cli->arguments + 1;
     options.files.paths_count = cli->arguments_count - 1;
     code = replay_check(&options.files, cli->flag[CLI_FROM].text);
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         return code;
     }
     if (cli->flag[CLI_FROM].given) {
@@ -338,7 +355,7 @@ int cmd_send(const struct cli *cli)
         return follow_file(cli, options);
     }
     code = check_input(&options.files, &err);
-    if (code != CLI_EXIT_DONE) {
+    if (code != CMD_EXIT_DONE) {
         fail_at_sinks(cli, &options);
         reopen_name(cli, &options.files);
         report_failure(cli, &options.files, &err);

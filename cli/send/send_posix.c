@@ -13,7 +13,6 @@
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
 #include "cli/common/progress_posix.h"
-#include "cli/common/show.h"
 #include "cli/send/follow/send_follow_posix.h"
 #include "clients/c/sources_sinks/source_posix.h"
 
@@ -60,7 +59,7 @@ struct send {
 static void report_end(struct send *s)
 {
     source_status_end(
-            source_status_of(s->source), s->exit == CLI_EXIT_FAILURE ? s->failure.text : NULL);
+            source_status_of(s->source), s->exit == CMD_EXIT_FAILURE ? s->failure.text : NULL);
 }
 
 /* Fails the source with `failure`. The node may still answer with the number of
@@ -122,7 +121,7 @@ static void skip_committed(struct send *s)
     }
     rc = send_input_skip_committed(&s->files, committed, &s->failure);
     if (rc < 0) {
-        s->exit = CLI_EXIT_FAILURE;
+        s->exit = CMD_EXIT_FAILURE;
         s->state = ENDED;
     } else if (rc == 1 && weft_source_has_ended(s->source)) {
         s->state = DRAINING;
@@ -136,7 +135,7 @@ static void send_files(struct send *s)
     int rc = send_input_send(&s->files, &s->failure);
 
     if (rc < 0) {
-        give_up(s, CLI_EXIT_FAILURE);
+        give_up(s, CMD_EXIT_FAILURE);
     } else if (rc == 1) {
         if (s->options->files.hooks != NULL) {
             s->options->files.hooks->on_finish(s->options->files.hooks->context, s->source);
@@ -208,13 +207,25 @@ static void on_start(struct send *s, const char *sinks)
     }
 }
 
+static bool is_list_of_sinks(const char *json)
+{
+    struct json_object *rows = json_parse(bytes_text(json));
+    bool is_valid = rows != NULL;
+
+    for (size_t i = 0; i < json_count(rows); i++) {
+        is_valid &= json_text(json_item(rows, i), "node").size > 0;
+    }
+    json_close(rows);
+    return is_valid;
+}
+
 static void on_report(struct send *s, const char *json)
 {
-    if (answer_has_field(bytes_text(json), "node")) {
+    if (is_list_of_sinks(json)) {
         free(s->summary);
         s->summary = xmalloc_check(strdup(json));
     } else if (s->failure.text[0] == '\0') {
-        s->exit = CLI_EXIT_FAILURE;
+        s->exit = CMD_EXIT_FAILURE;
         (void)error_set(&s->failure, ERR_INVALID, "cannot parse the node's report of the sinks");
     }
 }
@@ -279,10 +290,10 @@ static void end_failed(struct send *s)
 
     s->state = ENDED;
     if (s->is_confirmed || s->committed_records == 0) {
-        s->exit = error_set(&s->failure, CLI_EXIT_FAILURE, "%s", reason);
+        s->exit = error_set(&s->failure, CMD_EXIT_FAILURE, "%s", reason);
         return;
     }
-    s->exit = error_set(&s->failure, CLI_EXIT_FAILURE, "%s (at least %s %s committed)", reason,
+    s->exit = error_set(&s->failure, CMD_EXIT_FAILURE, "%s (at least %s %s committed)", reason,
             format_count(s->committed_records, count), s->committed_records == 1 ? "was" : "were");
 }
 
@@ -292,7 +303,7 @@ static void advance(struct send *s)
 
     if (rc == WEFT_END) {
         if (send_input_committed(&s->files, s->files.records, &s->failure) != 0) {
-            s->exit = CLI_EXIT_FAILURE;
+            s->exit = CMD_EXIT_FAILURE;
         }
         s->state = ENDED;
     } else if (rc == WEFT_ERROR && s->state == GIVING_UP) {
@@ -301,7 +312,7 @@ static void advance(struct send *s)
         end_failed(s);
     } else if (s->has_event_error) {
         s->has_event_error = false;
-        give_up(s, CLI_EXIT_FAILURE);
+        give_up(s, CMD_EXIT_FAILURE);
     }
 }
 
@@ -314,7 +325,7 @@ static void on_deadline(struct send *s)
         return;
     }
     s->state = ENDED;
-    s->exit = error_set(&s->failure, CLI_EXIT_TIMED_OUT, "timed out before anything was sent: %s",
+    s->exit = error_set(&s->failure, CMD_EXIT_TIMED_OUT, "timed out before anything was sent: %s",
             s->progress.waiting.text[0] == '\0' ? "the source was not attached"
                                                 : s->progress.waiting.text);
 }
@@ -332,7 +343,7 @@ static void on_signal(struct send *s)
     cmd_await_second_signal();
     progress_clear(&s->progress);
     (void)error_set(&s->failure, ERR_IO, "interrupted");
-    give_up(s, CLI_EXIT_SIGNAL + (int)signal.ssi_signo);
+    give_up(s, CMD_EXIT_SIGNAL + (int)signal.ssi_signo);
     if (!has_begun) {
         finish_giving_up(s);
     }
@@ -388,7 +399,7 @@ static void wait_and_act(struct send *s)
         spool_clear_wake(s->options->files.spool);
     } else if ((fds[1].revents != 0 || has_pending_input(s)) && wants_input(s) &&
                send_input_read(&s->files, &s->failure) != 0) {
-        give_up(s, CLI_EXIT_FAILURE);
+        give_up(s, CMD_EXIT_FAILURE);
     }
     if (s->state != ENDED && client_remaining_ms(s->deadline_ms) == 0) {
         on_deadline(s);
@@ -700,7 +711,7 @@ static void send_followed_file(struct send *s)
         (void)error_set(&s->failure, 0, "its file has new columns, and it resumes with those");
         give_up(s, SEND_AGAIN);
     } else if (rc < 0) {
-        give_up(s, CLI_EXIT_FAILURE);
+        give_up(s, CMD_EXIT_FAILURE);
     }
     warn_of_new_doubts(s);
 }
@@ -712,7 +723,7 @@ static void open_follower(struct send *s, struct send_follow *follower)
                     .stop_fd = s->options->stop_fd, .print = print_input_message, .context = s}};
     s->follower = follower;
     if (send_follow_open(follower, &s->files, &s->failure) != 0) {
-        s->exit = CLI_EXIT_FAILURE;
+        s->exit = CMD_EXIT_FAILURE;
         s->state = ENDED;
     }
 }
@@ -783,7 +794,7 @@ int send_run(int fd, const struct send_options *options)
     if (s.failure.text[0] == '\0') {
         progress_report_resumed(&s.progress, options->files.stage);
     }
-    if (s.exit <= CLI_EXIT_SIGNAL) {
+    if (s.exit <= CMD_EXIT_SIGNAL) {
         cmd_release_signals();
     }
     if (s.exit != SEND_AGAIN) {

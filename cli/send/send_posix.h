@@ -15,8 +15,6 @@ enum {
     SEND_AGAIN = -1, /* A result of send_run: a followed file needs a new connection. */
 };
 
-struct cli;
-
 struct send_options {
     struct send_input_options files;
     uint32_t sinks; /* the number of sinks to wait for */
@@ -30,11 +28,6 @@ struct send_options {
 /* Attaches a source on a connected socket, sends all records, and closes the socket. Returns the
  * exit code, and has printed the reason if it is not 0. */
 int send_run(int fd, const struct send_options *options);
-
-/* Returns the options that the command's flags specify. The caller adds the files. */
-struct send_options send_options_of(const struct cli *cli);
-
-int cmd_send(const struct cli *cli);
 
 /* Applies --to to a source that has just been opened. With --raw, each record names its node. */
 void send_set_node(struct weft_source *source, const struct send_options *options);

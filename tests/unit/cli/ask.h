@@ -10,7 +10,7 @@
 #include "api/request_json.h"
 #include "cli/admin/admin.h"
 #include "cli/recv/recv_posix.h"
-#include "cli/send/send_posix.h"
+#include "cli/send/cmd_send_posix.h"
 
 enum {
     WORDS_MAX = 16,
@@ -93,7 +93,7 @@ static inline int command(const char *line, const char *path)
         count++;
     }
     if (cli_parse(&cli, count, words, &err) != 0) {
-        return cmd_fail(CLI_EXIT_USAGE, "%s", err.text);
+        return cmd_fail(CMD_EXIT_USAGE, "%s", err.text);
     }
     return perform(&cli);
 }

@@ -183,7 +183,7 @@ static void expect_unreadable(const char *line, const char *format, const char *
     fake.call = call.id;
     answer(&fake, 0, json);
     (void)shutdown(fake.p.node.fd, SHUT_RDWR);
-    peer_expect_end(&fake.p, CLI_EXIT_NO_NODE,
+    peer_expect_end(&fake.p, CMD_EXIT_NO_NODE,
             "weft: cannot parse the answer: the program at this socket is not "
             "a compatible Weft node\n");
     assert_string_equal(fake.p.output, "");
@@ -223,7 +223,7 @@ TEST_WITH(a_missing_node_gives_exit_code_3_and_the_path, set_up_without_node, te
 
     for (size_t i = 0; i < COUNT_OF(lines); i++) {
         start(&fake, lines[i], "");
-        peer_expect_error(&fake.p, CLI_EXIT_NO_NODE, fake.path);
+        peer_expect_error(&fake.p, CMD_EXIT_NO_NODE, fake.path);
         assert_contains(fake.p.errors, "weft run");
     }
 }
@@ -237,7 +237,7 @@ TEST_WITH(a_command_with_timeout_waits_for_the_node_to_start, set_up_without_nod
     take(&fake);
     expect_call(&fake, "{\"cmd\":\"members\"}");
     answer(&fake, 0, "[" ACTIVE "]");
-    assert_int_equal(peer_end(&fake.p), CLI_EXIT_DONE);
+    assert_int_equal(peer_end(&fake.p), CMD_EXIT_DONE);
 }
 
 TEST_WITH(the_wait_for_a_missing_node_ends_at_the_timeout, set_up_without_node, tear_down)
@@ -245,7 +245,7 @@ TEST_WITH(the_wait_for_a_missing_node_ends_at_the_timeout, set_up_without_node, 
     uint64_t began_ms = client_now_ms();
 
     start(&fake, "members --wait 1 --timeout 50ms", "");
-    assert_int_equal(peer_end(&fake.p), CLI_EXIT_NO_NODE);
+    assert_int_equal(peer_end(&fake.p), CMD_EXIT_NO_NODE);
     assert_true(client_now_ms() < began_ms + CMD_GRACE_MS);
 }
 
@@ -266,12 +266,12 @@ struct silence {
 TEST_WITH(a_silent_node_and_a_long_wait_have_different_exit_codes, set_up, tear_down)
 {
     static const struct silence silences[] = {
-            {"members --timeout 50ms", CLI_EXIT_NO_NODE},
-            {"health --timeout 50ms", CLI_EXIT_NO_NODE},
-            {"members --wait 3 --timeout 50ms", CLI_EXIT_TIMED_OUT},
-            {"leave --timeout 50ms", CLI_EXIT_TIMED_OUT},
-            {"barrier --timeout 50ms", CLI_EXIT_TIMED_OUT},
-            {"kv watch --timeout 50ms", CLI_EXIT_TIMED_OUT},
+            {"members --timeout 50ms", CMD_EXIT_NO_NODE},
+            {"health --timeout 50ms", CMD_EXIT_NO_NODE},
+            {"members --wait 3 --timeout 50ms", CMD_EXIT_TIMED_OUT},
+            {"leave --timeout 50ms", CMD_EXIT_TIMED_OUT},
+            {"barrier --timeout 50ms", CMD_EXIT_TIMED_OUT},
+            {"kv watch --timeout 50ms", CMD_EXIT_TIMED_OUT},
     };
 
     for (size_t i = 0; i < COUNT_OF(silences); i++) {
@@ -284,13 +284,13 @@ TEST_WITH(a_silent_node_and_a_long_wait_have_different_exit_codes, set_up, tear_
 TEST_WITH(the_wait_for_a_busy_node_ends_at_the_timeout, set_up, tear_down)
 {
     static const struct silence silences[] = {
-            {"health --timeout 50ms", CLI_EXIT_NO_NODE},
-            {"members --wait 3 --timeout 50ms", CLI_EXIT_TIMED_OUT},
-            {"leave --timeout 50ms", CLI_EXIT_TIMED_OUT},
-            {"barrier --timeout 50ms", CLI_EXIT_TIMED_OUT},
-            {"kv watch --timeout 50ms", CLI_EXIT_TIMED_OUT},
-            {"send words --timeout 50ms", CLI_EXIT_TIMED_OUT},
-            {"recv words --timeout 50ms", CLI_EXIT_TIMED_OUT},
+            {"health --timeout 50ms", CMD_EXIT_NO_NODE},
+            {"members --wait 3 --timeout 50ms", CMD_EXIT_TIMED_OUT},
+            {"leave --timeout 50ms", CMD_EXIT_TIMED_OUT},
+            {"barrier --timeout 50ms", CMD_EXIT_TIMED_OUT},
+            {"kv watch --timeout 50ms", CMD_EXIT_TIMED_OUT},
+            {"send words --timeout 50ms", CMD_EXIT_TIMED_OUT},
+            {"recv words --timeout 50ms", CMD_EXIT_TIMED_OUT},
     };
 
     fill_backlog(&fake);
@@ -307,7 +307,7 @@ TEST_WITH(a_watch_prints_a_line_for_each_change_up_to_count, set_up, tear_down)
     expect_call(&fake, "{\"cmd\":\"kv_watch\",\"prefix\":\"p:\"}");
     answer_part(&fake, 0, false, "{\"key\":\"p:a\"}");
     answer_part(&fake, 0, false, "{\"key\":\"p:b\"}");
-    assert_int_equal(peer_end(&fake.p), CLI_EXIT_DONE);
+    assert_int_equal(peer_end(&fake.p), CMD_EXIT_DONE);
     assert_string_equal(fake.p.output, "{\"key\":\"p:a\"}\n{\"key\":\"p:b\"}\n");
 }
 
@@ -322,7 +322,7 @@ TEST_WITH(a_watch_fails_when_its_node_ends, set_up, tear_down)
     watch(&fake);
     answer_part(&fake, 0, false, "{\"key\":\"p:a\"}");
     (void)shutdown(fake.p.node.fd, SHUT_RDWR);
-    peer_expect_end(&fake.p, CLI_EXIT_FAILURE,
+    peer_expect_end(&fake.p, CMD_EXIT_FAILURE,
             "weft: the watch was closed, because the node stopped or because "
             "the changes were read too slowly\n");
 }
@@ -332,14 +332,14 @@ TEST_WITH(a_watch_without_an_answer_reports_that, set_up, tear_down)
     watch(&fake);
     (void)shutdown(fake.p.node.fd, SHUT_RDWR);
     peer_expect_end(
-            &fake.p, CLI_EXIT_FAILURE, "weft: the node closed the connection before answering\n");
+            &fake.p, CMD_EXIT_FAILURE, "weft: the node closed the connection before answering\n");
 }
 
 TEST_WITH(a_watch_with_closed_output_ends_with_success, set_up, tear_down)
 {
     watch(&fake);
     peer_close_out(&fake.p);
-    peer_expect_end(&fake.p, CLI_EXIT_DONE, "");
+    peer_expect_end(&fake.p, CMD_EXIT_DONE, "");
 }
 
 /* Starts the command with a socket as standard output whose other end is closed. */
@@ -353,15 +353,15 @@ static void ask_unread(struct fake_node *f, const char *line)
 TEST_WITH(a_watch_that_writes_to_a_closed_socket_ends, set_up, tear_down)
 {
     ask_unread(&fake, "kv watch");
-    peer_expect_end(&fake.p, CLI_EXIT_DONE, "");
+    peer_expect_end(&fake.p, CMD_EXIT_DONE, "");
 }
 
 TEST_WITH(closed_output_does_not_change_the_exit_code, set_up, tear_down)
 {
     ask_unread(&fake, "barrier -o json");
     expect_call(&fake, "{\"cmd\":\"barrier\"}");
-    answer(&fake, CLI_EXIT_FAILURE, "{\"outcome\":\"aborted\"}");
-    peer_expect_end(&fake.p, CLI_EXIT_FAILURE, "");
+    answer(&fake, CMD_EXIT_FAILURE, "{\"outcome\":\"aborted\"}");
+    peer_expect_end(&fake.p, CMD_EXIT_FAILURE, "");
 }
 
 /* After the answer, the command waits until the node closes the connection. */
@@ -372,11 +372,11 @@ TEST_WITH(leave_returns_when_the_node_has_ended, set_up, tear_down)
     answer(&fake, 0, "{\"state\":\"left\"}");
     peer_expect_silence(fake.p.err, 100);
     (void)shutdown(fake.p.node.fd, SHUT_RDWR);
-    assert_int_equal(peer_end(&fake.p), CLI_EXIT_DONE);
+    assert_int_equal(peer_end(&fake.p), CMD_EXIT_DONE);
 }
 
 TEST_WITH(a_value_that_is_not_utf8_is_rejected, set_up_without_node, tear_down)
 {
     start(&fake, "kv set a -", "\xff\n");
-    peer_expect_error(&fake.p, CLI_EXIT_FAILURE, "UTF-8");
+    peer_expect_error(&fake.p, CMD_EXIT_FAILURE, "UTF-8");
 }

@@ -223,13 +223,15 @@ TEST(wrong_usage_is_rejected_with_a_hint)
     }
 }
 
-TEST(zero_and_the_listed_exit_codes_mean_success)
+TEST(listed_exit_codes_are_marked)
 {
+    bool is_listed[CLI_CODES] = {false};
     struct line line;
 
     assert_int_equal(parse(&line, "weft pipe a b --dir d --ok-exit 1,255 -- cat"), 0);
+    assert_true(cli_read_exit_codes(&line.cli.flag[CLI_OK_EXIT], is_listed));
     for (int code = 0; code <= UINT8_MAX; code++) {
-        assert_int_equal(cli_is_ok_exit(&line.cli, (uint8_t)code), code <= 1 || code == UINT8_MAX);
+        assert_int_equal(is_listed[code], code == 1 || code == UINT8_MAX);
     }
 }
 
@@ -505,7 +507,7 @@ TEST(repeated_lists_are_joined)
                                   "--ok-exit 3 --sources w -- cat"),
             0);
     assert_string_equal(cli_source_names(&line.cli), "x,y,z,w");
-    assert_true(cli_is_ok_exit(&line.cli, 1) && cli_is_ok_exit(&line.cli, 3));
+    assert_string_equal(line.cli.flag[CLI_OK_EXIT].text, "1,3");
     assert_int_equal(parse(&line, "weft recv a --sources 2 --sources 3"), 0);
     assert_int_equal(cli_sources(&line.cli), 3);
 }

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "api/socket_path_posix.h"
+#include "cli/common/cmd.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -86,7 +87,7 @@ TEST(quotes_around_paths_in_variables_are_removed)
     assert_int_equal(settings_socket(parse(&p, "weft info"), path), 0);
     assert_string_equal(path, "/of/env");
     assert_int_equal(setenv("WEFT_NODE_SOCKET", "~/env", 1), 0);
-    assert_int_equal(settings_socket(parse(&p, "weft info"), path), CLI_EXIT_USAGE);
+    assert_int_equal(settings_socket(parse(&p, "weft info"), path), CMD_EXIT_USAGE);
 
     assert_int_equal(unsetenv("WEFT_NODE_SOCKET"), 0);
     assert_int_equal(unsetenv("WEFT_CONFIG"), 0);

@@ -3,7 +3,7 @@
 #include "tests/unit/cli/peer.h"
 
 #include "base/macros.h"
-#include "cli/common/cli.h"
+#include "cli/common/cmd.h"
 #include "cli/recv/recv_posix.h"
 #include "clients/c/marks.h"
 
@@ -174,7 +174,7 @@ static void finish(struct sink *s)
 static void expect_success(struct sink *s)
 {
     finish(s);
-    assert_int_equal(peer_end(&s->p), CLI_EXIT_DONE);
+    assert_int_equal(peer_end(&s->p), CMD_EXIT_DONE);
 }
 
 TEST(a_sink_attaches_with_its_stage_and_format)
@@ -192,7 +192,7 @@ TEST(a_sink_attaches_with_its_stage_and_format)
     assert_true(bytes_equal_text(attach.stage, "words"));
     peer_send_state(&p, SHUFFLE_STATE_REFUSED, "the stage words has a sink on this node already");
     peer_expect_end(
-            &p, CLI_EXIT_FAILURE, "weft: the stage words has a sink on this node already\n");
+            &p, CMD_EXIT_FAILURE, "weft: the stage words has a sink on this node already\n");
 }
 
 TEST(each_record_is_a_line)
@@ -314,7 +314,7 @@ TEST(closed_output_ends_the_command_with_success)
     peer_close_out(&s.p);
     put_data(&s, 100, 100);
     client_flush(&s.p.node);
-    peer_expect_end(&s.p, CLI_EXIT_DONE, "");
+    peer_expect_end(&s.p, CMD_EXIT_DONE, "");
 }
 
 TEST(closed_output_is_detected_without_a_write)
@@ -323,7 +323,7 @@ TEST(closed_output_is_detected_without_a_write)
 
     start(&s, &USUAL);
     peer_close_out(&s.p);
-    assert_int_equal(peer_end(&s.p), CLI_EXIT_DONE);
+    assert_int_equal(peer_end(&s.p), CMD_EXIT_DONE);
 }
 
 TEST(a_full_pipe_that_closes_ends_the_command)
@@ -333,7 +333,7 @@ TEST(a_full_pipe_that_closes_ends_the_command)
     start(&s, &USUAL);
     fill_pipe(&s);
     peer_close_out(&s.p);
-    peer_expect_end(&s.p, CLI_EXIT_DONE, "");
+    peer_expect_end(&s.p, CMD_EXIT_DONE, "");
 }
 
 TEST(a_reader_of_single_bytes_gets_all_records)
@@ -404,7 +404,7 @@ static void expect_lines_elsewhere(const struct elsewhere *to, int fd)
         (void)close(file);
     }
     check_output(&s, 100);
-    peer_expect_end(&s.p, CLI_EXIT_DONE, "");
+    peer_expect_end(&s.p, CMD_EXIT_DONE, "");
 }
 
 TEST(output_goes_to_a_file_a_fifo_or_a_terminal)
@@ -446,7 +446,7 @@ TEST(output_that_is_open_for_reading_is_an_error)
 
     peer_start(&p, program_to_its_input, &USUAL);
     peer_expect_end(
-            &p, CLI_EXIT_FAILURE, "weft: cannot write to standard output: Bad file descriptor\n");
+            &p, CMD_EXIT_FAILURE, "weft: cannot write to standard output: Bad file descriptor\n");
 }
 
 TEST(a_lost_source_is_reported_after_all_output)
@@ -459,7 +459,7 @@ TEST(a_lost_source_is_reported_after_all_output)
     peer_send_records(&s.p, "a", "b");
     finish(&s);
     peer_expect_end(
-            &s.p, CLI_EXIT_FAILURE, "weft: source 3 of node 7 was lost after 1,041 records\n");
+            &s.p, CMD_EXIT_FAILURE, "weft: source 3 of node 7 was lost after 1,041 records\n");
     assert_string_equal(s.p.output, "a\nb\n");
 }
 
@@ -477,7 +477,7 @@ TEST(with_follow_a_lost_source_is_reported_at_once)
     (void)peer_read(s.p.err, text, strlen(sentence));
     assert_string_equal(text, sentence);
     peer_send_fail(&s.p, SHUFFLE_FAIL_DRAINING, 0, "the node leaves");
-    peer_expect_end(&s.p, CLI_EXIT_FAILURE, "weft: the node leaves\n");
+    peer_expect_end(&s.p, CMD_EXIT_FAILURE, "weft: the node leaves\n");
 }
 
 static void expect_mark(struct sink *s, uint64_t checkpoint)
@@ -507,7 +507,7 @@ TEST(a_mark_is_echoed_after_the_grant_for_its_records)
     expect_mark(&s, 43);
     assert_int_equal(s.p.grant.taken, 4);
     expect_done(&s);
-    peer_expect_end(&s.p, CLI_EXIT_DONE, "");
+    peer_expect_end(&s.p, CMD_EXIT_DONE, "");
     assert_string_equal(s.p.output, "a\nb\na\nb\n");
 }
 
@@ -588,7 +588,7 @@ TEST(the_end_of_the_node_is_reported_after_its_records)
     start(&s, &USUAL);
     peer_send_records(&s.p, "a");
     (void)shutdown(s.p.node.fd, SHUT_RDWR);
-    peer_expect_error(&s.p, CLI_EXIT_FAILURE, "the node closed the connection before");
+    peer_expect_error(&s.p, CMD_EXIT_FAILURE, "the node closed the connection before");
     assert_string_equal(s.p.output, "a\n");
 }
 
@@ -609,7 +609,7 @@ TEST(a_slow_reader_gets_all_records_after_the_node_ends)
     (void)poll(NULL, 0, 100); /* so that it sees the end while it waits */
     read_output(&s, s.p.out);
     check_output(&s, 100);
-    peer_expect_error(&s.p, CLI_EXIT_FAILURE, "the node closed the connection before");
+    peer_expect_error(&s.p, CMD_EXIT_FAILURE, "the node closed the connection before");
 }
 
 TEST(a_failure_other_than_a_lost_source_is_final)
@@ -619,7 +619,7 @@ TEST(a_failure_other_than_a_lost_source_is_final)
     start(&s, &USUAL);
     peer_send_records(&s.p, "a");
     peer_send_fail(&s.p, SHUFFLE_FAIL_DRAINING, 1, "the node is shutting down");
-    peer_expect_end(&s.p, CLI_EXIT_FAILURE, "weft: the node is shutting down\n");
+    peer_expect_end(&s.p, CMD_EXIT_FAILURE, "weft: the node is shutting down\n");
     assert_string_equal(s.p.output, "a\n");
 }
 
@@ -631,7 +631,7 @@ TEST(the_wait_for_a_source_ends_at_the_deadline)
     /* Long enough to attach on a busy machine: before that the reason is another. */
     options.deadline_ms = client_now_ms() + 1000;
     start(&s, &options);
-    peer_expect_error(&s.p, CLI_EXIT_TIMED_OUT, "timed out before any source of words started");
+    peer_expect_error(&s.p, CMD_EXIT_TIMED_OUT, "timed out before any source of words started");
 }
 
 /* The socket of a stopped node accepts the request, and no answer arrives. */
@@ -642,7 +642,7 @@ TEST(a_node_that_does_not_attach_the_sink_is_reported)
 
     options.deadline_ms = client_now_ms() + 100;
     peer_start(&p, program, &options);
-    peer_expect_error(&p, CLI_EXIT_TIMED_OUT, "did not attach the sink of words");
+    peer_expect_error(&p, CMD_EXIT_TIMED_OUT, "did not attach the sink of words");
     assert_null(strstr(p.errors, "no source"));
 }
 
@@ -682,5 +682,5 @@ TEST(truncated_records_are_an_error)
     writer_u32le(&w, 10);
     writer_put(&w, bytes_text("short"));
     peer_send_payload(&s.p, SHUFFLE_TAG_DATA, &w);
-    peer_expect_error(&s.p, CLI_EXIT_FAILURE, "truncated record");
+    peer_expect_error(&s.p, CMD_EXIT_FAILURE, "truncated record");
 }

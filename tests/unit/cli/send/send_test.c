@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/macros.h"
-#include "cli/common/cli.h"
+#include "cli/common/cmd.h"
 #include "cli/send/input/resume.h"
 #include "cli/send/send_posix.h"
 
@@ -102,7 +102,7 @@ static void expect_records(struct peer *p, uint64_t records)
 static void expect_success(struct peer *p, uint64_t records)
 {
     peer_send_done(p, records);
-    assert_int_equal(peer_end(p), CLI_EXIT_DONE);
+    assert_int_equal(peer_end(p), CMD_EXIT_DONE);
 }
 
 TEST(a_source_attaches_with_its_stage_and_format)
@@ -119,7 +119,7 @@ TEST(a_source_attaches_with_its_stage_and_format)
     assert_int_equal(frame.want, 2);
     assert_true(bytes_equal_text(frame.stage, "words"));
     peer_send_state(&p, SHUFFLE_STATE_REFUSED, "the node is shutting down");
-    peer_expect_end(&p, CLI_EXIT_FAILURE, "weft: the node is shutting down\n");
+    peer_expect_end(&p, CMD_EXIT_FAILURE, "weft: the node is shutting down\n");
 }
 
 TEST(records_of_a_name_are_preceded_by_a_position_that_covers_them)
@@ -248,29 +248,29 @@ TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
         int exit;
         const char *messages;
     } rows[] = {
-            {&FIELD, "a,b\na,\n", CLI_EXIT_DONE, ""},
-            {&FIELD, "a,b\na\n\n", CLI_EXIT_DONE, "2 of 3 lines have no field 2"},
-            {&FIELD, "a;b\na;c\n", CLI_EXIT_FAILURE, "no line contains the key field 2"},
-            {&FIELD, "", CLI_EXIT_DONE, ""},
-            {&FIELD, "a\xFC,Z\xC3\xBCrich\n", CLI_EXIT_DONE, ""},
-            {&FIELD, "a,b\nc,Z\xFCrich\nd,\xFC\n", CLI_EXIT_DONE,
+            {&FIELD, "a,b\na,\n", CMD_EXIT_DONE, ""},
+            {&FIELD, "a,b\na\n\n", CMD_EXIT_DONE, "2 of 3 lines have no field 2"},
+            {&FIELD, "a;b\na;c\n", CMD_EXIT_FAILURE, "no line contains the key field 2"},
+            {&FIELD, "", CMD_EXIT_DONE, ""},
+            {&FIELD, "a\xFC,Z\xC3\xBCrich\n", CMD_EXIT_DONE, ""},
+            {&FIELD, "a,b\nc,Z\xFCrich\nd,\xFC\n", CMD_EXIT_DONE,
                     "line 2 of standard input is not UTF-8"},
-            {&LINE, "a\nZ\xFCrich\n\xFC\n", CLI_EXIT_DONE, "line 2 of standard input is not UTF-8"},
-            {&FIRST, "a,b\na\n\n", CLI_EXIT_DONE, "2 of 3 lines have no field 1"},
-            {&FIRST, "a;b\n", CLI_EXIT_FAILURE, "no line contains the key field 1"},
-            {&NAME, "id,city\n1,a\n", CLI_EXIT_DONE, ""},
-            {&NAME, "id,city\n1,a\n2\n", CLI_EXIT_DONE, "1 of 2 lines have no field \"city\""},
-            {&NAME, "id,city\n", CLI_EXIT_DONE, ""},
-            {&NAME, "id,city\n1\n", CLI_EXIT_FAILURE, "no line contains the key field \"city\""},
-            {&NAME, "id,town\n1,a\n", CLI_EXIT_FAILURE,
+            {&LINE, "a\nZ\xFCrich\n\xFC\n", CMD_EXIT_DONE, "line 2 of standard input is not UTF-8"},
+            {&FIRST, "a,b\na\n\n", CMD_EXIT_DONE, "2 of 3 lines have no field 1"},
+            {&FIRST, "a;b\n", CMD_EXIT_FAILURE, "no line contains the key field 1"},
+            {&NAME, "id,city\n1,a\n", CMD_EXIT_DONE, ""},
+            {&NAME, "id,city\n1,a\n2\n", CMD_EXIT_DONE, "1 of 2 lines have no field \"city\""},
+            {&NAME, "id,city\n", CMD_EXIT_DONE, ""},
+            {&NAME, "id,city\n1\n", CMD_EXIT_FAILURE, "no line contains the key field \"city\""},
+            {&NAME, "id,town\n1,a\n", CMD_EXIT_FAILURE,
                     "standard input has no column \"city\"; its columns are "
                     "\"id\", \"town\""},
-            {&NAME, "id,city\n1,a\n2,\"b\n", CLI_EXIT_FAILURE,
+            {&NAME, "id,city\n1,a\n2,\"b\n", CMD_EXIT_FAILURE,
                     "the quote in line 3 of standard input is never closed"},
-            {&JSON, "{\"k\":1}\n\n{\"k\":null}", CLI_EXIT_DONE, "2 of 3 lines have no field \"k\""},
-            {&JSON, "{\"k\":1}\n{\"k\":1\n", CLI_EXIT_FAILURE,
+            {&JSON, "{\"k\":1}\n\n{\"k\":null}", CMD_EXIT_DONE, "2 of 3 lines have no field \"k\""},
+            {&JSON, "{\"k\":1}\n{\"k\":1\n", CMD_EXIT_FAILURE,
                     "line 2 of standard input has invalid JSON at column 7"},
-            {&JSON, "{\"k\":1}\n\n{\"k\":[]}\n", CLI_EXIT_FAILURE,
+            {&JSON, "{\"k\":1}\n\n{\"k\":[]}\n", CMD_EXIT_FAILURE,
                     "line 3 of standard input has an array or an object"},
     };
 
@@ -406,7 +406,7 @@ TEST(a_too_long_line_is_reported_with_its_number)
     peer_expect(&p, SHUFFLE_TAG_FAIL, &failed);
     assert_int_equal(failed.code, SHUFFLE_FAIL_SOURCE_LOST);
     peer_send_fail(&p, SHUFFLE_FAIL_SOURCE_LOST, 0, "the source gave up");
-    peer_expect_error(&p, CLI_EXIT_FAILURE, "line 1 of");
+    peer_expect_error(&p, CMD_EXIT_FAILURE, "line 1 of");
     assert_contains(p.errors, path);
     assert_int_equal(LONGEST_LINE, 262140);
     assert_contains(p.errors, "the limit of 262,140 bytes");
@@ -436,7 +436,7 @@ static void expect_timeout(const char *reason, const char *message)
     options.deadline_ms = client_now_ms() + 100;
     start(&p, &options);
     peer_send_state(&p, SHUFFLE_STATE_WAITING, reason);
-    peer_expect_error(&p, CLI_EXIT_TIMED_OUT, message);
+    peer_expect_error(&p, CMD_EXIT_TIMED_OUT, message);
 }
 
 TEST(the_wait_for_sinks_ends_at_the_deadline)
@@ -479,7 +479,7 @@ TEST(a_failure_from_the_node_ends_the_source)
     peer_write(&p, "a\nb\n", 4);
     peer_send_fail(&p, SHUFFLE_FAIL_SINK_LEFT, 1,
             "the sink of words on node 2 exited: 1 of 2 records not confirmed");
-    peer_expect_end(&p, CLI_EXIT_FAILURE,
+    peer_expect_end(&p, CMD_EXIT_FAILURE,
             "weft: the sink of words on node 2 exited: 1 of 2 records not "
             "confirmed\n");
 }
@@ -491,7 +491,7 @@ TEST(the_end_of_the_node_is_an_error)
     start_attached(&p, &USUAL);
     peer_write(&p, "a\n", 2);
     (void)shutdown(p.node.fd, SHUT_RDWR);
-    peer_expect_error(&p, CLI_EXIT_FAILURE, "the node closed the connection");
+    peer_expect_error(&p, CMD_EXIT_FAILURE, "the node closed the connection");
 }
 
 TEST(unacknowledged_records_are_an_error)
@@ -502,7 +502,7 @@ TEST(unacknowledged_records_are_an_error)
     peer_input(&p, "a\nb\n");
     expect_records(&p, 2);
     peer_send_done(&p, 1);
-    peer_expect_error(&p, CLI_EXIT_FAILURE, "only 1 of 2");
+    peer_expect_error(&p, CMD_EXIT_FAILURE, "only 1 of 2");
 }
 
 /* Sends `input` and prints a report on standard output. */
@@ -546,7 +546,7 @@ TEST(an_unreadable_report_of_sinks_is_an_error)
         send_sinks(&p, reports[i]);
         peer_send_done(&p, 0);
         peer_expect_end(
-                &p, CLI_EXIT_FAILURE, "weft: cannot parse the node's report of the sinks\n");
+                &p, CMD_EXIT_FAILURE, "weft: cannot parse the node's report of the sinks\n");
         assert_contains(p.output, "\"sinks\":[]}");
     }
 }
@@ -615,7 +615,7 @@ TEST(a_signal_sends_fail_and_sets_the_exit_code)
     }
     assert_int_equal(frame.tag, SHUFFLE_TAG_FAIL);
     peer_send_fail(&p, SHUFFLE_FAIL_SOURCE_LOST, 7, "whatever");
-    peer_expect_error(&p, CLI_EXIT_SIGNAL + SIGINT, " records sent were confirmed\n");
+    peer_expect_error(&p, CMD_EXIT_SIGNAL + SIGINT, " records sent were confirmed\n");
     assert_memory_equal(p.errors, "weft: interrupted; 7 of ", 24);
     assert_null(strstr(p.errors, "whatever"));
     (void)unlink(path);
@@ -629,7 +629,7 @@ TEST(without_an_answer_the_acknowledged_records_are_unknown)
     struct peer p;
 
     interrupt_file(&p, path, 3);
-    peer_expect_end(&p, CLI_EXIT_SIGNAL + SIGINT,
+    peer_expect_end(&p, CMD_EXIT_SIGNAL + SIGINT,
             "weft: interrupted; an unknown number of the 3 records sent were "
             "confirmed\n");
     (void)unlink(path);
@@ -671,7 +671,7 @@ TEST(a_signal_ends_the_wait_for_a_named_pipe)
     interrupt(&p);
     peer_expect(&p, SHUFFLE_TAG_FAIL, &failed);
     peer_send_fail(&p, SHUFFLE_FAIL_SOURCE_LOST, 0, "");
-    assert_int_equal(peer_end(&p), CLI_EXIT_SIGNAL + SIGINT);
+    assert_int_equal(peer_end(&p), CMD_EXIT_SIGNAL + SIGINT);
     (void)unlink(path);
 }
 
@@ -720,5 +720,5 @@ TEST(a_raw_record_that_is_cut_is_an_error)
     start_raw(&p, input, sizeof(input));
     peer_expect(&p, SHUFFLE_TAG_FAIL, &failed);
     (void)shutdown(p.node.fd, SHUT_RDWR);
-    peer_expect_error(&p, CLI_EXIT_FAILURE, "ends in the middle of record 1");
+    peer_expect_error(&p, CMD_EXIT_FAILURE, "ends in the middle of record 1");
 }

@@ -1,4 +1,4 @@
-#include "cli/listen/cmd_listen_posix.h"
+#include "cli/listen/listen_posix.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -11,7 +11,6 @@
 #include "base/keyring.h"
 #include "base/macros.h"
 #include "cli/common/cmd.h"
-#include "cli/common/settings_posix.h"
 #include "cli/listen/server_posix.h"
 #include "conf/key_file_posix.h"
 
@@ -109,35 +108,34 @@ static bool parse_address(const char *text, struct addr *at)
 }
 
 /* Reads the token, and opens the listening socket. Returns an exit code. */
-static int open_socket(struct listener *l, const struct cli *cli, struct addr *bound)
+static int open_socket(
+        struct listener *l, const char *address, const char *token_file, struct addr *bound)
 {
-    const char *address = cli->flag[CLI_LISTEN].text;
-    const char *token_file = cli->flag[CLI_TOKEN_FILE].text;
     struct addr at;
     struct error err;
 
     if (!parse_address(address, &at)) {
-        return cmd_fail(CLI_EXIT_USAGE,
+        return cmd_fail(CMD_EXIT_USAGE,
                 "--listen must be an IP address and a port, such as 127.0.0.1:8080, but is \"%s\"",
                 address);
     }
     if (token_file == NULL && !addr_is_loopback(&at)) {
-        return cmd_fail(CLI_EXIT_USAGE,
+        return cmd_fail(CMD_EXIT_USAGE,
                 "other machines could send records to %s; add --token-file FILE, or listen on "
                 "127.0.0.1",
                 address);
     }
     if (token_file == NULL && !l->server.trust.knows_tcp) {
-        return cmd_fail(CLI_EXIT_FAILURE,
+        return cmd_fail(CMD_EXIT_FAILURE,
                 "this system does not tell which user sends a request, so any user could send "
                 "records to %s; add --token-file FILE",
                 address);
     }
     if (token_file != NULL && key_file_read_token(token_file, l->server.token, &err) != 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "--token-file: \"%s\" %s", token_file, err.text);
+        return cmd_fail(CMD_EXIT_FAILURE, "--token-file: \"%s\" %s", token_file, err.text);
     }
     l->listen_fd = addr_posix_listen(&at, bound, &err);
-    return l->listen_fd < 0 ? cmd_fail(CLI_EXIT_FAILURE, "%s", err.text) : CLI_EXIT_DONE;
+    return l->listen_fd < 0 ? cmd_fail(CMD_EXIT_FAILURE, "%s", err.text) : CMD_EXIT_DONE;
 }
 
 static int run(struct listener *l, const struct addr *bound)
@@ -147,7 +145,7 @@ static int run(struct listener *l, const struct addr *bound)
 
     l->server_fd = server_init(&l->server, &err);
     if (l->server_fd < 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+        return cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     }
     l->stop_fd = cmd_catch_signals();
     if (l->server.intake.options->shows_progress) {
@@ -156,28 +154,22 @@ static int run(struct listener *l, const struct addr *bound)
     serve(l);
     server_close(&l->server);
     if (intake_close(&l->server.intake, &err) != 0) {
-        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+        return cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     }
-    return CLI_EXIT_DONE;
+    return CMD_EXIT_DONE;
 }
 
-int cmd_listen(const struct cli *cli)
+int listen_run(const struct send_options *options, const char *address, const char *token_file,
+        uint64_t timeout_ms)
 {
-    struct send_options options = send_options_of(cli);
-    struct listener l = {.server = {.intake.options = &options, .timeout_ms = DEFAULT_TIMEOUT_MS}};
-    char socket[CONF_SOCKET_BYTES];
+    struct listener l = {.server = {.intake.options = options,
+                                 .timeout_ms = timeout_ms != 0 ? timeout_ms : DEFAULT_TIMEOUT_MS}};
     struct addr bound;
-    int code = settings_socket(cli, socket);
+    int code;
 
-    options.socket = socket;
-    if (cli->flag[CLI_TIMEOUT].given) {
-        l.server.timeout_ms = cli_timeout_ms(cli);
-    }
-    if (code == CLI_EXIT_DONE) {
-        trust_init(&l.server.trust, socket);
-        code = open_socket(&l, cli, &bound);
-    }
-    if (code == CLI_EXIT_DONE) {
+    trust_init(&l.server.trust, options->socket);
+    code = open_socket(&l, address, token_file, &bound);
+    if (code == CMD_EXIT_DONE) {
         code = run(&l, &bound);
     }
     trust_close(&l.server.trust);
