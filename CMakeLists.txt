@@ -80,7 +80,7 @@ endfunction()
 if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE MATCHES "^Rel"
         AND NOT WEFT_SANITIZE)
     target_compile_options(weft_flags INTERFACE -flto=auto)
-    weft_compile_with(-fno-lto agreement conf sim cli/admin cli/common cli/run
+    weft_compile_with(-fno-lto agreement conf sim cli/admin cli/common cli/run connectors/common
         base/http node/admission node/http node/monitor)
     set(CMAKE_AR ${CMAKE_C_COMPILER_AR})
     set(CMAKE_RANLIB ${CMAKE_C_COMPILER_RANLIB})
@@ -136,13 +136,13 @@ weft_folder(gossip CORE weft_kv PkgConfig::WEFT_ZSTD ADAPTORS weft_base_adaptors
 weft_folder(shuffle CORE weft_base ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
 weft_folder(conf WITHOUT manual/ CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
 
-# The local socket: what both ends share, the C library, and the commands that use it.
+# The local socket: what both ends share, the C library, the connectors and the commands.
 weft_folder(api CORE weft_shuffle weft_conf)
 weft_folder(clients/c CORE weft_api
     ADAPTORS weft_api_adaptors weft_base_adaptors)
-weft_folder(cli WITHOUT "run/|main_posix"
-    CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
+weft_folder(connectors CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
     ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_http_adaptors)
+weft_folder(cli WITHOUT "run/|main_posix" CORE weft_clients_c ADAPTORS weft_connectors_adaptors)
 
 weft_folder(agreement CORE weft_shuffle)
 weft_folder(node CORE weft_gossip weft_agreement weft_api PkgConfig::WEFT_ZLIB

@@ -76,7 +76,7 @@ endfunction()
 # the extended set. The medium tests need several seconds each, and keep their sanitizers. Only
 # simulations can be listed as slow.
 set(MEDIUM_TESTS agreement_commit_journal_test agreement_commit_paxos_test
-    agreement_control_limits_test cli_send_follow_follow_test
+    agreement_control_limits_test connectors_follow_follow_test
     clients_exactly_once_files_commit_files_test commits_named_sources_test
     files_spool_test monitor_sink_reports_test monitor_source_reports_test node_destinations_test
     peers_aliases_test peers_streaming_test peers_tasks_test world_node_test)
@@ -133,7 +133,7 @@ function(weft_tests program)
     target_link_options(${program} PRIVATE ${WEFT_LINK_PARTS})
 endfunction()
 
-foreach(folder base kv gossip shuffle conf agreement api clients node cli)
+foreach(folder base kv gossip shuffle conf agreement api clients node connectors cli)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS
         ${CMAKE_CURRENT_SOURCE_DIR}/unit/${folder}/*_test.c)
     weft_tests(${folder}_tests FOLDER unit COST 3000 SOURCES ${sources} LIBRARIES
@@ -157,11 +157,11 @@ file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/commits/*.c
 list(FILTER sources EXCLUDE REGEX "_test\\.c$")
 add_library(sim_commits OBJECT ${sources})
 target_compile_options(sim_commits PRIVATE -O1)
-target_link_libraries(sim_commits PRIVATE test_flags weft_sim weft_cli)
+target_link_libraries(sim_commits PRIVATE test_flags weft_sim weft_clients_c)
 
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
 set(simulations FOLDER sim COST 4000 SOURCES ${sources}
-    LIBRARIES sim_commits sim_harness weft_sim_adaptors weft_cli)
+    LIBRARIES sim_commits sim_harness weft_sim_adaptors weft_connectors)
 weft_tests(sim_tests ${simulations})
 weft_tests(slow_sim_tests SLOW ${simulations})
 target_sources(sim_tests PRIVATE sim/files/disk.c)
@@ -189,7 +189,7 @@ endforeach()
 # weft-sim measures Weft's guarantees in simulated clusters (tests/sim/experiments/experiment.h).
 file(GLOB experiments CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/experiments/*.c)
 add_executable(weft-sim ${experiments})
-target_link_libraries(weft-sim PRIVATE test_flags sim_commits sim_harness weft_cli)
+target_link_libraries(weft-sim PRIVATE test_flags sim_commits sim_harness weft_clients_c)
 target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 # The small rows of all experiments; `./dev sim` has the others.
 computing_test(sim_experiments extended 5000 weft-sim --small --seed 1)

@@ -12,10 +12,10 @@
 
 #include "api/client_posix.h"
 #include "base/keyring.h"
-#include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/common/show.h"
 #include "conf/key_file_posix.h"
+#include "connectors/common/progress_posix.h"
 
 struct change {
     const struct cli *cli;

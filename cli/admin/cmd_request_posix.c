@@ -14,9 +14,9 @@
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "cli/common/cli_verbs.h"
-#include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/common/show.h"
+#include "connectors/common/progress_posix.h"
 
 enum {
     VALUE_MAX = 64 << 10, /* larger than any value that a node accepts */

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "cli/common/cli.h"
-#include "cli/common/cmd.h"
+#include "connectors/common/cmd.h"
 
 struct client;
 struct client_answer;

@@ -8,10 +8,10 @@
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "cli/common/cli_verbs.h"
-#include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/common/show.h"
 #include "cli/common/start_hint_posix.h"
+#include "connectors/common/progress_posix.h"
 
 /* Describes the event that a command was waiting for, or returns NULL if it only waits for an
  * answer. */

@@ -10,8 +10,8 @@
 
 #include "api/socket_path_posix.h"
 #include "base/xmalloc.h"
-#include "cli/common/cmd.h"
 #include "conf/value.h"
+#include "connectors/common/cmd.h"
 
 static const char system_file[] = "/etc/weft/weft.ini";
 

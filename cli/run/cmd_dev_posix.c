@@ -23,11 +23,11 @@
 #include "api/client_posix.h"
 #include "base/terminal_posix.h"
 #include "base/text/format.h"
-#include "cli/common/progress_posix.h"
 #include "cli/common/show.h"
 #include "cli/run/dev_cluster_posix.h"
 #include "cli/run/programs_posix.h"
 #include "clients/c/find_socket_posix.h"
+#include "connectors/common/progress_posix.h"
 
 enum {
     ANSWER_MS = 1000,

@@ -11,10 +11,10 @@
 
 #include "api/client_posix.h"
 #include "api/socket_path_posix.h"
-#include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/run/programs_posix.h"
 #include "conf/key_file_posix.h"
+#include "connectors/common/progress_posix.h"
 #include "node/daemon/daemon_uv.h"
 #include "node/daemon/notify_posix.h"
 

@@ -12,8 +12,8 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
-#include "cli/common/progress_posix.h"
 #include "cli/run/run.h"
+#include "connectors/common/progress_posix.h"
 #include "node/core/node_options.h"
 #include "sim/scenario/run.h"
 

@@ -11,7 +11,7 @@
 #include "base/deadline.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "cli/common/cmd.h"
+#include "connectors/common/cmd.h"
 
 void merger_init(struct merger *m, int fd, size_t feeds_count)
 {

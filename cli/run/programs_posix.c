@@ -18,9 +18,9 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "cli/common/ask.h"
-#include "cli/common/children_posix.h"
-#include "cli/common/executable_posix.h"
 #include "cli/run/forming_posix.h"
+#include "connectors/common/children_posix.h"
+#include "connectors/common/executable_posix.h"
 
 enum {
     POLL_MS = 50,

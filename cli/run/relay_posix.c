@@ -11,8 +11,8 @@
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
 #include "cli/common/ask.h"
-#include "cli/common/children_posix.h"
 #include "cli/run/merger_posix.h"
+#include "connectors/common/children_posix.h"
 
 enum {
     READ_BYTES = 64 << 10, /* The default capacity of a pipe. */

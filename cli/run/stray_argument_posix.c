@@ -6,7 +6,7 @@
 #include "base/text/format.h"
 #include "cli/common/ask.h"
 #include "cli/common/cli_verbs.h"
-#include "cli/common/executable_posix.h"
+#include "connectors/common/executable_posix.h"
 
 /* The name decides, because some file systems mark every file as executable. */
 static bool is_settings_file(const char *path)

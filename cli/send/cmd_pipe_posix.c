@@ -1,4 +1,4 @@
-/* The command `weft pipe`: reads its flags, and runs the pipe of cli/pipe/pipe_posix.h. */
+/* The command `weft pipe`: reads its flags, and runs the pipe of connectors/pipe/pipe_posix.h. */
 #include "cli/send/cmd_send_posix.h"
 
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 #include "base/xmalloc.h"
 #include "cli/common/ask.h"
 #include "cli/common/settings_posix.h"
-#include "cli/pipe/pipe_posix.h"
+#include "connectors/pipe/pipe_posix.h"
 
 static int connect_node(const void *cli, uint64_t deadline_ms, struct client *client)
 {

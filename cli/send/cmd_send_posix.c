@@ -15,11 +15,11 @@
 #include "base/xmalloc.h"
 #include "cli/common/ask.h"
 #include "cli/common/settings_posix.h"
-#include "cli/formats/magic.h"
-#include "cli/formats/text.h"
-#include "cli/listen/listen_posix.h"
-#include "cli/send/replay_posix.h"
 #include "clients/c/sources_sinks/source_status_posix.h"
+#include "connectors/formats/magic.h"
+#include "connectors/formats/text.h"
+#include "connectors/listen/listen_posix.h"
+#include "connectors/send/replay_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {

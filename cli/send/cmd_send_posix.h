@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cli/common/cli.h"
-#include "cli/send/send_posix.h"
+#include "connectors/send/send_posix.h"
 
 /* Returns the options that the command's flags specify. The caller adds the files. */
 struct send_options send_options_of(const struct cli *cli);

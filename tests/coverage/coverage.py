@@ -15,7 +15,8 @@ from collections.abc import Iterable
 
 from counting import ROOT, File, read_c, read_python, run_tests
 
-FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "agreement", "api", "node", "clients", "cli"]
+FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "agreement", "api", "node", "clients",
+           "embedded", "connectors", "cli"]
 ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.[ch]$")
 CORES_PERCENT_MIN = 95
 GAPS_LISTED = 10
@@ -110,8 +111,9 @@ def main() -> int:
         sys.exit(f"coverage.py: some tests have failed; see {units}/log")
     files = list(filter(is_product, read_c(build, units)))
     print_table("Unit tests and simulations", files)
-    failed = [folder for folder in FOLDERS
-              if percent(lines_of(select(files, folder, "cores"))) < CORES_PERCENT_MIN]
+    cores = {folder: lines_of(select(files, folder, "cores")) for folder in FOLDERS}
+    failed = [folder for folder, lines in cores.items()
+              if lines and percent(lines) < CORES_PERCENT_MIN]
 
     if options.end_to_end:
         # Counting slows Python down and writes to files, which a few tests cannot tolerate.

@@ -12,8 +12,8 @@ import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-SOURCES = ("agreement", "api", "base", "cli", "clients", "conf", "embedded", "gossip", "kv", "node",
-           "packaging", "shuffle", "sim", "tests")
+SOURCES = ("agreement", "api", "base", "cli", "clients", "conf", "connectors", "embedded", "gossip",
+           "kv", "node", "packaging", "shuffle", "sim", "tests")
 
 NAME = re.compile(  # of a file, of a type, or of a function or table
     r"(?<![\w*/.])(?:[\w-]+/[\w./-]+\w|\w+\.[ch]|(?:struct|enum) \w+|[a-z]+_\w+)\b")

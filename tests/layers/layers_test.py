@@ -29,8 +29,8 @@ CLEAN = {
     "sim/world.h": '#include "node/core/node.h"',
     "sim/world.c": '#include "sim/world.h"\n#include <stdio.h>',
     "cli/run/cmd_sim_posix.c": '#include "sim/world.h"\n#include <unistd.h>',
-    "cli/send/send_posix.h": "",
-    "cli/main_posix.c": '#include "cli/send/send_posix.h"\n#include <signal.h>',
+    "connectors/send/send_posix.h": "",
+    "cli/main_posix.c": '#include "connectors/send/send_posix.h"\n#include <signal.h>',
     "tests/unit/any_test.c": '#include "no/such.h"\n#include <uv.h>',
 }
 
@@ -111,12 +111,21 @@ class Layers(unittest.TestCase):
                                 found[0])
 
     def test_no_arrows_lead_from_the_node_or_the_libraries_to_their_users(self):
-        users = {"node": {"sim", "clients", "cli"}, "sim": {"clients", "cli"}, "clients": {"cli"}}
+        users = {"clients": {"connectors", "cli"}, "connectors": {"cli"}}
+        users["sim"] = {"clients", *users["clients"]}
+        users["node"] = {"sim", *users["sim"]}
         users.update(dict.fromkeys(["agreement", "api"], {"node", *users["node"]}))
         for folder, allowed in layers.ALLOWED.items():
             with self.subTest(folder=folder):
                 forbidden = users.get(folder.split("/")[0], set())
                 self.assertEqual([end for end in allowed if end.split("/")[0] in forbidden], [])
+
+    def test_connectors_reach_a_node_only_through_the_library(self):
+        for folder, allowed in layers.ALLOWED.items():
+            if folder.startswith("connectors/"):
+                with self.subTest(folder=folder):
+                    tops = {end.split("/")[0] for end in allowed}
+                    self.assertEqual(tops & {"cli", "node", "sim", "embedded"}, set())
 
     def test_barriers_and_exactly_once_cannot_include_each_other(self):
         self.assertNotIn("shuffle/exactly_once", layers.ALLOWED["shuffle/barriers"])

@@ -42,15 +42,16 @@ ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|^(sim|cli/run|conf/manual)/
 # The tests that may detect a change in a folder: its own, and those of folders that use it.
 ABOVE = {
     "base": ["base", "kv", "gossip", "shuffle", "conf", "agreement", "api", "clients", "node",
-             "cli"],
+             "connectors", "cli"],
     "kv": ["kv", "gossip", "node"],
     "gossip": ["gossip", "node"],
-    "shuffle": ["shuffle", "agreement", "api", "clients", "node", "cli"],
-    "conf": ["conf", "api", "clients", "node", "cli"],
+    "shuffle": ["shuffle", "agreement", "api", "clients", "node", "connectors", "cli"],
+    "conf": ["conf", "api", "clients", "node", "connectors", "cli"],
     "agreement": ["agreement", "node"],
-    "api": ["api", "clients", "node", "cli"],
-    "clients": ["clients", "cli"],
+    "api": ["api", "clients", "node", "connectors", "cli"],
+    "clients": ["clients", "connectors", "cli"],
     "node": ["node", "cli"],
+    "connectors": ["connectors", "cli"],
     "cli": ["cli"],
 }
 FOLDERS = list(ABOVE)

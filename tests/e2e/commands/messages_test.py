@@ -10,8 +10,8 @@ from support import ROOT
 from support.cluster import ClusterTest, agree, wait_until
 from support.sources import read_source
 
-PRODUCT = ("agreement", "api", "base", "cli", "clients", "conf", "embedded", "gossip", "node",
-           "shuffle", "sim")
+PRODUCT = ("agreement", "api", "base", "cli", "clients", "conf", "connectors", "embedded", "gossip",
+           "node", "shuffle", "sim")
 
 
 class Causes(ClusterTest):

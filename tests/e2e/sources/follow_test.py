@@ -1,5 +1,5 @@
 """`weft send --follow` on real files, in the situations in which log shippers are known to lose or
-repeat lines. tests/unit/cli/send/follow/follow_test.c has the random rotations and crashes."""
+repeat lines. tests/unit/connectors/follow/follow_test.c has the random rotations and crashes."""
 
 import glob
 import gzip

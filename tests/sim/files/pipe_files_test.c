@@ -1,5 +1,5 @@
 /* The names and markers in a pipe's directory. pipe_test.c tests the runs under faults. */
-#include "cli/pipe/pipe_files.h"
+#include "connectors/pipe/pipe_files.h"
 
 #include "clients/c/exactly_once/files/commit_files.h"
 #include "tests/cmocka.h"

@@ -10,10 +10,10 @@
 #include <semaphore.h>
 
 #include "base/hash.h"
-#include "cli/pipe/pipe_files.h"
-#include "cli/pipe/unsent.h"
-#include "cli/send/spool/spool_queue.h"
 #include "clients/c/exactly_once/files/commit_files.h"
+#include "connectors/pipe/pipe_files.h"
+#include "connectors/pipe/unsent.h"
+#include "connectors/spool/spool_queue.h"
 #include "tests/sim/files/disk.h"
 
 enum {

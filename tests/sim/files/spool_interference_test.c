@@ -1,6 +1,6 @@
 /* What a spool does when another program or a restore has interfered with its files.
  * spool_test.c tests power failures. */
-#include "cli/send/spool/spool_queue.h"
+#include "connectors/spool/spool_queue.h"
 #include "tests/cmocka.h"
 #include "tests/sim/files/disk.h"
 

@@ -4,7 +4,7 @@
  * The queue is the product's. The sender around it, the cluster and the producer are models. A
  * record is one byte, whose value identifies it. */
 #include "base/macros.h"
-#include "cli/send/spool/spool_queue.h"
+#include "connectors/spool/spool_queue.h"
 #include "tests/cmocka.h"
 #include "tests/sim/files/disk.h"
 

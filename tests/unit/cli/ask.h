@@ -2,7 +2,7 @@
  * sends and receives its frames. */
 #pragma once
 
-#include "tests/unit/cli/peer.h"
+#include "tests/unit/connectors/peer.h"
 
 #include <sys/stat.h>
 #include <sys/un.h>

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "api/socket_path_posix.h"
-#include "cli/common/cmd.h"
+#include "connectors/common/cmd.h"
 #include "tests/cmocka.h"
 
 enum {

@@ -1,11 +1,11 @@
 #define _XOPEN_SOURCE 700 /* posix_openpt and its like */
 
-#include "tests/unit/cli/peer.h"
+#include "tests/unit/connectors/peer.h"
 
 #include "base/macros.h"
-#include "cli/common/cmd.h"
 #include "cli/recv/recv_posix.h"
 #include "clients/c/marks.h"
+#include "connectors/common/cmd.h"
 
 #include <sys/stat.h>
 #include <termios.h>

@@ -1,7 +1,7 @@
 """Key extraction: reads a named field from a record, by the rules of `weft send`.
 
-cli/formats/record_key.h states those rules. A batch stores neither its delimiter nor its escape
-character, so the delimiter is inferred from the header, and escapes are not recognized."""
+connectors/formats/record_key.h states those rules. A batch stores neither its delimiter nor its
+escape character, so the delimiter is inferred from the header, and escapes are not recognized."""
 
 from __future__ import annotations
 

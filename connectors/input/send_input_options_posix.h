@@ -1,0 +1,64 @@
+/* Which files `weft send` reads, and how. */
+#pragma once
+
+#include "clients/c/weft.h"
+#include "connectors/formats/rows.h"
+#include "connectors/spool/spool_posix.h"
+
+/* The calls through which a pipe supervises the sending of its output. The first two return 0, or
+ * an error that ends the command. */
+struct send_input_hooks {
+    /* The source has its name, under which `committed` records are committed. The spool has not
+     * been changed yet. */
+    int (*on_named)(void *context, uint64_t committed, struct error *err);
+    /* The spool has tried to take its next file. An error overrides the result, so that a pipe does
+     * not mistake the loss of its files for the end of its output. */
+    int (*on_take)(void *context, struct error *err);
+    /* The source is running, and is about to send records of the file at `path`. */
+    void (*on_send)(void *context, struct weft_source *source, const char *path);
+    /* The source has sent all records, and is about to announce the end of its input. */
+    void (*on_finish)(void *context, struct weft_source *source);
+    void *context;
+};
+
+struct send_input_options {
+    const char *stage;
+    char *const *paths; /* `-` is standard input */
+    size_t paths_count; /* 0 if only standard input is read */
+    struct rows_options rows;
+    bool accepts_binary; /* Files are decompressed, but their content may be anything. */
+    uint64_t to; /* The node that receives all records, or 0. */
+    const char *name; /* the name of the source, or NULL */
+    bool is_followed; /* The only path is a log that keeps growing. */
+    /* These four fields apply only to such a log. */
+    const char *rotated; /* A pattern that matches its rotated files, or NULL. */
+    bool skips_bad;
+    bool accepts_gap;
+    bool joins_lines;
+    struct spool *spool; /* a spool directory that replaces `paths`, or NULL */
+    const struct send_input_hooks *hooks; /* NULL unless the spool holds the output of a pipe */
+};
+
+/* These two return the number of files and the path of each. Without paths, standard input is the
+ * only file. */
+size_t send_input_count(const struct send_input_options *options);
+const char *send_input_path_at(const struct send_input_options *options, size_t i);
+
+bool send_input_is_stdin(const char *path);
+
+/* Returns the name by which messages refer to a file. */
+const char *send_input_shown_name(const char *path);
+
+/* Returns the format in which the records are sent to the node. */
+enum weft_format send_input_format(const struct send_input_options *options);
+
+bool send_input_are_decompressed(const struct send_input_options *options);
+
+/* True if the content of each file is examined for binary data and foreign formats. */
+bool send_input_are_checked(const struct send_input_options *options);
+
+/* True if one of the files, or standard input, is a terminal. */
+bool send_input_include_terminal(const struct send_input_options *options);
+
+/* Returns the flag of SHUFFLE_GRANT_SEPARATORS for the byte at which the input is split. */
+uint32_t send_input_separator(const struct send_input_options *options);

@@ -1,0 +1,325 @@
+#define _GNU_SOURCE /* pipe2, splice */
+#include "connectors/pipe/filter_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/files/descriptor_posix.h"
+#include "base/xmalloc.h"
+#include "connectors/common/cmd.h"
+#include "connectors/common/executable_posix.h"
+
+enum {
+    BUFFER_BYTES = 256 << 10, /* also the size of each pipe, if the system allows it */
+    COPY_BYTES = 32 << 10,
+    /* If the program has exited and its output stays open but idle for this long, report that. */
+    LINGER_MS = 2000,
+    EXIT_NOT_EXECUTABLE = 126, /* as shells, env and timeout report it */
+    EXIT_NOT_FOUND = 127,
+};
+
+struct run {
+    const struct filter *filter;
+    struct filter_outcome outcome; /* counts the input as it is buffered */
+    bool has_exited;
+    bool has_reported_lingering;
+    int stdin_fd; /* The pipe to the program's standard input, or -1 once it is closed. */
+    int unread_fd; /* the program's end of that pipe, which shows what it has not read */
+    int stdout_fd; /* The pipe from the program's standard output, or -1 once it is closed. */
+    char *input; /* the bytes from `start` to `end` have yet to be written */
+    size_t start;
+    size_t end;
+    size_t capacity;
+    uint64_t written_bytes; /* input written to the program so far */
+    size_t pending_bytes; /* output not yet written back (base/files/descriptor_posix.h) */
+    bool is_input_buffered; /* the last record has been buffered */
+};
+
+static struct run run_of(const struct filter *filter)
+{
+    return (struct run){.filter = filter, .stdin_fd = -1, .unread_fd = -1, .stdout_fd = -1};
+}
+
+/* --- starting --- */
+
+static int start_program(struct run *r, struct error *err)
+{
+    int in[2];
+    int out[2];
+    int rc;
+
+    if (pipe2(in, O_CLOEXEC) != 0) {
+        return error_set(err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
+    }
+    if (pipe2(out, O_CLOEXEC) != 0) {
+        rc = error_set(err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
+        (void)close(in[0]);
+        (void)close(in[1]);
+        return rc;
+    }
+    rc = supervisor_start(r->filter->supervisor, r->filter->options->command,
+            &(struct supervisor_files){
+                    .in_fd = in[0], .out_fd = out[1], .lock_fd = r->filter->out_fd});
+    (void)close(out[1]);
+    r->unread_fd = in[0];
+    r->stdin_fd = in[1];
+    r->stdout_fd = out[0];
+    (void)fcntl(r->stdin_fd, F_SETFL, O_NONBLOCK);
+    (void)fcntl(r->stdin_fd, F_SETPIPE_SZ, BUFFER_BYTES);
+    (void)fcntl(r->stdout_fd, F_SETPIPE_SZ, BUFFER_BYTES);
+    return rc == 0 ? 0
+                   : executable_explain(
+                             r->filter->options->command[0], rc, FILTER_UNAVAILABLE, err);
+}
+
+/* --- input --- */
+
+static void add_record(struct run *r, const struct weft_record *record)
+{
+    size_t size = record->size + 1;
+
+    if (r->input == NULL || r->end + size > r->capacity) {
+        r->capacity = r->end + size > BUFFER_BYTES ? r->end + size : (size_t)BUFFER_BYTES;
+        r->input = xrealloc(r->input, r->capacity);
+    }
+    memcpy(r->input + r->end, record->data, record->size);
+    r->input[r->end + record->size] = r->filter->options->terminator;
+    r->end += size;
+    r->outcome.bytes += size;
+}
+
+/* The header of CSV records is the first line. */
+static void add_header(struct run *r)
+{
+    const char *header = weft_batches_header(r->filter->batches);
+
+    if (*header != '\0') {
+        add_record(r, &(struct weft_record){header, strlen(header)});
+    }
+}
+
+static int fill(struct run *r, struct error *err)
+{
+    struct weft_record record;
+    int rc = WEFT_OK;
+
+    r->start = 0;
+    r->end = 0;
+    while (r->end < BUFFER_BYTES / 2 &&
+            (rc = weft_batches_record(r->filter->batches, &record)) == WEFT_OK) {
+        add_record(r, &record);
+        r->outcome.records++;
+    }
+    r->is_input_buffered = rc != WEFT_OK;
+    return rc == WEFT_ERROR ? error_set(err, ERR_IO, "%s", weft_batches_error(r->filter->batches))
+                            : 0;
+}
+
+/* The write cannot fail with EPIPE, because `unread_fd` is a reader. If the program closes its
+ * input, the pipe just stays full. */
+static int feed(struct run *r, struct error *err)
+{
+    struct bytes rest = bytes_skip(bytes_of(r->input, r->end), r->start);
+    ssize_t written = write(r->stdin_fd, rest.data, rest.size);
+
+    if (written < 0) {
+        return errno == EAGAIN || errno == EINTR
+                       ? 0
+                       : error_set(err, ERR_IO, "cannot write the input of %s: %s",
+                                 r->filter->options->command[0], strerror(errno));
+    }
+    r->start += (size_t)written;
+    r->written_bytes += (size_t)written;
+    if (r->start < r->end) {
+        return 0;
+    }
+    if (r->is_input_buffered) {
+        descriptor_close(&r->stdin_fd);
+        return 0;
+    }
+    return fill(r, err);
+}
+
+/* After the run: counts the rest of the input, and the bytes that the program has not read. */
+static int measure_input(struct run *r, struct error *err)
+{
+    int buffered_bytes = 0;
+    int rc = 0;
+
+    while (rc == 0 && !r->is_input_buffered) {
+        rc = fill(r, err);
+    }
+    (void)ioctl(r->unread_fd, FIONREAD, &buffered_bytes);
+    r->outcome.unread_bytes = r->outcome.bytes - r->written_bytes + (uint64_t)buffered_bytes;
+    return rc;
+}
+
+/* Returns false and sets errno if a write fails. */
+static bool write_all(int fd, const char *data, size_t size)
+{
+    ssize_t written = 0;
+
+    for (size_t at = 0; at < size && written >= 0; at += (size_t)written) {
+        written = write(fd, data + at, size - at);
+    }
+    return written >= 0;
+}
+
+int filter_copy_input(const struct filter *filter, struct error *err)
+{
+    struct run r = run_of(filter);
+    int rc = FILTER_DONE;
+
+    add_header(&r);
+    while (rc == FILTER_DONE) {
+        if (!write_all(filter->out_fd, r.input, r.end)) {
+            rc = error_set_system(
+                    err, filter_result_of(errno), errno, "cannot write a copy of the input");
+        } else if (r.is_input_buffered) {
+            break;
+        } else {
+            rc = fill(&r, err);
+        }
+    }
+    free(r.input);
+    return rc;
+}
+
+/* --- output --- */
+
+int filter_result_of(int reason)
+{
+    return reason == ENOSPC || reason == EDQUOT ? FILTER_UNAVAILABLE : ERR_IO;
+}
+
+/* Replaces splice on file systems that lack it, and returns what splice would. */
+static ssize_t copy_output(const struct run *r)
+{
+    char output[COPY_BYTES];
+    ssize_t size = read(r->stdout_fd, output, sizeof(output));
+
+    return size <= 0 || write_all(r->filter->out_fd, output, (size_t)size) ? size : -1;
+}
+
+static int take_output(struct run *r, struct error *err)
+{
+    int fd = r->filter->out_fd;
+    ssize_t size = splice(r->stdout_fd, NULL, fd, NULL, BUFFER_BYTES, 0);
+
+    if (size < 0 && (errno == EINVAL || errno == ENOSYS)) {
+        size = copy_output(r);
+    }
+    if (size < 0) {
+        return error_set_system(err, filter_result_of(errno), errno,
+                "cannot write the output of %s", r->filter->options->command[0]);
+    }
+    if (size == 0) {
+        descriptor_close(&r->stdout_fd);
+    }
+    descriptor_write_back(fd, &r->pending_bytes, (size_t)size);
+    return 0;
+}
+
+/* --- the end --- */
+
+static int explain_exit(const struct run *r, struct error *err)
+{
+    const char *name = r->filter->options->command[0];
+    int status = r->outcome.status;
+    int code = WEXITSTATUS(status);
+
+    if (WIFSIGNALED(status)) {
+        return error_set(err, FILTER_FAILED, "%s was killed by signal %d", name, WTERMSIG(status));
+    }
+    if (r->filter->options->is_ok_exit[code]) {
+        return FILTER_DONE;
+    }
+    if (code == EXIT_NOT_EXECUTABLE || code == EXIT_NOT_FOUND) {
+        return error_set(err, FILTER_UNAVAILABLE,
+                "%s exited with %d, which means that a command is missing or cannot be executed",
+                name, code);
+    }
+    return error_set(err, FILTER_FAILED, "%s exited with %d", name, code);
+}
+
+/* A run that has failed is over at once, even if a child of the program keeps its output open. */
+static int take_status(struct run *r, struct error *err)
+{
+    r->has_exited = supervisor_read_status(r->filter->supervisor, &r->outcome.status);
+    return r->has_exited ? explain_exit(r, err)
+                         : error_set(err, ERR_IO,
+                                   "the supervisor process of %s was killed; stop what is left of "
+                                   "the program, and start the pipe again",
+                                   r->filter->options->command[0]);
+}
+
+static void report_lingering(struct run *r)
+{
+    r->has_reported_lingering = true;
+    cmd_notice(
+            "%s has exited, but a process that it started still has its output open, and the pipe "
+            "waits for that process; if it is meant to keep running, start it with >/dev/null",
+            r->filter->options->command[0]);
+}
+
+/* A program that has closed its output may still read its input, and a child of a program that
+ * has exited may still write output. */
+static int exchange(struct run *r, struct error *err)
+{
+    int rc = 0;
+
+    while (rc == 0 && (r->stdout_fd >= 0 || !r->has_exited)) {
+        struct pollfd fds[] = {{r->stdout_fd, POLLIN, 0}, {r->stdin_fd, POLLOUT, 0},
+                {r->has_exited ? -1 : r->filter->supervisor->fd, POLLIN, 0},
+                {r->filter->stop_fd, POLLIN, 0}};
+        bool may_linger = r->has_exited && !r->has_reported_lingering;
+
+        if (poll(fds, 4, may_linger ? LINGER_MS : -1) == 0) {
+            report_lingering(r);
+        }
+        if (fds[0].revents != 0) {
+            rc = take_output(r, err);
+        }
+        if (rc == 0 && fds[1].revents != 0) {
+            rc = feed(r, err);
+        }
+        if (rc == 0 && fds[2].revents != 0) {
+            rc = take_status(r, err);
+        }
+        if (rc == 0 && fds[3].revents != 0) {
+            rc = FILTER_STOPPED;
+        }
+    }
+    return rc;
+}
+
+int filter_run(const struct filter *filter, struct filter_outcome *outcome, struct error *err)
+{
+    struct run r = run_of(filter);
+    int rc = start_program(&r, err);
+
+    if (rc == 0) {
+        add_header(&r);
+        rc = exchange(&r, err);
+    }
+    /* Signal the program before closing its input, or it would take that for the real end. */
+    if (rc != FILTER_DONE) {
+        supervisor_terminate(filter->supervisor);
+    }
+    if ((rc == FILTER_DONE || rc == FILTER_FAILED) && measure_input(&r, err) != 0) {
+        rc = ERR_IO;
+    }
+    *outcome = r.outcome;
+    descriptor_close(&r.stdin_fd);
+    descriptor_close(&r.unread_fd);
+    descriptor_close(&r.stdout_fd);
+    free(r.input);
+    return rc;
+}

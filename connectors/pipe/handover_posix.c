@@ -1,0 +1,148 @@
+#include "connectors/pipe/handover_posix.h"
+
+#include <dirent.h>
+#include <limits.h>
+#include <stdlib.h>
+
+#include "api/fields.h"
+#include "base/macros.h"
+#include "base/text/read_json.h"
+#include "clients/c/exactly_once/files/batch_files_posix.h"
+#include "clients/c/stream_posix.h"
+
+enum {
+    ANSWER_MS = 3000, /* A node collects the reports of the other nodes for up to two seconds. */
+};
+
+/* --- this pipe --- */
+
+/* The epochs in the names of the files that hold uncommitted output. */
+struct outputs {
+    uint64_t oldest;
+    uint64_t newest;
+};
+
+/* Adds the output files of completed runs. Without its token, the name of such a file ends in an
+ * epoch. Returns false if the directory cannot be opened. */
+static bool add_outputs(struct outputs *found, const char *path)
+{
+    DIR *listing = opendir(path);
+    const struct dirent *entry;
+
+    if (listing == NULL) {
+        return false;
+    }
+    while ((entry = readdir(listing)) != NULL) {
+        struct bytes name = fence_strip_token(entry->d_name);
+        uint64_t epoch;
+
+        if (name.size >= PIPE_EPOCH_DIGITS &&
+                bytes_to_u64(bytes_skip(name, name.size - PIPE_EPOCH_DIGITS), &epoch)) {
+            found->oldest = MIN(found->oldest, epoch);
+            found->newest = MAX(found->newest, epoch);
+        }
+    }
+    (void)closedir(listing);
+    return true;
+}
+
+/* Records move from DIR/in through DIR to DIR/out, and are looked for in that order. A listing may
+ * miss a file that is being renamed, so DIR/out is listed twice. */
+uint64_t handover_find_passed(struct handover *h, uint64_t settled_epoch)
+{
+    const struct pipe_directory *d = h->dir;
+    struct outputs outputs = {.oldest = UINT64_MAX};
+    struct batch_usage input;
+
+    if (batch_files_measure(d->in, h->stage, 0, &input, NULL) != 0 ||
+            !add_outputs(&outputs, d->path) || !add_outputs(&outputs, d->out) ||
+            !add_outputs(&outputs, d->out) || outputs.oldest <= h->output_epoch) {
+        return h->passed_epoch;
+    }
+    h->passed_epoch = MAX(h->passed_epoch, h->processed_epoch);
+    h->processed_epoch = settled_epoch;
+    if (input.files > 0) {
+        h->processed_epoch = MIN(settled_epoch, input.oldest_epoch - 1);
+    }
+    h->output_epoch = outputs.newest;
+    if (outputs.newest == 0) {
+        h->passed_epoch = MAX(h->passed_epoch, h->processed_epoch);
+    }
+    return h->passed_epoch;
+}
+
+/* --- the other pipes --- */
+
+/* Returns the report of another running pipe that has not passed `epoch`, or NULL. */
+static struct json_object *find_lagging(
+        struct json_object *rows, uint64_t epoch, uint64_t own_node, const char *own_directory)
+{
+    for (size_t i = 0; i < json_count(rows); i++) {
+        struct json_object *row = json_item(rows, i);
+        uint64_t node = 0;
+
+        (void)bytes_to_u64(json_text(row, "node"), &node);
+        if (node == own_node && bytes_equal_text(json_text(row, "directory"), own_directory)) {
+            continue;
+        }
+        if (json_field(row, "passed_epoch") != NULL && json_number(row, "passed_epoch") < epoch &&
+                json_flag(row, "live") && !json_flag(row, "is_stale")) {
+            return row;
+        }
+    }
+    return NULL;
+}
+
+/* Returns the node's description of the stage, which the caller closes, or NULL. */
+static struct json_object *ask_for_reports(const struct handover *h, uint64_t *own_node)
+{
+    const struct request request = {.command = REQUEST_PIPELINE, .stage = bytes_text(h->stage)};
+    uint64_t deadline_ms = client_now_ms() + ANSWER_MS;
+    struct json_object *document = NULL;
+    struct client_answer answer;
+    struct client client;
+
+    if (stream_connect(&client, h->socket, NULL) != 0) {
+        return NULL;
+    }
+    if (stream_ask(&client, &(struct request){.command = REQUEST_OUTCOME}, deadline_ms, &answer) &&
+            fields_digits(answer.json, "node", own_node) &&
+            stream_ask(&client, &request, deadline_ms, &answer)) {
+        document = json_parse(answer.json);
+    }
+    client_close(&client);
+    return document;
+}
+
+bool handover_is_complete(const struct handover *h, struct error *why)
+{
+    char directory[PATH_MAX];
+    struct json_object *document;
+    struct json_object *lagging;
+    struct batch_usage input;
+    uint64_t node;
+
+    /* If the directory cannot be read, let the run begin, because it will report that error. */
+    if (realpath(h->dir->path, directory) == NULL ||
+            batch_files_measure(h->dir->in, h->stage, 0, &input, NULL) != 0 || input.files == 0) {
+        return true;
+    }
+    document = ask_for_reports(h, &node);
+    if (document == NULL) {
+        (void)error_set(why, 0, "waiting for the node to report the other pipes of %s", h->stage);
+        return false;
+    }
+    lagging = find_lagging(json_field(json_item(json_field(document, "stages"), 0), "sink_rows"),
+            input.oldest_epoch - 1, node, directory);
+    if (lagging != NULL) {
+        struct bytes path = json_text(lagging, "directory");
+        struct bytes id = json_text(lagging, "node");
+
+        (void)error_set(why, 0,
+                "waiting for the pipe on node %.*s to pass on its earlier records, which may have "
+                "the same keys; its directory is %.*s",
+                (int)id.size, (const char *)id.data, (int)path.size, (const char *)path.data);
+    }
+    json_close(document);
+    return lagging == NULL;
+}

@@ -1,0 +1,422 @@
+#define _GNU_SOURCE /* F_SETLEASE */
+#include "connectors/spool/spool_listing_posix.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/vfs.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "api/client_posix.h"
+#include "base/array.h"
+#include "base/files/descriptor_posix.h"
+#include "base/files/directory_posix.h"
+#include "base/macros.h"
+#include "base/xmalloc.h"
+#include "connectors/formats/decompress.h"
+#include "connectors/spool/spool_format.h"
+
+enum {
+    /* A new file is visible a moment before the kernel counts its writer. */
+    CREATION_MS = 1000,
+    EMPTY_S = 24 * 60 * 60,
+    OPEN_FLAGS = O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY,
+};
+
+bool spool_listing_is_blocked(const struct spool_entry *entry)
+{
+    return entry->state == SPOOL_BEING_WRITTEN || entry->state == SPOOL_UNREADABLE ||
+           entry->state == SPOOL_UNMOVABLE;
+}
+
+bool spool_listing_is_settling(const struct spool_entry *entry)
+{
+    return entry->state == SPOOL_SETTLING || entry->state == SPOOL_UNTERMINATED;
+}
+
+static void free_entries(struct spool_entry *entries, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        free(entries[i].name);
+    }
+    free(entries);
+}
+
+void spool_listing_clear(struct spool_listing *l)
+{
+    free_entries(l->entries, l->count);
+    *l = (struct spool_listing){0};
+}
+
+/* --- selecting files by name --- */
+
+static const char OFFICE_PREFIX[] = "~$";
+static const char *const SUFFIXES[] = {"~", ".part", ".filepart", ".partial", ".tmp", ".temp",
+        ".crdownload", ".download", ".opdownload", ".swp", ".swx", ".uploading", ".inprogress",
+        ".incomplete", "._copying_"};
+
+/* True if `name` matches the shell pattern `include`. NULL matches every name. */
+static bool is_included(const char *name, const char *include)
+{
+    return include == NULL || fnmatch(include, name, 0) == 0;
+}
+
+/* A pattern spells out a part of a name if changing any one character of that part, other than
+ * a dot, makes the match fail. No temporary name contains the replacement characters. */
+static bool is_spelled_out(const char *name, size_t begin, size_t end, const char *include)
+{
+    char changed[DIRECTORY_NAME_BYTES];
+
+    (void)snprintf(changed, sizeof(changed), "%s", name);
+    for (size_t i = begin; i < end; i++) {
+        int original = (unsigned char)name[i];
+
+        changed[i] = islower(original) ? 'q' : isupper(original) ? 'Q' : '+';
+        if (original != '.' && is_included(changed, include)) {
+            return false;
+        }
+        changed[i] = name[i];
+    }
+    return true;
+}
+
+/* True if `name` is one that uploaders, browsers and editors give to unfinished files, such as
+ * a.part, a~ or ~$a, in upper or lower case. A suffix or prefix that `include` spells out is not
+ * treated as temporary: '*.tmp' selects orders.tmp, but 'orders*' and '*.t*' do not. */
+static bool is_temporary(const char *name, const char *include)
+{
+    size_t size = strnlen(name, DIRECTORY_NAME_BYTES - 1);
+
+    for (size_t i = 0; i < COUNT_OF(SUFFIXES); i++) {
+        size_t suffix = strlen(SUFFIXES[i]);
+
+        if (size >= suffix && strcasecmp(name + size - suffix, SUFFIXES[i]) == 0 &&
+                !is_spelled_out(name, size - suffix, size, include)) {
+            return true;
+        }
+    }
+    return strncmp(name, OFFICE_PREFIX, strlen(OFFICE_PREFIX)) == 0 &&
+           !is_spelled_out(name, 0, strlen(OFFICE_PREFIX), include);
+}
+
+/* --- reading the directory --- */
+
+static bool is_own_file(const char *name)
+{
+    struct bytes text = bytes_text(name);
+
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ||
+           bytes_starts_with(text, bytes_text(SPOOL_SOURCE_FILE)) ||
+           bytes_starts_with(text, bytes_text(SPOOL_TAKEN_PREFIX)) ||
+           bytes_starts_with(text, bytes_text(SPOOL_HELD_PREFIX));
+}
+
+/* Classifies an entry without a system call, so that ignored files cost very little. */
+static enum spool_state classify(const struct spool_listing *l, const struct dirent *found)
+{
+    const char *name = found->d_name;
+
+    return name[0] == '.'                   ? SPOOL_HIDDEN
+           : found->d_type == DT_DIR        ? SPOOL_SUBDIRECTORY
+           : !is_included(name, l->include) ? SPOOL_NOT_INCLUDED
+           : is_temporary(name, l->include) ? SPOOL_TEMPORARY
+                                            : SPOOL_READY;
+}
+
+static const struct dirent *next_entry(DIR *list)
+{
+    const struct dirent *found;
+
+    do {
+        errno = 0;
+        found = readdir(list);
+    } while (found != NULL && is_own_file(found->d_name));
+    return found;
+}
+
+static void append(struct spool_listing *l, const char *name, enum spool_state state)
+{
+    l->entries = array_grow(l->entries, l->count, sizeof(*l->entries));
+    l->entries[l->count++] =
+            (struct spool_entry){.name = xmalloc_check(strdup(name)), .state = state};
+}
+
+/* readdir may miss a file that arrives while it runs, and yet return one that arrives later. To
+ * keep files in order, a first pass finds the last name, and the second pass leaves later names
+ * for the next listing. Returns 0 or an errno. */
+static int read_entries(struct spool_listing *l, DIR *list)
+{
+    char last[DIRECTORY_NAME_BYTES] = "";
+    const struct dirent *found;
+
+    while ((found = next_entry(list)) != NULL) {
+        if (strcmp(found->d_name, last) > 0 && classify(l, found) == SPOOL_READY) {
+            (void)snprintf(last, sizeof(last), "%s", found->d_name);
+        }
+    }
+    if (errno != 0) {
+        return errno;
+    }
+    rewinddir(list);
+    while ((found = next_entry(list)) != NULL) {
+        enum spool_state state = classify(l, found);
+
+        if (state != SPOOL_READY || strcmp(found->d_name, last) <= 0) {
+            append(l, found->d_name, state);
+        }
+    }
+    return errno;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    const struct spool_entry *left = a;
+    const struct spool_entry *right = b;
+
+    return strcmp(left->name, right->name);
+}
+
+/* Copies the history of each name from the previous listing. */
+static void inherit(struct spool_listing *l, const struct spool_listing *old)
+{
+    size_t at = 0;
+
+    for (size_t i = 0; i < l->count; i++) {
+        struct spool_entry *entry = &l->entries[i];
+        struct spool_entry history = {
+                .appeared_ms = l->listed_ms, .is_initial = old->listed_ms == 0};
+
+        while (at < old->count && compare_names(&old->entries[at], entry) < 0) {
+            at++;
+        }
+        if (at < old->count && compare_names(&old->entries[at], entry) == 0 &&
+                old->entries[at].state != SPOOL_GONE) {
+            history = old->entries[at];
+        }
+        history.name = entry->name;
+        history.state = entry->state;
+        *entry = history;
+    }
+}
+
+/* --- examining files --- */
+
+/* Updates the entry's status. A `stable_ms` of 0 means that the file is new or has changed. */
+static enum spool_state observe(struct spool_entry *entry, const struct stat *file)
+{
+    struct file_status status = directory_posix_status(file);
+
+    if (entry->stable_ms != 0 && !directory_is_unmodified(status, entry->status)) {
+        entry->has_changed = true;
+        entry->stable_ms = 0;
+    }
+    entry->status = status;
+    return S_ISREG(file->st_mode)   ? SPOOL_READY
+           : S_ISDIR(file->st_mode) ? SPOOL_SUBDIRECTORY
+                                    : SPOOL_NOT_REGULAR;
+}
+
+/* Returns the state of an entry for which stat or open has just failed. */
+static enum spool_state explain_failure(int directory, struct spool_entry *entry)
+{
+    struct stat link;
+
+    entry->error = errno;
+    if (errno != ENOENT && errno != ESTALE && errno != ELOOP && errno != ENOTDIR) {
+        /* The holder of a write lease, such as Samba, makes open fail with EWOULDBLOCK. */
+        return errno == EWOULDBLOCK ? SPOOL_BEING_WRITTEN : SPOOL_UNREADABLE;
+    }
+    return fstatat(directory, entry->name, &link, AT_SYMLINK_NOFOLLOW) == 0 && S_ISLNK(link.st_mode)
+                   ? SPOOL_NOT_REGULAR
+                   : SPOOL_GONE;
+}
+
+/* All new and changed files get the same time, so that they settle together and stay in order. */
+static void observe_all(struct spool_listing *l, int directory)
+{
+    struct stat file;
+    uint64_t now_ms;
+
+    for (size_t i = 0; i < l->count; i++) {
+        struct spool_entry *entry = &l->entries[i];
+
+        if (entry->state == SPOOL_READY) {
+            entry->state = fstatat(directory, entry->name, &file, 0) == 0
+                                   ? observe(entry, &file)
+                                   : explain_failure(directory, entry);
+        }
+    }
+    now_ms = client_now_ms();
+    for (size_t i = 0; i < l->count; i++) {
+        if (l->entries[i].state == SPOOL_READY && l->entries[i].stable_ms == 0) {
+            l->entries[i].stable_ms = now_ms;
+        }
+    }
+}
+
+bool spool_listing_refresh(struct spool_listing *l, int directory)
+{
+    struct spool_listing old = *l;
+    DIR *list = descriptor_list(directory);
+    int reason;
+
+    if (list == NULL) {
+        return false;
+    }
+    l->entries = NULL;
+    l->count = 0;
+    l->listed_ms = client_now_ms();
+    reason = read_entries(l, list);
+    (void)closedir(list);
+    if (reason != 0) {
+        free_entries(l->entries, l->count);
+        *l = old;
+        errno = reason;
+        return false;
+    }
+    if (l->count > 0) {
+        qsort(l->entries, l->count, sizeof(*l->entries), compare_names);
+    }
+    inherit(l, &old);
+    free_entries(old.entries, old.count);
+    observe_all(l, directory);
+    return true;
+}
+
+/* --- detecting writers --- */
+
+/* statfs(2) lists most of these magic numbers. Older kernel headers do not define all of them. */
+enum spool_leases spool_listing_leases_of(uint32_t type)
+{
+    switch (type) {
+    case 0x0000EF53: /* ext2, ext3 and ext4 */
+    case 0x58465342: /* XFS */
+    case 0x9123683E: /* Btrfs */
+    case 0x2FC12FC1: /* ZFS */
+    case 0xCA451A4E: /* bcachefs */
+    case 0xF2F52010: /* F2FS */
+    case 0x3153464A: /* JFS */
+    case 0x24051905: /* UBIFS */
+    case 0x00004D44: /* FAT */
+    case 0x2011BAB0: /* exFAT */
+    case 0x01021994: /* tmpfs */
+    case 0x858458F6: /* ramfs */
+    case 0x794C7630: /* overlayfs */
+        return SPOOL_LEASES_COMPLETE;
+    case 0x00006969: /* NFS */
+    case 0x0000517B: /* SMB */
+    case 0xFE534D42: /* SMB2 */
+    case 0xFF534D42: /* CIFS */
+        return SPOOL_LEASES_USELESS;
+    default:
+        return SPOOL_LEASES_PARTIAL;
+    }
+}
+
+enum spool_leases spool_listing_leases(int fd)
+{
+    struct statfs system;
+
+    return fstatfs(fd, &system) == 0 ? spool_listing_leases_of((uint32_t)system.f_type)
+                                     : SPOOL_LEASES_PARTIAL;
+}
+
+/* Returns 0 if a read lease is granted, EAGAIN if the file has a writer, or another errno. A
+ * writer that arrives during the lease causes a signal; SIGURG is ignored by default. */
+static int try_lease(int fd)
+{
+    if (fcntl(fd, F_SETSIG, SIGURG) != 0 || fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
+        return errno;
+    }
+    (void)fcntl(fd, F_SETLEASE, F_UNLCK);
+    return 0;
+}
+
+bool spool_listing_has_writer(int directory, const char *name)
+{
+    int fd = openat(directory, name, OPEN_FLAGS);
+    bool has_writer =
+            fd >= 0 && try_lease(fd) == EAGAIN && spool_listing_leases(fd) != SPOOL_LEASES_USELESS;
+
+    descriptor_close(&fd);
+    return has_writer;
+}
+
+bool spool_listing_is_closed(int directory, const char *name)
+{
+    int fd = openat(directory, name, OPEN_FLAGS);
+    bool is_closed =
+            fd >= 0 && spool_listing_leases(fd) == SPOOL_LEASES_COMPLETE && try_lease(fd) == 0;
+
+    descriptor_close(&fd);
+    return is_closed;
+}
+
+/* A compressed file is exempt, because its own format reveals a missing end. */
+static bool ends_inside_record(int fd, uint64_t size, uint8_t terminator)
+{
+    uint8_t head[DECOMPRESS_MAGIC_BYTES];
+    ssize_t got = pread(fd, head, sizeof(head), 0);
+    uint8_t last;
+
+    return got > 0 && decompress_detect(bytes_of(head, (size_t)got), true) == COMPRESSION_NONE &&
+           pread(fd, &last, 1, (off_t)size - 1) == 1 && last != terminator;
+}
+
+static bool is_stable_for(
+        const struct spool_listing *l, const struct spool_entry *entry, uint64_t duration_ms)
+{
+    return entry->stable_ms != 0 && l->listed_ms >= entry->stable_ms + duration_ms;
+}
+
+static enum spool_state check_complete(
+        const struct spool_listing *l, const struct spool_entry *entry, int fd)
+{
+    enum spool_leases leases = spool_listing_leases(fd);
+    int lease = leases == SPOOL_LEASES_USELESS ? ENOTSUP : try_lease(fd);
+
+    if (lease == EAGAIN) {
+        return SPOOL_BEING_WRITTEN;
+    }
+    if (lease == 0 && leases == SPOOL_LEASES_COMPLETE) {
+        return l->is_followed && entry->status.size == 0 && !is_stable_for(l, entry, CREATION_MS)
+                       ? SPOOL_JUST_CREATED
+                       : SPOOL_READY;
+    }
+    if (entry->status.size == 0 &&
+            entry->status.modified_ns / 1000000000 + EMPTY_S > (uint64_t)time(NULL)) {
+        return SPOOL_EMPTY;
+    }
+    if (!is_stable_for(l, entry, SPOOL_SETTLE_MS)) {
+        return entry->has_changed ? SPOOL_BEING_WRITTEN : SPOOL_SETTLING;
+    }
+    if (!is_stable_for(l, entry, SPOOL_UNTERMINATED_MS) &&
+            ends_inside_record(fd, entry->status.size, l->terminator)) {
+        return entry->has_changed ? SPOOL_BEING_WRITTEN : SPOOL_UNTERMINATED;
+    }
+    return SPOOL_READY;
+}
+
+int spool_listing_open(const struct spool_listing *l, int directory, struct spool_entry *entry)
+{
+    int fd = openat(directory, entry->name, OPEN_FLAGS);
+    struct stat file;
+
+    entry->state = fd >= 0 && fstat(fd, &file) == 0 ? observe(entry, &file)
+                                                    : explain_failure(directory, entry);
+    if (entry->state == SPOOL_READY && !l->is_trusted) {
+        entry->state = check_complete(l, entry, fd);
+    }
+    if (entry->state == SPOOL_READY) {
+        return fd;
+    }
+    descriptor_close(&fd);
+    return -1;
+}
