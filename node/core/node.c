@@ -456,8 +456,8 @@ void node_begin_draining(struct node *n)
     n->life.drain_review_ms = n->now_ms + DRAIN_REVIEW_MS;
 }
 
-/* Extends the drain while the last records of a stage or a group keep crossing a slow link
- * (shuffle/data_path/network.h). The whole shutdown must still fit into `stop_timeout_ms`. */
+/* Moves the drain's deadline while the last records of a stage or a group keep crossing a slow link
+ * (shuffle/data_path/network.h). Even such a long drain must fit into `stop_timeout_ms`. */
 static void extend_drain(struct node *n)
 {
     uint64_t drain_max_ms =
@@ -470,7 +470,7 @@ static void extend_drain(struct node *n)
     n->life.drain_review_ms = n->now_ms + DRAIN_REVIEW_MS;
     if (peer != 0 && until_ms > n->life.drain_until_ms) {
         n->life.drain_until_ms = until_ms;
-        n->life.slow_peer = peer;
+        n->life.long_drain_peer = peer;
         shuffle_streams_extend_drain(&n->streams, until_ms);
     }
 }
@@ -483,20 +483,20 @@ static void review_drain(struct node *n)
         return;
     }
     extend_drain(n);
-    if (n->life.slow_peer != 0 && !n->life.has_announced_slow_drain &&
+    if (n->life.long_drain_peer != 0 && !n->life.has_announced_long_drain &&
             n->now_ms >= n->stop_ms + SHUFFLE_DRAIN_MS) {
-        n->life.has_announced_slow_drain = true;
+        n->life.has_announced_long_drain = true;
         node_publish(n, NODE_LONG_DRAIN_KEY, "1");
         node_log(n, NODE_NOTICE,
                 "still draining, because records are crossing a slow link with %s; the node stops "
                 "at most %" PRIu64 " s after the request (node.stop_timeout)",
-                node_peer_text(n, n->life.slow_peer, name),
+                node_peer_text(n, n->life.long_drain_peer, name),
                 (n->options.stop_timeout_ms + 999) / 1000);
     }
 }
 
 /* If the network has kept the drain from finishing in time, the log names that cause. */
-static void log_slow_drain(struct node *n)
+static void log_drain_timeout(struct node *n)
 {
     if (n->now_ms < n->life.drain_until_ms) {
         return;
@@ -624,7 +624,7 @@ bool node_advance(struct node *n)
         if ((shuffle_streams_is_idle(&n->streams) && n->groups.first == NULL &&
                     !commit_delays_shutdown(&n->commit)) ||
                 n->life.ticked_ms >= n->life.drain_until_ms) {
-            log_slow_drain(n);
+            log_drain_timeout(n);
             publish_left(n);
         }
         break;

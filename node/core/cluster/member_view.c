@@ -86,18 +86,23 @@ bool node_member_is_too_old(const struct gossip_member *m)
            node_member_value(m, NODE_PROTOCOL_KEY).size > 0;
 }
 
+bool node_member_died_in_long_drain(const struct gossip_member *m)
+{
+    return !gossip_member_is_live(m) && node_member_value(m, NODE_LONG_DRAIN_KEY).size > 0 &&
+           !bytes_equal_text(node_member_value(m, NODE_STATE_KEY), "left");
+}
+
 struct bytes node_member_state(const struct gossip_member *m)
 {
     struct bytes state = node_member_value(m, NODE_STATE_KEY);
-    bool is_live = gossip_member_is_live(m);
 
-    if (!is_live && node_member_value(m, NODE_LONG_DRAIN_KEY).size > 0) {
+    if (node_member_died_in_long_drain(m)) {
         return bytes_text("left");
     }
     if (bytes_equal_text(state, "left") || !node_member_is_too_old(m)) {
         return state;
     }
-    return bytes_text(is_live ? NODE_STATE_REFUSED : "left");
+    return bytes_text(gossip_member_is_live(m) ? NODE_STATE_REFUSED : "left");
 }
 
 bool node_member_is_in_state(const struct gossip_member *m, const char *state)

@@ -34,9 +34,12 @@ struct bytes node_value_of(const struct node *n, uint64_t id, const char *key);
  * version too, but never `weft:protocol`. */
 bool node_member_is_too_old(const struct gossip_member *m);
 
+/* Returns true if the member died before it had finished a long drain (NODE_LONG_DRAIN_KEY). It
+ * counts as having left, because its supervisor has probably ended its grace period. */
+bool node_member_died_in_long_drain(const struct gossip_member *m);
+
 /* Returns the state that the member publishes as `node:state`, or an empty value. A member that
- * dies during a long drain (NODE_LONG_DRAIN_KEY) has the state `left`, because its supervisor has
- * probably killed it at the end of a grace period. A member that is too old has the state
+ * died in a long drain has the state `left`. A member that is too old has the state
  * NODE_STATE_REFUSED while it runs, and `left` afterwards. */
 struct bytes node_member_state(const struct gossip_member *m);
 bool node_member_is_in_state(const struct gossip_member *m, const char *state);

@@ -462,8 +462,8 @@ struct node_life {
     /* These are valid from the start of the drain. */
     uint64_t drain_until_ms; /* When the remaining programs fail. */
     uint64_t drain_review_ms; /* When the node next looks for a slow link. */
-    uint64_t slow_peer; /* The node whose link has last extended the drain, or 0. */
-    bool has_announced_slow_drain;
+    uint64_t long_drain_peer; /* The node whose slow link has last caused a long drain, or 0. */
+    bool has_announced_long_drain;
     uint64_t left_round; /* The gossip round in which the node published `left`. */
     enum node_exit exit;
     int exit_code;

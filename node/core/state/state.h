@@ -54,7 +54,7 @@ struct node_options {
     struct shuffle_streams_options streams;
     struct checkpoint_options checkpoint;
     uint32_t voters_max; /* The limit on commit voters, or 0 for as many as possible. */
-    uint64_t stop_timeout_ms; /* The time to which a slow link may extend the shutdown. */
+    uint64_t stop_timeout_ms; /* The limit on a shutdown with a long drain (node.h). */
     const struct checkpoint_decision *decisions; /* The stored checkpoint decisions. */
     size_t decisions_count;
     /* The stored commit state and persistent KV entries, or NULL. Only node_init reads them. */

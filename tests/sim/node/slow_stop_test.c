@@ -79,7 +79,7 @@ static void expect_usual_stop(struct flow f, uint64_t node)
     story_end(f.w);
 }
 
-static void expect_extended_stop(struct flow f, uint64_t node)
+static void expect_long_drain(struct flow f, uint64_t node)
 {
     world_apply(f.w, node, WORLD_STOP);
     assert_false(world_within(f.w, world_is_down, node, USUAL_STOP_MS));
@@ -102,7 +102,7 @@ TEST(stream_that_is_ending_delivers_every_record)
                     .bytes_per_s = SLOW_BYTES_PER_S, .record_bytes = sizes[i]});
 
             world_end_source(f.w, f.source);
-            expect_extended_stop(f, node);
+            expect_long_drain(f, node);
             expect_exit(f.w, f.source, WORLD_DONE, 1000);
             assert_int_equal(world_program(f.w, f.sink)->taken, world_program(f.w, f.source)->sent);
             story_end(f.w);
@@ -140,7 +140,7 @@ TEST(endless_stream_delivers_only_what_was_accepted_before_the_signal)
         uint64_t accepted = node == SOURCE_NODE ? s->input.records : s->streams[0]->sent_records;
         uint64_t began_us = f.w->now_us;
 
-        expect_extended_stop(f, node);
+        expect_long_drain(f, node);
         assert_true(f.w->now_us - began_us < 17000000);
         assert_true(world_program(f.w, f.sink)->taken >= accepted);
         expect_exit(f.w, f.source, WORLD_FAILED, 1000);
@@ -190,7 +190,7 @@ TEST(last_records_delay_a_stop_no_longer_than_the_timeout)
                 .bytes_per_s = SLOW_BYTES_PER_S / 4, .record_bytes = RECORD_BYTES});
 
         world_end_source(f.w, f.source);
-        expect_extended_stop(f, node);
+        expect_long_drain(f, node);
         expect_exit(f.w, f.source, WORLD_FAILED, 1000);
         story_end(f.w);
     }
@@ -210,7 +210,7 @@ static uint64_t kill_while_draining(struct flow f, uint64_t node, uint64_t grace
     return other;
 }
 
-TEST(node_that_is_killed_during_an_extended_drain_has_left)
+TEST(node_that_is_killed_during_a_long_drain_has_left)
 {
     for (uint64_t node = SOURCE_NODE; node <= SINK_NODE; node++) {
         struct flow f = start_flow(ENDLESS);
