@@ -1,5 +1,5 @@
 /* Simulated TCP connections: ordered bytes, resent across cuts, with a bounded buffer at
- * each end. Connections compete for bandwidth only if their node has an uplink (uplink.c). */
+ * each end. Connections do not compete for bandwidth, unless a test gives their nodes uplinks. */
 #include "sim/internal.h"
 
 #include "base/macros.h"
@@ -7,7 +7,6 @@
 
 enum {
     SEGMENT_MAX_BYTES = 16 * 1024,
-    STALLED_BYTES = 16 * 1024, /* An uplink stops serving a connection with this much overdue. */
     RETRY_US = 800000, /* The retransmission timeout for a connect or for data. */
 };
 
@@ -107,7 +106,10 @@ void world_connect(struct world *w, struct world_node *from, uint32_t link, cons
     uint64_t address = world_address_of(w, to);
     /* The delay to a free address does not matter. */
     uint64_t target = w->at[address] != 0 ? w->at[address] : from->number;
-    uint64_t queued_us = world_uplink_delay_us(w, from->number) + world_uplink_delay_us(w, target);
+    uint64_t queued_us =
+            w->hooks.queue_delay_us == NULL
+                    ? 0
+                    : w->hooks.queue_delay_us(w, from->number) + w->hooks.queue_delay_us(w, target);
 
     c->next = w->conns;
     w->conns = c;
@@ -156,36 +158,23 @@ static void send_reset(struct world *w, struct world_endpoint *to)
 
 /* --- bytes ----------------------------------------------------------------------------- */
 
-static size_t count_unacked(const struct world *w, const struct world_endpoint *end)
+size_t world_count_unacked(const struct world *w, const struct world_endpoint *end)
 {
     return is_unreachable(w, world_peer_endpoint(end)) ? end->unacked_bytes : 0;
 }
 
-bool world_is_stalled(const struct world *w, const struct world_endpoint *end)
-{
-    return end->arrived_bytes + count_unacked(w, end) >= STALLED_BYTES;
-}
-
 size_t world_send_space(const struct world *w, const struct world_endpoint *end)
 {
-    size_t used = byte_queue_size(&end->outbound) + count_unacked(w, end);
+    size_t used = byte_queue_size(&end->outbound) + world_count_unacked(w, end);
     size_t space = used < w->options.buffer_bytes ? w->options.buffer_bytes - used : 0;
-    /* Linux reports room to a blocked writer only when half of the limit has left. */
-    size_t threshold = end->blocked_us != 0 ? end->unsent_limit / 2 : end->unsent_limit;
 
-    if (!world_has_uplinks(w)) {
-        return space;
-    }
-    if (end->unsent_bytes >= threshold) {
-        return 0;
-    }
-    return MIN(space, end->unsent_limit - end->unsent_bytes);
+    return w->hooks.unsent_space == NULL ? space : MIN(space, w->hooks.unsent_space(end));
 }
 
 void world_wake_writer(struct world *w, const struct world_endpoint *end)
 {
     if (end->has_output && end->state == WORLD_END_UP &&
-            (!world_has_uplinks(w) || world_send_space(w, end) > 0)) {
+            (w->hooks.unsent_space == NULL || world_send_space(w, end) > 0)) {
         world_wake(w, w->nodes[end->node]);
     }
 }
@@ -253,9 +242,8 @@ void world_transmit(struct world *w, struct world_endpoint *end, size_t bytes, u
 void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes)
 {
     world_bytes_add(&end->outbound, bytes);
-    if (world_has_uplinks(w)) {
-        end->unsent_bytes += bytes.size;
-        world_uplink_send(w, end);
+    if (w->hooks.queue_bytes != NULL) {
+        w->hooks.queue_bytes(w, end, bytes.size);
         return;
     }
     while (bytes.size > 0) {

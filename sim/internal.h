@@ -332,6 +332,28 @@ struct world_pair {
     uint64_t free_us; /* When the queue of a link with limited bandwidth is empty. */
 };
 
+/* The callbacks through which tests/sim/harness.h extends the model. Each may be NULL. */
+struct world_hooks {
+    /* Filters the datagrams that a node receives. */
+    bool (*accepts)(struct world *w, struct world_node *n, const struct world_packet *packet);
+    /* Called after node_init and before node_close, respectively. */
+    void (*starting)(struct world *w, struct world_node *n);
+    void (*ending)(const struct world *w, struct world_node *n);
+    /* Ends a write to the file `commits` that was not synced. */
+    void (*interrupt_commits)(
+            struct world *w, struct world_node *n, const struct commit_write *write);
+    /* Handles a frame that the programs of a scenario ignore. */
+    void (*other_frame)(struct world *w, struct world_program *c, const struct frame *frame);
+    void (*sent_batch)(struct world *w, struct world_program *source);
+
+    /* These put a shared queue in front of a node's links. A datagram that it rejects is lost. */
+    uint64_t (*queue_delay_us)(const struct world *w, uint64_t node);
+    bool (*queue_datagram)(struct world *w, uint64_t node, size_t bytes);
+    void (*queue_bytes)(struct world *w, struct world_endpoint *end, size_t bytes);
+    size_t (*unsent_space)(const struct world_endpoint *end);
+    void (*write_link)(struct world *w, struct world_node *n, struct world_endpoint *end);
+};
+
 struct world {
     struct world_options options;
     uint64_t interval_ms; /* The gossip interval. */
@@ -369,8 +391,8 @@ struct world {
     size_t facts_count;
 
     void *test_data; /* It belongs to tests/sim/harness.c, and is freed with the world. */
-    /* Filters the datagrams that a node receives, for tests; may be NULL. */
-    bool (*accepts)(struct world *w, struct world_node *n, const struct world_packet *packet);
+    struct world_hooks hooks;
+    uint64_t id_to_number; /* The factor that turns an id into a node's number, or 0 for none. */
 };
 
 static inline size_t world_pair(const struct world *w, uint64_t from, uint64_t to)
@@ -441,20 +463,6 @@ uint64_t world_address_of(const struct world *w, const struct addr *addr);
 void world_send(
         struct world *w, struct world_node *from, const struct addr *to, struct bytes datagram);
 
-/* --- uplink.c --- */
-
-static inline bool world_has_uplinks(const struct world *w)
-{
-    return w->options.uplink.bytes_per_s > 0;
-}
-
-/* Returns the time until the node's queue is empty, which is 0 without an uplink. */
-uint64_t world_uplink_delay_us(const struct world *w, uint64_t node);
-/* Adds a datagram to the node's queue, if it has one. Returns false if the queue is full. */
-bool world_uplink_send_datagram(struct world *w, uint64_t node, size_t bytes);
-/* Sends the endpoint's `unsent_bytes` as its turns come. */
-void world_uplink_send(struct world *w, struct world_endpoint *end);
-
 /* --- connections.c --- */
 
 struct world_endpoint *world_peer_endpoint(const struct world_endpoint *end);
@@ -464,8 +472,8 @@ size_t world_send_space(const struct world *w, const struct world_endpoint *end)
 void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes);
 /* Schedules the arrival of the endpoint's next bytes, which leave their host at `from_us`. */
 void world_transmit(struct world *w, struct world_endpoint *end, size_t bytes, uint64_t from_us);
-/* Returns true if a cut or a full receive buffer keeps the endpoint from sending more. */
-bool world_is_stalled(const struct world *w, const struct world_endpoint *end);
+/* Returns the bytes that the peer has received, but whose acks a cut blocks at the moment. */
+size_t world_count_unacked(const struct world *w, const struct world_endpoint *end);
 /* Wakes the endpoint's node if it can write more output. */
 void world_wake_writer(struct world *w, const struct world_endpoint *end);
 /* Shuts down the sending side after the bytes that have been written. */
@@ -499,16 +507,8 @@ void world_count_effect(struct world *w, struct world_node *n);
 /* Begins to write the action's data to the node's data_dir. */
 void world_write_store(
         struct world *w, const struct world_node *n, const struct node_action *action);
-
-/* --- commit_file.c --- */
-
 /* Completes a write to the file `commits`. */
 void world_write_commits(struct world_store *s, const struct commit_write *write);
-/* Ends a write that was not synced. It is lost, torn or complete. */
-void world_interrupt_commits(
-        struct world *w, struct world_node *n, const struct commit_write *write);
-/* Checks the file of a process that ends. */
-void world_check_commits(const struct world *w, struct world_node *n);
 
 /* --- loop.c --- */
 
@@ -518,6 +518,9 @@ void world_set_clock(const struct world *w, struct world_node *n);
 void world_wake(struct world *w, struct world_node *n);
 /* Returns the program that has this client number in the node, or NULL. */
 struct world_program *world_client(const struct world_node *n, uint32_t client);
+/* Gathers up to `most` bytes of output, and returns how many of them the socket has accepted. */
+size_t world_write_link(
+        struct world *w, struct world_node *n, struct world_endpoint *end, size_t most);
 /* Performs one step of the node's turn. Returns false when the turn is over. */
 bool world_step_node(struct world *w, struct world_node *n);
 /* Performs the actions of a call into the core between two turns. */
@@ -528,6 +531,10 @@ void world_settle(struct world *w, struct world_node *n);
 /* Connects a program to a node that is up. It has sent nothing yet. */
 struct world_program *world_add_program(
         struct world *w, enum world_role role, uint64_t node, const char *stage);
+/* Works like world_add_program, for a source that sends a record every `pace_us` once it has
+ * attached. */
+struct world_program *world_add_source(
+        struct world *w, uint64_t node, const char *stage, uint64_t pace_us, size_t record_bytes);
 void world_schedule(struct world *w, struct world_program *c, uint64_t at_us);
 /* Removes the program from its node's clients. */
 void world_disconnect(struct world *w, struct world_program *c);
@@ -539,6 +546,9 @@ void world_exit_program(struct world *w, struct world_program *c, enum world_pro
 void world_put_frame(struct world *w, struct world_program *c, uint8_t tag, struct bytes payload);
 /* Sends a message of shuffle/wire/wire.h to the node. */
 void world_put(struct world *w, struct world_program *c, uint8_t tag, const void *message);
+void world_put_attach(
+        struct world *w, struct world_program *c, uint8_t role, uint32_t want, struct bytes name);
+void world_put_grant(struct world *w, struct world_program *c);
 void world_free_programs(struct world *w);
 
 /* --- check.c --- */

@@ -7,7 +7,6 @@
 
 #include "base/array.h"
 #include "base/macros.h"
-#include "shuffle/link/congestion.h"
 
 enum {
     PIECES_MAX = 64, /* The most buffers that one write gathers. */
@@ -57,7 +56,7 @@ static void feed_datagram(struct world *w, struct world_node *n, void *unused)
     (void)unused;
     array_remove(n->socket, &n->socket_count, 0, 1, sizeof(*n->socket));
     world_set_clock(w, n);
-    if (w->accepts == NULL || w->accepts(w, n, packet)) {
+    if (w->hooks.accepts == NULL || w->hooks.accepts(w, n, packet)) {
         node_datagram(&n->core, world_clock_ms(n), &from, bytes_of(packet->bytes, packet->size));
     }
     free(packet);
@@ -260,8 +259,7 @@ static struct bytes join_pieces(
     return bytes_of(w->scratch, size);
 }
 
-/* Gathers up to `most` bytes, and returns how many of them the socket has accepted. */
-static size_t write_some(
+size_t world_write_link(
         struct world *w, struct world_node *n, struct world_endpoint *end, size_t most)
 {
     struct bytes pieces[PIECES_MAX];
@@ -272,28 +270,6 @@ static size_t write_some(
     shuffle_pool_written(&n->core.pool, world_clock_ms(n), end->link, bytes.size);
     end->has_output = shuffle_pool_has_output(&n->core.pool, end->link);
     return bytes.size;
-}
-
-/* With an uplink, this adjusts the unsent limit at the same points as shuffle/link/tcp_uv.c. */
-static void write_link(struct world *w, struct world_node *n, struct world_endpoint *end)
-{
-    size_t written;
-
-    if (!world_has_uplinks(w)) {
-        (void)write_some(w, n, end, WORLD_READ_BYTES);
-        return;
-    }
-    if (end->blocked_us != 0) {
-        end->unsent_limit = shuffle_congestion_adjust_limit(
-                end->unsent_limit, (w->now_us - end->blocked_us) / 1000, end->unsent_bytes == 0);
-        end->blocked_us = 0;
-    }
-    written = write_some(w, n, end, MIN(end->unsent_limit, WORLD_READ_BYTES));
-    if (world_send_space(w, end) == 0) {
-        end->blocked_us = w->now_us;
-    } else if (written >= end->unsent_limit / 8 * 7 && end->unsent_bytes == 0) {
-        end->unsent_limit = shuffle_congestion_adjust_limit(end->unsent_limit, 0, true);
-    }
 }
 
 /* Writes to one connection. Returns false if no connection has both output and buffer space. */
@@ -312,7 +288,11 @@ static bool write_one_link(struct world *w, struct world_node *n)
         close_link(n, end, "broken pipe");
         drain(w, n);
     } else {
-        write_link(w, n, end);
+        if (w->hooks.write_link != NULL) {
+            w->hooks.write_link(w, n, end);
+        } else {
+            (void)world_write_link(w, n, end, WORLD_READ_BYTES);
+        }
         drain(w, n);
         world_count_effect(w, n);
     }

@@ -52,19 +52,6 @@ bool world_is_tcp_cut_between(const struct world *w, uint64_t from, uint64_t to)
     return pair->is_cut || pair->is_tcp_cut;
 }
 
-void world_set_tcp_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut)
-{
-    struct world_pair *pair = pair_of(w, from, to);
-
-    if (from == to || pair->is_tcp_cut == is_cut || world_skips_pair(w, from, to)) {
-        return;
-    }
-    world_trace(w, from, "%s node %" PRIu64 " over TCP",
-            is_cut ? "can no longer reach" : "can reach", to);
-    pair->is_tcp_cut = is_cut;
-    w->was_split = true;
-}
-
 void world_end_faults(struct world *w)
 {
     world_trace(w, 0, "all faults end");
@@ -136,13 +123,15 @@ bool world_plan_delivery(struct world *w, uint64_t from, uint64_t to, size_t siz
     struct world_pair *pair = pair_of(w, from, to);
     uint64_t from_us;
 
-    if (!world_uplink_send_datagram(w, from, size) ||
+    if ((w->hooks.queue_datagram != NULL && !w->hooks.queue_datagram(w, from, size)) ||
             (link->datagram_max_bytes > 0 && size > link->datagram_max_bytes) ||
             is_lost(w, link, &pair->is_in_burst) ||
             !enqueue_datagram(w, link, &pair->free_us, size, &from_us)) {
         return false;
     }
-    from_us += world_uplink_delay_us(w, from);
+    if (w->hooks.queue_delay_us != NULL) {
+        from_us += w->hooks.queue_delay_us(w, from);
+    }
     *due_us = from_us + delay_us(w, link);
     if (world_random_bool(w, link->reordered)) {
         *due_us += link->reorder_us;

@@ -6,21 +6,14 @@
 enum {
     WRITE_US = 200, /* The minimum duration of a write to a disk. */
     JOURNAL_ROOM_BYTES = 16 * 1024, /* It is small, so that journals often fill up. */
-    MONTH_S = 30 * 24 * 3600,
-    HEARTBEATS_PER_S = 40, /* A heartbeat rises with each round and each received message. */
 };
 
 /* The time that the wall clocks show when the simulation starts. */
 static const uint64_t wall_clock_ms = 1700000000000;
 
-/* These factors turn a number into the id of an aged node and back. Their product is 1 modulo
- * 2^32. */
-static const uint64_t number_to_id = 0x9e3779b1;
-static const uint64_t id_to_number = 0x0e8b2f51;
-
 uint64_t world_number_of(const struct world *w, uint64_t id)
 {
-    return w->options.is_aged ? (uint32_t)(id * id_to_number) : id;
+    return w->id_to_number != 0 ? (uint32_t)(id * w->id_to_number) : id;
 }
 
 struct world_node *world_node_at(const struct world *w, uint64_t node)
@@ -41,11 +34,9 @@ static void on_gossip(void *owner, const struct gossip_action *event)
 
 void world_create_node(struct world *w, uint64_t number)
 {
-    static const char *const zones[] = {"a", "b", "c", "d"};
     struct world_node *n = xcalloc(1, sizeof(*n));
     struct node_options *o = &n->settings;
 
-    assert(w->options.zones <= COUNT_OF(zones));
     n->world = w;
     n->number = number;
     n->address = number;
@@ -55,13 +46,7 @@ void world_create_node(struct world *w, uint64_t number)
     n->wake_us = UINT64_MAX;
     *o = *w->options.node_template;
     o->id = number;
-    if (w->options.is_aged) {
-        o->id = (uint32_t)(number * number_to_id);
-        n->wall_offset_ms = -(int64_t)world_random(w, UINT64_C(1000) * MONTH_S / 2);
-    }
     o->name = "loom";
-    o->zone =
-            w->options.zones > 0 ? zones[(number - 1) * w->options.zones / w->options.nodes] : NULL;
     o->cluster = "weft";
     o->version = "0";
     o->cores = 2;
@@ -71,9 +56,7 @@ void world_create_node(struct world *w, uint64_t number)
     o->pool.vnodes = o->streams.vnodes;
     o->pool.reserve_bytes = 8 * 1024 * 1024;
     o->pool.links_max = 256;
-    o->checkpoint.has_disk =
-            w->options.has_disk && number + w->options.diskless_nodes <= w->options.nodes;
-    n->store.was_lost = w->options.has_disk && !o->checkpoint.has_disk;
+    o->checkpoint.has_disk = w->options.has_disk;
     w->nodes[number] = n;
     w->at[number] = number;
 }
@@ -105,17 +88,6 @@ void world_send_seeds(const struct world *w, struct world_node *n)
     node_set_seed_entries(&n->core, n->seed_entries, entries_count);
 }
 
-/* Advances the counters as if the node had run for about a month, and had written or deleted a KV
- * entry every second. */
-static void age_counters(struct world *w, struct gossip_member *self)
-{
-    uint64_t age_s = MONTH_S + world_random(w, MONTH_S / 2);
-
-    self->heartbeat += age_s * HEARTBEATS_PER_S;
-    kv_state_raise_max_version(&self->state, age_s);
-    self->state.last_gc_version = age_s - world_random(w, 3600);
-}
-
 void world_start_process(struct world *w, struct world_node *n)
 {
     struct addr addr = world_shuffle_addr(n->address);
@@ -140,8 +112,8 @@ void world_start_process(struct world *w, struct world_node *n)
     if (node_init(&n->core, o, world_clock_ms(n), &err) != 0) {
         world_fail(w, n->number, "does not start: %s", err.text);
     }
-    if (w->options.is_aged) {
-        age_counters(w, n->core.gossip.self);
+    if (w->hooks.starting != NULL) {
+        w->hooks.starting(w, n);
     }
     world_set_clock(w, n);
     node_listening(&n->core, world_clock_ms(n), &addr);
@@ -196,21 +168,6 @@ void world_restart(struct world *w, uint64_t node, bool with_data)
     start_node(w, n);
 }
 
-void world_restart_without_disk(struct world *w, uint64_t node)
-{
-    struct world_node *n = world_node_at(w, node);
-    struct world_store store = n->store;
-    bool has_disk = n->settings.checkpoint.has_disk;
-
-    n->settings.checkpoint.has_disk = false;
-    n->store = (struct world_store){.generation = store.generation};
-    world_restart(w, node, true);
-    store.generation = n->store.generation;
-    store.was_lost = true;
-    n->store = store;
-    n->settings.checkpoint.has_disk = has_disk;
-}
-
 /* --- ending ---------------------------------------------------------------------- */
 
 static void drop_connections(struct world *w, struct world_node *n)
@@ -238,7 +195,9 @@ static void drop_programs(struct world *w, struct world_node *n)
 
 void world_end_process(struct world *w, struct world_node *n, enum world_fault why)
 {
-    world_check_commits(w, n);
+    if (w->hooks.ending != NULL) {
+        w->hooks.ending(w, n);
+    }
     node_close(&n->core);
     n->is_up = false;
     n->is_paused = false;
@@ -381,6 +340,19 @@ void world_write_store(
     begin_write(w, n, &write, syncs * n->sync_us);
 }
 
+void world_write_commits(struct world_store *s, const struct commit_write *write)
+{
+    if (write->offset == 0) {
+        free(s->commits);
+        s->commits = xcalloc(1, write->file_bytes);
+        s->commits_size = write->file_bytes;
+        s->commits_files++;
+    }
+    assert(write->offset + write->data.size <= s->commits_size);
+    memcpy(s->commits + write->offset, write->data.data, write->data.size);
+    s->commits_writes++;
+}
+
 static void store(struct world_store *s, struct world_write *write)
 {
     char *former = s->values;
@@ -409,9 +381,10 @@ static void on_written(struct world *w, const struct world_event *event)
         return;
     }
     /* If the process has died in the meantime, the write may or may not have completed. */
-    if (write.type == NODE_STORE_COMMITS && !(event->is_good && is_running)) {
+    if (write.type == NODE_STORE_COMMITS && !(event->is_good && is_running) &&
+            w->hooks.interrupt_commits != NULL) {
         if (is_same_process) {
-            world_interrupt_commits(w, n, &write.commits);
+            w->hooks.interrupt_commits(w, n, &write.commits);
         }
     } else if (event->is_good && w->options.has_disk && is_same_process &&
                (n->is_up || world_random(w, 1) == 0)) {

@@ -2,15 +2,13 @@
  * `weft recv` and `weft barrier`, as the node sees it. */
 #include "base/hash.h"
 #include "base/macros.h"
-#include "shuffle/wire/passed_position.h"
 #include "shuffle/wire/record.h"
 #include "sim/internal.h"
 
 enum {
     RECORD_BYTES = 16, /* A record holds its program and its number, followed by padding. */
+    WINDOW_BYTES = 64 * 1024, /* The credit that a sink grants. */
     BATCH_MAX = 64, /* The most records that a source sends in one frame. */
-    /* The input of a named source has a position after each group of this many records. */
-    GROUP_RECORDS = 7,
 };
 
 struct world_program *world_program(const struct world *w, size_t number)
@@ -60,7 +58,7 @@ void world_put(struct world *w, struct world_program *c, uint8_t tag, const void
     world_put_frame(w, c, tag, writer_bytes(&payload));
 }
 
-static void put_attach(
+void world_put_attach(
         struct world *w, struct world_program *c, uint8_t role, uint32_t want, struct bytes name)
 {
     const struct shuffle_wire_attach attach = {.role = role,
@@ -72,7 +70,7 @@ static void put_attach(
     world_put(w, c, SHUFFLE_TAG_ATTACH, &attach);
 }
 
-static void put_grant(struct world *w, struct world_program *c)
+void world_put_grant(struct world *w, struct world_program *c)
 {
     const struct shuffle_wire_grant grant = {.taken = c->taken,
             .limit = c->taken_bytes + c->window_bytes,
@@ -135,26 +133,13 @@ void world_cut_off(struct world *w, struct world_program *c)
 
 union message {
     struct shuffle_wire_state state;
-    struct shuffle_wire_reason reason;
     struct shuffle_wire_data data;
-    struct shuffle_wire_grant grant;
     struct shuffle_wire_mark mark;
     struct shuffle_wire_outcome outcome;
-    struct shuffle_wire_header header;
-    struct shuffle_wire_worker worker;
-    struct shuffle_wire_position position;
-    struct shuffle_wire_sources sources;
-    struct shuffle_wire_sender sender;
     struct shuffle_wire_done done;
     struct shuffle_wire_fail fail;
     struct shuffle_wire_result result;
 };
-
-static void on_reason(struct world *w, struct world_program *c, const union message *m)
-{
-    (void)w;
-    c->reason = m->reason;
-}
 
 static void on_state(struct world *w, struct world_program *c, const union message *m)
 {
@@ -212,44 +197,7 @@ static void on_data(struct world *w, struct world_program *c, const union messag
         count++;
     }
     c->next_us = w->now_us + count * c->pace_us;
-    put_grant(w, c);
-}
-
-/* A named source resumes as a real program does: it seeks to the group of records that its
- * position names, and skips the committed records that follow. */
-static void on_position(struct world *w, struct world_program *c, const union message *m)
-{
-    struct reader position = reader_of(m->position.position);
-    uint64_t group = position.rest.size == 0 ? 0 : reader_u64le(&position);
-
-    if (bytes_equal_text(m->position.position, SHUFFLE_INCOMPLETE_POSITION)) {
-        return;
-    }
-    if (position.failed || group * GROUP_RECORDS != m->position.records) {
-        world_fail(w, c->node,
-                "gives source %zu the position of group %" PRIu64 " with %" PRIu64
-                " records before it",
-                c->number, group, m->position.records);
-    }
-    c->resumed_at = m->position.records;
-}
-
-/* A named source receives GRANT before STATE, and learns from it where to resume. */
-static void on_grant(struct world *w, struct world_program *c, const union message *m)
-{
-    if (c->role != WORLD_SOURCE || c->state != WORLD_WAITING || c->name[0] == '\0') {
-        return;
-    }
-    if (m->grant.taken < c->resumed_at) {
-        world_fail(w, c->node, "gives source %zu an uncommitted position", c->number);
-    }
-    c->base = m->grant.taken;
-    c->sent = c->base;
-    if (c->reports_end && (m->grant.flags & SHUFFLE_GRANT_REPORTS_END) != 0) {
-        c->has_promised_end = true;
-        world_put(w, c, SHUFFLE_TAG_GRANT,
-                &(struct shuffle_wire_grant){.flags = SHUFFLE_GRANT_REPORTS_END});
-    }
+    world_put_grant(w, c);
 }
 
 static void add_mark(
@@ -297,22 +245,6 @@ static void on_outcome(struct world *w, struct world_program *c, const union mes
     world_check_outcome(w, c, &m->outcome);
 }
 
-static void on_worker(struct world *w, struct world_program *c, const union message *m)
-{
-    if (c->on.worker != NULL) {
-        c->on.worker(w, c, &m->worker);
-    }
-}
-
-static void on_sources(struct world *w, struct world_program *c, const union message *m)
-{
-    world_trace(w, c->node, "sink %zu: sources %.*s", c->number, (int)m->sources.text.size,
-            (const char *)m->sources.text.data);
-    if (c->on.sources != NULL) {
-        c->on.sources(w, c, m->sources.text);
-    }
-}
-
 static void on_done(struct world *w, struct world_program *c, const union message *m)
 {
     c->taken = c->base + m->done.taken;
@@ -343,29 +275,15 @@ static void on_result(struct world *w, struct world_program *c, const union mess
     }
 }
 
-static void ignore(struct world *w, struct world_program *c, const union message *m)
-{
-    (void)w;
-    (void)c;
-    (void)m;
-}
-
 /* Handles the next frame from the node. Returns false if no complete frame has arrived. */
 static bool read_frame(struct world *w, struct world_program *c)
 {
     static void (*const handlers[UINT8_MAX + 1])(
             struct world *, struct world_program *, const union message *) = {
-            [SHUFFLE_TAG_REASON] = on_reason,
             [SHUFFLE_TAG_STATE] = on_state,
             [SHUFFLE_TAG_DATA] = on_data,
-            [SHUFFLE_TAG_GRANT] = on_grant,
             [SHUFFLE_TAG_MARK] = on_mark,
             [SHUFFLE_TAG_OUTCOME] = on_outcome,
-            [SHUFFLE_TAG_HEADER] = ignore,
-            [SHUFFLE_TAG_SENDER] = ignore,
-            [SHUFFLE_TAG_WORKER] = on_worker,
-            [SHUFFLE_TAG_POSITION] = on_position,
-            [SHUFFLE_TAG_SOURCES] = on_sources,
             [SHUFFLE_TAG_DONE] = on_done,
             [SHUFFLE_TAG_FAIL] = on_fail,
             [SHUFFLE_TAG_RESULT] = on_result,
@@ -377,10 +295,15 @@ static bool read_frame(struct world *w, struct world_program *c)
     if (frame_peek(byte_queue_peek(&c->from_node), &frame, &size) != FRAME_WHOLE) {
         return false;
     }
-    if (handlers[frame.tag] == NULL || !shuffle_wire_decode(frame.tag, frame.payload, &message)) {
-        world_fail(w, c->node, "sends a %s an invalid frame of tag %02x", role_name(c), frame.tag);
+    if (handlers[frame.tag] != NULL) {
+        if (!shuffle_wire_decode(frame.tag, frame.payload, &message)) {
+            world_fail(
+                    w, c->node, "sends a %s an invalid frame of tag %02x", role_name(c), frame.tag);
+        }
+        handlers[frame.tag](w, c, &message);
+    } else if (w->hooks.other_frame != NULL) {
+        w->hooks.other_frame(w, c, &frame);
     }
-    handlers[frame.tag](w, c, &message);
     world_bytes_drop(&c->from_node, size);
     wake_node(w, c);
     return true;
@@ -446,27 +369,12 @@ static void send_batch(struct world *w, struct world_program *c)
     world_put_frame(w, c, SHUFFLE_TAG_DATA, writer_bytes(&payload));
 }
 
-/* Reports the start of the present group, unless that lies before this source's records. */
-static void put_position(struct world *w, struct world_program *c)
-{
-    uint64_t group = c->sent / GROUP_RECORDS;
-    uint8_t memory[sizeof(group)];
-    struct writer position = writer_of(memory, sizeof(memory));
-
-    if (group * GROUP_RECORDS >= c->base) {
-        writer_u64le(&position, group);
-        world_put(w, c, SHUFFLE_TAG_POSITION,
-                &(struct shuffle_wire_position){.records = group * GROUP_RECORDS - c->base,
-                        .position = writer_bytes(&position)});
-    }
-}
-
 static void step_source(struct world *w, struct world_program *c)
 {
     while (has_record_due(w, c) && byte_queue_size(&c->to_node) < WORLD_LOCAL_BYTES / 2) {
         send_batch(w, c);
-        if (c->name[0] != '\0') {
-            put_position(w, c);
+        if (w->hooks.sent_batch != NULL) {
+            w->hooks.sent_batch(w, c);
         }
     }
     if (c->sent == c->records_max) {
@@ -520,6 +428,7 @@ struct world_program *world_add_program(
     assert(w->nodes[node]->is_up);
     w->programs = array_grow(w->programs, w->programs_count, sizeof(w->programs[0]));
     c->at_us = UINT64_MAX;
+    c->window_bytes = WINDOW_BYTES;
     c->role = role;
     c->node = node;
     c->number = w->programs_count;
@@ -531,61 +440,17 @@ struct world_program *world_add_program(
     return c;
 }
 
-/* Returns the first source with the same name and stage, which may be the program itself. */
-static size_t find_origin(const struct world *w, const struct world_program *c)
+struct world_program *world_add_source(
+        struct world *w, uint64_t node, const char *stage, uint64_t pace_us, size_t record_bytes)
 {
-    size_t i = 0;
-
-    while (strcmp(w->programs[i]->name, c->name) != 0 ||
-            strcmp(w->programs[i]->stage, c->stage) != 0) {
-        i++;
-    }
-    return i;
-}
-
-size_t world_source(struct world *w, const struct world_source_options *o)
-{
-    struct world_program *c = world_add_program(w, WORLD_SOURCE, o->node, o->stage);
+    struct world_program *c = world_add_program(w, WORLD_SOURCE, node, stage);
 
     c->origin = c->number;
-    if (o->name != NULL) {
-        (void)snprintf(c->name, sizeof(c->name), "%s", o->name);
-        c->origin = find_origin(w, c);
-    }
-
-    c->records_max = o->records > 0 ? o->records : UINT64_MAX;
-    c->keys = o->keys;
-    c->reports_end = o->reports_end;
-    c->pace_us = o->pace_us;
-    c->record_bytes = MAX(o->record_bytes, RECORD_BYTES);
+    c->records_max = UINT64_MAX;
+    c->pace_us = pace_us;
+    c->record_bytes = MAX(record_bytes, RECORD_BYTES);
     assert(c->record_bytes < WORLD_SCRATCH_BYTES - SHUFFLE_DATA_FRAME_MAX);
-    put_attach(w, c, SHUFFLE_ROLE_SOURCE, o->sinks, bytes_text(c->name));
-    return c->number;
-}
-
-size_t world_sink(struct world *w, const struct world_sink_options *o)
-{
-    struct world_program *c = world_add_program(w, WORLD_SINK, o->node, o->stage);
-    uint8_t role = o->commits ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_SINK;
-    const struct shuffle_sink_options options = {.has_workers = !o->commits && o->number != 0,
-            .workers = o->number,
-            .has_since = o->commits && o->sources != 0,
-            .number = o->commits && o->partitions == 0 ? o->number : 0,
-            .destination = o->destination,
-            .location = o->location,
-            .has_sources = o->listed != NULL,
-            .sources = bytes_text(o->listed != NULL ? o->listed : ""),
-            .partition = o->partition,
-            .partitions = o->partitions};
-    char text[SHUFFLE_SINK_OPTIONS_BYTES];
-
-    c->pace_us = o->pace_us;
-    c->window_bytes = o->window_bytes > 0 ? o->window_bytes : 64 * 1024;
-    c->interval_ms = o->interval_ms;
-    role = o->partitions != 0 ? SHUFFLE_ROLE_PARTITION : role;
-    put_attach(w, c, role, o->sources, shuffle_sink_options_format(role, &options, text));
-    put_grant(w, c);
-    return c->number;
+    return c;
 }
 
 size_t world_call(struct world *w, uint64_t node, const char *json)

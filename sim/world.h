@@ -4,7 +4,6 @@
  * in virtual time on a simulated network, with simulated disks and local programs.
  *
  *   struct world *w = world_new(&(struct world_options){.nodes = 3, ...});
- *   size_t sink = world_sink(w, &(struct world_sink_options){.node = 2, ...});
  *   world_run(w, 3000);
  *   world_apply(w, 1, WORLD_KILL);
  *   assert_true(world_within(w, world_agrees, 0, 20000));
@@ -86,8 +85,8 @@ struct world_link {
     uint64_t bytes_per_s; /* The bandwidth of each connection. */
 };
 
-/* The bottleneck through which each node sends all its connections and datagrams (sim/uplink.c).
- * With an uplink, nodes also apply the unsent limit of shuffle/link/congestion.h. */
+/* The bottleneck through which each node sends all its connections and datagrams. With an uplink,
+ * nodes also apply the unsent limit of shuffle/link/congestion.h. */
 struct world_uplink_options {
     uint64_t bytes_per_s; /* The bandwidth, or 0 if the nodes have no uplinks. */
     uint64_t queue_us; /* The size of the queue, as the time that it needs to drain. */
@@ -112,15 +111,8 @@ struct world_options {
      * a large cluster. */
     size_t seeds;
     struct world_link link; /* The initial link between every pair of nodes. */
-    struct world_uplink_options uplink; /* This is no fault, so world_end_faults keeps it. */
     size_t buffer_bytes; /* The buffer size of each socket, in each direction. */
-    size_t zones; /* Consecutive nodes share one of that many zones, from 0 to 4. */
-    /* Makes gossip as large as in a cluster that has run for a month. Ids have 32 scattered bits
-     * instead of being the nodes' numbers, generations are days apart, and each process starts with
-     * a heartbeat and KV versions in the millions. */
-    bool is_aged;
     bool has_disk; /* Nodes have a data_dir. */
-    size_t diskless_nodes; /* This many nodes, the last ones, have none in spite of `has_disk`. */
     uint64_t store_us; /* The maximum duration of a write to the data_dir. */
     double store_fails; /* The fraction of those writes that fails. */
     /* A template for the options of every node. The fields gossip, pool, streams, checkpoint,
@@ -140,6 +132,15 @@ struct world_options {
     /* Selects the nodes that faults and the trace apply to. The array is indexed by node number and
      * is borrowed. NULL selects all nodes. */
     const bool *only;
+
+    /* The remaining options are for tests, and need world_open of tests/sim/harness.h. */
+    struct world_uplink_options uplink; /* This is no fault, so world_end_faults keeps it. */
+    size_t zones; /* Consecutive nodes share one of that many zones, from 0 to 4. */
+    /* Makes gossip as large as in a cluster that has run for a month. Ids have 32 scattered bits
+     * instead of being the nodes' numbers, generations are days apart, and each process starts with
+     * a heartbeat and KV versions in the millions. */
+    bool is_aged;
+    size_t diskless_nodes; /* This many nodes, the last ones, have none in spite of `has_disk`. */
 };
 
 struct world; /* Both structs are defined in sim/internal.h. */
@@ -168,10 +169,6 @@ void world_apply(struct world *w, uint64_t node, enum world_fault fault);
  * unless `with_data` is set. */
 void world_restart(struct world *w, uint64_t node, bool with_data);
 
-/* Starts a node that is down without the setting data_dir. Its data remains for the next
- * restart. */
-void world_restart_without_disk(struct world *w, uint64_t node);
-
 /* Steps the wall clock. A node derives only its generation from it, at its start. */
 void world_step_clock(struct world *w, uint64_t node, int64_t ms);
 
@@ -185,9 +182,6 @@ const struct world_link *world_link_of(const struct world *w, uint64_t from, uin
 void world_set_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut);
 bool world_is_cut_between(const struct world *w, uint64_t from, uint64_t to);
 
-/* Like world_set_cut, but for connections only, as if a firewall dropped TCP and let gossip
- * pass. */
-void world_set_tcp_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut);
 /* Returns true if connections are cut, whether or not datagrams are. */
 bool world_is_tcp_cut_between(const struct world *w, uint64_t from, uint64_t to);
 
@@ -226,42 +220,6 @@ struct world_mark {
     uint64_t records; /* The records that the source had sent, or the sink had received. */
 };
 
-struct world_source_options {
-    uint64_t node;
-    const char *stage;
-    uint32_t sinks; /* The number of sinks to wait for. */
-    uint64_t records; /* The total number of records, or 0 to send until world_end_source. */
-    uint64_t pace_us; /* The time between records, or 0 to send as fast as the node reads. */
-    size_t record_bytes; /* The size of each record. The minimum and default is 16. */
-    uint64_t keys; /* The number of distinct keys, or 0 if all keys differ. */
-    const char *name; /* The name under which the source resumes, or NULL. */
-    /* If the name had finished, promise to report the end of this run, as clients do since 0.8. */
-    bool reports_end;
-};
-
-struct world_sink_options {
-    uint64_t node;
-    const char *stage;
-    /* The number of sources to wait for, or 0 to keep running, as --follow does. */
-    uint32_t sources;
-    const char *listed; /* The text of a list of that many sources, or NULL to count them. */
-    uint64_t pace_us; /* The time that the sink takes to process one record. */
-    size_t window_bytes; /* The credit that the sink grants, or 0 for 64 KiB. */
-    bool commits; /* Act like `recv --commit-to`. The caller must handle the records. */
-    /* With `commits`, the worker's previous number, and otherwise the number of workers. 0 means
-     * none. */
-    uint32_t number;
-    /* With `commits`, the worker claims this partition out of `partitions`, unless that is 0. */
-    uint32_t partition;
-    uint32_t partitions;
-    uint32_t interval_ms; /* With `commits`, the commit interval, or 0 to state none. */
-    uint64_t destination; /* With `commits`, the id of a PostgreSQL worker's tables, or 0. */
-    uint64_t location; /* The location of those tables, or 0. */
-};
-
-/* These two functions start a program on a node that is up, and return the program's number. */
-size_t world_source(struct world *w, const struct world_source_options *o);
-size_t world_sink(struct world *w, const struct world_sink_options *o);
 /* Starts a program that sends this request, and stores the answer in its `text`. */
 size_t world_call(struct world *w, uint64_t node, const char *json);
 

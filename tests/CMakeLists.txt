@@ -147,7 +147,7 @@ target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/conf/manual/settings_tex
 target_sources(shuffle_tests PRIVATE unit/shuffle/link/pool_harness.c)
 
 # The faults, conditions and counters that tests add to the simulator (sim/harness.h).
-add_library(sim_harness STATIC sim/harness.c)
+add_library(sim_harness STATIC sim/harness.c sim/commit_file.c sim/programs.c sim/uplink.c)
 target_link_libraries(sim_harness PRIVATE test_flags PUBLIC weft_sim)
 
 # The simulated programs and the checks of exactly-once delivery, groups and peers, which weft-sim

@@ -141,16 +141,21 @@ static void add_programs(
 
 static void start_load_program(struct run *r, struct run_program *p)
 {
-    const struct world_sink_options sink = {.node = p->node, .stage = p->stage->name};
-    const struct world_source_options source = {.node = p->node,
-            .stage = p->stage->name,
-            .sinks = 1,
-            .pace_us = p->stage->pace_us,
-            .record_bytes = (size_t)p->stage->record_bytes};
+    const struct scenario_stage *stage = p->stage;
+    struct world *w = r->world;
+    struct world_program *c;
 
-    p->program = p->is_sink ? world_sink(r->world, &sink) : world_source(r->world, &source);
+    if (p->is_sink) {
+        c = world_add_program(w, WORLD_SINK, p->node, stage->name);
+        world_put_attach(w, c, SHUFFLE_ROLE_SINK, 0, bytes_text(""));
+        world_put_grant(w, c);
+    } else {
+        c = world_add_source(w, p->node, stage->name, stage->pace_us, (size_t)stage->record_bytes);
+        world_put_attach(w, c, SHUFFLE_ROLE_SOURCE, 1, bytes_text(""));
+    }
+    p->program = c->number;
     p->is_running = true;
-    p->life = r->world->nodes[p->node]->life;
+    p->life = w->nodes[p->node]->life;
 }
 
 static bool may_start(const struct run *r, const struct run_program *p)

@@ -1,6 +1,7 @@
 #include "tests/sim/harness.h"
 
 #include "base/hash.h"
+#include "base/macros.h"
 
 /* A key whose arrival at all nodes is measured. */
 struct probe {
@@ -87,6 +88,64 @@ const struct node_options *harness_settings(
     return &settings;
 }
 
+enum {
+    MONTH_S = 30 * 24 * 3600,
+    HEARTBEATS_PER_S = 40, /* A heartbeat rises with each round and each received message. */
+};
+
+/* Advances the counters as if the node had run for about a month, and had written or deleted a KV
+ * entry every second. */
+static void age_counters(struct world *w, struct world_node *n)
+{
+    struct gossip_member *self = n->core.gossip.self;
+    uint64_t age_s = MONTH_S + world_random(w, MONTH_S / 2);
+
+    self->heartbeat += age_s * HEARTBEATS_PER_S;
+    kv_state_raise_max_version(&self->state, age_s);
+    self->state.last_gc_version = age_s - world_random(w, 3600);
+}
+
+static void age_cluster(struct world *w)
+{
+    /* These factors turn a number into an id and back. Their product is 1 modulo 2^32. */
+    const uint64_t number_to_id = 0x9e3779b1;
+
+    w->id_to_number = 0x0e8b2f51;
+    w->hooks.starting = age_counters;
+    for (uint64_t i = 1; i <= w->options.nodes; i++) {
+        w->nodes[i]->settings.id = (uint32_t)(i * number_to_id);
+        w->nodes[i]->wall_offset_ms = -(int64_t)world_random(w, UINT64_C(1000) * MONTH_S / 2);
+    }
+}
+
+/* Applies the options that only tests have. No node has started yet. */
+static void extend(struct world *w)
+{
+    static const char *const zones[] = {"a", "b", "c", "d"};
+    const struct world_options *o = &w->options;
+
+    w->hooks.ending = world_check_commits;
+    w->hooks.interrupt_commits = world_interrupt_commits;
+    w->hooks.other_frame = world_on_other_frame;
+    w->hooks.sent_batch = world_on_sent_batch;
+    if (o->uplink.bytes_per_s > 0) {
+        world_add_uplinks(w);
+    }
+    if (o->is_aged) {
+        age_cluster(w);
+    }
+    assert(o->zones <= COUNT_OF(zones));
+    for (uint64_t i = 1; i <= o->nodes; i++) {
+        struct world_node *n = w->nodes[i];
+
+        n->settings.zone = o->zones > 0 ? zones[(i - 1) * o->zones / o->nodes] : NULL;
+        if (i + o->diskless_nodes > o->nodes) {
+            n->settings.checkpoint.has_disk = false;
+            n->store.was_lost = o->has_disk;
+        }
+    }
+}
+
 struct world *world_open(const struct world_options *options)
 {
     const char *seed = getenv("WEFT_SEED");
@@ -102,6 +161,7 @@ struct world *world_open(const struct world_options *options)
     o.out = o.out != NULL ? o.out : stdout;
     o.only = only != NULL ? harness_only(only) : o.only;
     w = world_new(&o);
+    extend(w);
     if (until != NULL) {
         world_end_at(w, strtoull(until, NULL, 10));
     }
@@ -272,7 +332,7 @@ static struct harness *harness_of(struct world *w)
     w->options.owner = w;
     w->options.news = harness_on_gossip;
     w->options.ended = harness_on_end;
-    w->accepts = harness_accepts;
+    w->hooks.accepts = harness_accepts;
     return h;
 }
 
@@ -380,6 +440,34 @@ void world_restart_same(struct world *w, uint64_t node)
 {
     w->repeats_ids = true;
     world_start_process(w, world_node_at(w, node));
+}
+
+void world_restart_without_disk(struct world *w, uint64_t node)
+{
+    struct world_node *n = world_node_at(w, node);
+    struct world_store store = n->store;
+    bool has_disk = n->settings.checkpoint.has_disk;
+
+    n->settings.checkpoint.has_disk = false;
+    n->store = (struct world_store){.generation = store.generation};
+    world_restart(w, node, true);
+    store.generation = n->store.generation;
+    store.was_lost = true;
+    n->store = store;
+    n->settings.checkpoint.has_disk = has_disk;
+}
+
+void world_set_tcp_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut)
+{
+    struct world_pair *pair = &w->pairs[world_pair(w, from, to)];
+
+    if (from == to || pair->is_tcp_cut == is_cut || world_skips_pair(w, from, to)) {
+        return;
+    }
+    world_trace(w, from, "%s node %" PRIu64 " over TCP",
+            is_cut ? "can no longer reach" : "can reach", to);
+    pair->is_tcp_cut = is_cut;
+    w->was_split = true;
 }
 
 void world_pause_all(struct world *w)

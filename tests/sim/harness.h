@@ -36,7 +36,59 @@ const struct node_options *harness_settings(
  *   WEFT_KEY=1     encrypts everything between the nodes */
 struct world *world_open(const struct world_options *options);
 
-/* --- state --------------------------------------------------------------------------- */
+/* --- extensions of the model, which world_open installs --- */
+
+void world_add_uplinks(struct world *w);
+
+/* Ends a write that was not synced. It is lost, torn or complete. */
+void world_interrupt_commits(
+        struct world *w, struct world_node *n, const struct commit_write *write);
+/* Checks the file of a process that ends. */
+void world_check_commits(const struct world *w, struct world_node *n);
+
+void world_on_other_frame(struct world *w, struct world_program *c, const struct frame *frame);
+void world_on_sent_batch(struct world *w, struct world_program *c);
+
+/* --- programs --- */
+
+struct world_source_options {
+    uint64_t node;
+    const char *stage;
+    uint32_t sinks; /* The number of sinks to wait for. */
+    uint64_t records; /* The total number of records, or 0 to send until world_end_source. */
+    uint64_t pace_us; /* The time between records, or 0 to send as fast as the node reads. */
+    size_t record_bytes; /* The size of each record. The minimum and default is 16. */
+    uint64_t keys; /* The number of distinct keys, or 0 if all keys differ. */
+    const char *name; /* The name under which the source resumes, or NULL. */
+    /* If the name had finished, promise to report the end of this run, as clients do since 0.8. */
+    bool reports_end;
+};
+
+struct world_sink_options {
+    uint64_t node;
+    const char *stage;
+    /* The number of sources to wait for, or 0 to keep running, as --follow does. */
+    uint32_t sources;
+    const char *listed; /* The text of a list of that many sources, or NULL to count them. */
+    uint64_t pace_us; /* The time that the sink takes to process one record. */
+    size_t window_bytes; /* The credit that the sink grants, or 0 for 64 KiB. */
+    bool commits; /* Act like `recv --commit-to`. The caller must handle the records. */
+    /* With `commits`, the worker's previous number, and otherwise the number of workers. 0 means
+     * none. */
+    uint32_t number;
+    /* With `commits`, the worker claims this partition out of `partitions`, unless that is 0. */
+    uint32_t partition;
+    uint32_t partitions;
+    uint32_t interval_ms; /* With `commits`, the commit interval, or 0 to state none. */
+    uint64_t destination; /* With `commits`, the id of a PostgreSQL worker's tables, or 0. */
+    uint64_t location; /* The location of those tables, or 0. */
+};
+
+/* These two functions start a program on a node that is up, and return the program's number. */
+size_t world_source(struct world *w, const struct world_source_options *o);
+size_t world_sink(struct world *w, const struct world_sink_options *o);
+
+/* --- state --- */
 
 uint64_t world_interval_ms(const struct world *w);
 
@@ -105,6 +157,14 @@ void world_hold(struct world *w, uint64_t node);
 /* Starts a process with the generation of the previous one, which no node does itself.
  * Keys are not checked any more. */
 void world_restart_same(struct world *w, uint64_t node);
+
+/* Starts a node that is down without the setting data_dir. Its data remains for the next
+ * restart. */
+void world_restart_without_disk(struct world *w, uint64_t node);
+
+/* Like world_set_cut, but for connections only, as if a firewall dropped TCP and let gossip
+ * pass. */
+void world_set_tcp_cut(struct world *w, uint64_t from, uint64_t to, bool is_cut);
 
 void world_pause_all(struct world *w);
 

@@ -14,7 +14,7 @@
  * have ended (commits.h), and check.c checks 7 whenever a file gets its final name. */
 #pragma once
 
-#include "sim/internal.h"
+#include "tests/sim/harness.h"
 
 enum {
     AGREEMENT_NODES_MAX = 40,

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "clients/c/exactly_once/files/commit_files.h"
-#include "sim/internal.h"
+#include "tests/sim/harness.h"
 
 struct world_file {
     struct world_record *records;

@@ -5,13 +5,15 @@
  *
  * Ideal congestion control keeps the queue three quarters full, and never loses a segment. A
  * datagram is lost if it does not fit into the rest. */
-#include "sim/internal.h"
+#include "tests/sim/harness.h"
 
 #include "base/macros.h"
+#include "shuffle/link/congestion.h"
 
 enum {
     SEGMENT_BYTES = 2 * 1448, /* On a slow link, Linux sends two packets at a time. */
     HEADER_BYTES = 66,
+    STALLED_BYTES = 16 * 1024, /* An uplink stops serving a connection with this much overdue. */
     STALLED_US = 200000, /* A stalled connection tries again after this time. */
 };
 
@@ -22,7 +24,7 @@ static uint64_t duration_us(const struct world *w, uint64_t bytes)
     return bytes * 1000000 / w->options.uplink.bytes_per_s;
 }
 
-uint64_t world_uplink_delay_us(const struct world *w, uint64_t node)
+static uint64_t queue_delay_us(const struct world *w, uint64_t node)
 {
     return MAX(w->nodes[node]->uplink.free_us, w->now_us) - w->now_us;
 }
@@ -37,13 +39,10 @@ static uint64_t enqueue(const struct world *w, struct world_uplink *uplink, size
     return uplink->free_us;
 }
 
-bool world_uplink_send_datagram(struct world *w, uint64_t node, size_t bytes)
+static bool queue_datagram(struct world *w, uint64_t node, size_t bytes)
 {
-    uint64_t delay_us = world_uplink_delay_us(w, node);
+    uint64_t delay_us = queue_delay_us(w, node);
 
-    if (!world_has_uplinks(w)) {
-        return true;
-    }
     if (delay_us > 0 && delay_us + duration_us(w, bytes) > w->options.uplink.queue_us) {
         return false;
     }
@@ -76,10 +75,12 @@ static struct world_endpoint *pop_sender(struct world_uplink *uplink)
     return end;
 }
 
+static void start_sending(struct world *w, struct world_endpoint *end);
+
 static void on_retry(struct world *w, const struct world_event *event)
 {
     event->end->is_sending = false;
-    world_uplink_send(w, event->end);
+    start_sending(w, event->end);
 }
 
 static void send_segment(struct world *w, struct world_node *n, struct world_endpoint *end)
@@ -89,7 +90,8 @@ static void send_segment(struct world *w, struct world_node *n, struct world_end
     if (bytes == 0) {
         return; /* A reset has discarded the output. */
     }
-    if (world_is_stalled(w, end)) {
+    /* A cut or a full receive buffer keeps the endpoint from sending more. */
+    if (end->arrived_bytes + world_count_unacked(w, end) >= STALLED_BYTES) {
         end->is_sending = true;
         end->conn->events++;
         world_at(w, w->now_us + STALLED_US, on_retry)->end = end;
@@ -109,7 +111,7 @@ static void fill_queue(struct world *w, struct world_node *n)
 {
     uint64_t target_us = w->options.uplink.queue_us / 4 * 3;
 
-    while (n->uplink.first != NULL && world_uplink_delay_us(w, n->number) <= target_us) {
+    while (n->uplink.first != NULL && queue_delay_us(w, n->number) <= target_us) {
         send_segment(w, n, pop_sender(&n->uplink));
     }
     if (n->uplink.first != NULL) {
@@ -122,7 +124,7 @@ static void on_room(struct world *w, const struct world_event *event)
     fill_queue(w, w->nodes[event->node]);
 }
 
-void world_uplink_send(struct world *w, struct world_endpoint *end)
+static void start_sending(struct world *w, struct world_endpoint *end)
 {
     struct world_node *n = w->nodes[end->node];
 
@@ -134,4 +136,47 @@ void world_uplink_send(struct world *w, struct world_endpoint *end)
     if (n->uplink.first == end) {
         fill_queue(w, n);
     }
+}
+
+/* --- sockets --- */
+
+static void queue_bytes(struct world *w, struct world_endpoint *end, size_t bytes)
+{
+    end->unsent_bytes += bytes;
+    start_sending(w, end);
+}
+
+/* Linux reports room to a blocked writer only when half of the limit has left. */
+static size_t unsent_space(const struct world_endpoint *end)
+{
+    size_t threshold = end->blocked_us != 0 ? end->unsent_limit / 2 : end->unsent_limit;
+
+    return end->unsent_bytes >= threshold ? 0 : end->unsent_limit - end->unsent_bytes;
+}
+
+/* Adjusts the unsent limit at the same points as shuffle/link/tcp_uv.c. */
+static void write_link(struct world *w, struct world_node *n, struct world_endpoint *end)
+{
+    size_t written;
+
+    if (end->blocked_us != 0) {
+        end->unsent_limit = shuffle_congestion_adjust_limit(
+                end->unsent_limit, (w->now_us - end->blocked_us) / 1000, end->unsent_bytes == 0);
+        end->blocked_us = 0;
+    }
+    written = world_write_link(w, n, end, MIN(end->unsent_limit, WORLD_READ_BYTES));
+    if (world_send_space(w, end) == 0) {
+        end->blocked_us = w->now_us;
+    } else if (written >= end->unsent_limit / 8 * 7 && end->unsent_bytes == 0) {
+        end->unsent_limit = shuffle_congestion_adjust_limit(end->unsent_limit, 0, true);
+    }
+}
+
+void world_add_uplinks(struct world *w)
+{
+    w->hooks.queue_delay_us = queue_delay_us;
+    w->hooks.queue_datagram = queue_datagram;
+    w->hooks.queue_bytes = queue_bytes;
+    w->hooks.unsent_space = unsent_space;
+    w->hooks.write_link = write_link;
 }
