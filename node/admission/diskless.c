@@ -17,7 +17,7 @@ void node_diskless_publish_partitioned(struct node *n, const struct shuffle_part
     struct stage_set listed = {.names = NULL};
 
     if (claims->count == 0) {
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(NODE_PARTITIONED_KEY), NULL);
+        node_unpublish(n, NODE_PARTITIONED_KEY);
         return;
     }
     for (size_t i = 0; i < claims->count; i++) {

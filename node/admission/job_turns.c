@@ -112,8 +112,7 @@ static void withdraw_stale_bids(struct node *n)
 
         next = kv_state_next(own, e, prefix);
         if (stage == NULL || !shuffle_job_wants_turn(&n->streams, stage)) {
-            (void)gossip_kv_delete(&n->gossip, n->now_ms,
-                    bytes_text(node_stage_key(NODE_JOB_PREFIX, name, key)), NULL);
+            node_unpublish(n, node_stage_key(NODE_JOB_PREFIX, name, key));
         }
     }
 }

@@ -69,8 +69,6 @@ static void set_state(struct node *n, enum node_state state)
  * spans. */
 static void publish_self(struct node *n)
 {
-    char number[24];
-
     if (!n->options.gossip.is_plain) {
         node_publish(n, NODE_GOSSIP_KEY, GOSSIP_COMPACT_LEVEL);
     }
@@ -79,10 +77,8 @@ static void publish_self(struct node *n)
     node_publish(n, NODE_RPC_ADDR_KEY, "");
     node_publish(n, NODE_RAFT_ADDR_KEY, "");
     node_publish(n, NODE_NAME_KEY, n->options.name);
-    (void)snprintf(number, sizeof(number), "%u", n->options.cores);
-    node_publish(n, NODE_CORES_KEY, number);
-    (void)snprintf(number, sizeof(number), "%" PRIu64, n->options.memory_bytes);
-    node_publish(n, NODE_MEMORY_KEY, number);
+    node_publish_number(n, NODE_CORES_KEY, n->options.cores);
+    node_publish_number(n, NODE_MEMORY_KEY, n->options.memory_bytes);
     node_publish(n, NODE_VERSION_KEY, n->options.version);
     /* The zone precedes `weft:epochs`, so a leader knows it before it can choose this node. */
     if (n->options.zone != NULL && n->options.zone[0] != '\0') {
@@ -97,16 +93,15 @@ void node_publish_shuffle(struct node *n)
     char text[ADDR_TEXT_BYTES];
 
     if (n->shuffle_addr.family != ADDR_NONE) {
-        (void)snprintf(text, sizeof(text), "%d", SHUFFLE_LEVEL);
-        node_publish(n, NODE_LEVEL_KEY, text);
+        node_publish_number(n, NODE_LEVEL_KEY, SHUFFLE_LEVEL);
         node_publish(n, NODE_PLACING_KEY, "1");
         node_publish(n, NODE_PORT_KEY, "open");
         node_publish_epoch_floor(n);
         node_publish_detours(n);
         node_publish_committing_sinks(n);
         node_publish_epochs(n);
-        node_publish_session(n);
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(NODE_PROTOCOL_KEY), NULL);
+        node_publish_number(n, NODE_SESSION_KEY, n->session);
+        node_unpublish(n, NODE_PROTOCOL_KEY);
         node_publish(n, NODE_PROTOCOL_KEY, "1");
         node_publish(n, NODE_SHUFFLE_ADDR_KEY, addr_format(&n->shuffle_addr, text));
     }
@@ -396,7 +391,6 @@ static void on_keys_stored(struct node *n, const char *why)
 {
     size_t next = 0;
     const struct gossip_member *m;
-    uint64_t id;
 
     if (why != NULL) {
         node_note_keys_write_failed(n, why);
@@ -405,9 +399,7 @@ static void on_keys_stored(struct node *n, const char *why)
     node_note_keys_written(n);
     node_publish_keys(n);
     while ((m = node_next_key_holder(n, &next)) != NULL) {
-        if (gossip_member_node_id(m, &id)) {
-            node_update_member(n, id); /* The key to use for this peer may have changed. */
-        }
+        node_update_member(n, node_member_id(m)); /* The key to use for it may have changed. */
     }
 }
 

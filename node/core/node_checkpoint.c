@@ -67,11 +67,8 @@ void node_checkpoint_close(struct node *n)
  * epoch. */
 void node_publish_epoch_floor(struct node *n)
 {
-    char number[24];
-
     if (n->checkpoint.highest_acked.epoch != 0) {
-        (void)snprintf(number, sizeof(number), "%" PRIu64, n->checkpoint.highest_acked.epoch);
-        node_publish(n, KEYS[EPOCH_FLOOR], number);
+        node_publish_number(n, KEYS[EPOCH_FLOOR], n->checkpoint.highest_acked.epoch);
     }
 }
 
@@ -273,8 +270,7 @@ bool node_perform_checkpoint_action(
         break;
     case CHECKPOINT_PUBLISH_ACK:
         if (action->text[0] == '\0') {
-            (void)gossip_kv_delete(
-                    &n->gossip, n->now_ms, bytes_text(KEYS[SHUFFLE_CONTROL_ACK]), NULL);
+            node_unpublish(n, KEYS[SHUFFLE_CONTROL_ACK]);
         } else {
             node_publish(n, KEYS[SHUFFLE_CONTROL_ACK], action->text);
         }

@@ -5,6 +5,7 @@
 
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
+#include "node/core/state/output.h"
 
 void node_publish_group(struct node *n, struct bytes group, struct bytes value)
 {
@@ -13,7 +14,7 @@ void node_publish_group(struct node *n, struct bytes group, struct bytes value)
 
     (void)node_stage_key(NODE_GROUP_PREFIX, group, key);
     if (value.size == 0) {
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
+        node_unpublish(n, key);
     } else if (gossip_kv_publish(&n->gossip, bytes_text(key), value, &err) != 0) {
         shuffle_groups_on_publish_failed(&n->groups, group);
     }

@@ -428,7 +428,7 @@ void node_note_keys_written(struct node *n)
 {
     if (n->key_changes.retry_ms != 0) {
         n->key_changes.retry_ms = 0;
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(NODE_KEYS_OBSTACLE_KEY), NULL);
+        node_unpublish(n, NODE_KEYS_OBSTACLE_KEY);
         node_log(n, NODE_NOTICE, "the cluster keys are now stored in node.data_dir");
     }
 }

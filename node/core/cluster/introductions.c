@@ -23,19 +23,13 @@ void node_introductions_request(struct node *n, uint64_t id)
     introduce(n, id);
 }
 
-static bool is_present(const struct node *n, uint64_t id)
-{
-    const struct gossip_member *m = node_member(n, id);
-
-    return m != NULL && gossip_member_is_live(m) && !node_member_has_left(m);
-}
-
 void node_introductions_retry(struct node *n)
 {
     for (size_t i = 0; i < n->pool.peers.count; i++) {
         const struct shuffle_remote *remote = n->pool.peers.items[i];
 
-        if (remote->introduction.is_requested && !is_present(n, remote->id)) {
+        if (remote->introduction.is_requested &&
+                !node_member_is_present(node_member(n, remote->id))) {
             introduce(n, remote->id);
         }
     }
@@ -62,7 +56,8 @@ void node_introductions_log_refusal(struct node *n, const struct shuffle_pool_ac
 {
     char address[ADDR_TEXT_BYTES];
 
-    if (!is_present(n, action->peer) && node_may_log_again(n, &n->introduction_logged_ms)) {
+    if (!node_member_is_present(node_member(n, action->peer)) &&
+            node_may_log_again(n, &n->introduction_logged_ms)) {
         node_log(n, NODE_WARNING,
                 "cannot join node %" PRIu64 " through its registered address %s, which answers "
                 "\"%s\"",

@@ -26,7 +26,7 @@ static const struct gossip_member *find_live_member(
         const struct gossip_member *m =
                 gossip_versions_member(&n->gossip.versions, &seed->addrs[i]);
 
-        if (m != NULL && gossip_member_is_live(m) && !node_member_has_left(m)) {
+        if (node_member_is_present(m)) {
             return m;
         }
     }
@@ -70,10 +70,8 @@ static const struct gossip_member *find_uncounted_member(
 
 static void count_live(struct survey *s, const struct gossip_member *m)
 {
-    uint64_t id;
-
     s->members[s->members_count++] = m;
-    s->seeds.live[s->seeds.live_count++] = gossip_member_node_id(m, &id) ? id : 0;
+    s->seeds.live[s->seeds.live_count++] = node_member_id(m);
     s->seeds.count++;
 }
 

@@ -14,25 +14,56 @@ const struct gossip_member *node_member(const struct node *n, uint64_t id)
     return gossip_members_newest(&n->gossip.members, bytes_text(gossip_node_name(id, name)));
 }
 
-const struct gossip_member *node_next_live_member(const struct node *n, size_t *next)
+uint64_t node_member_id(const struct gossip_member *m)
+{
+    uint64_t id;
+
+    return gossip_member_node_id(m, &id) ? id : 0;
+}
+
+struct bytes node_member_id_text(const struct gossip_member *m, char text[static FORMAT_TEXT_BYTES])
+{
+    (void)snprintf(text, FORMAT_TEXT_BYTES, "%" PRIu64, node_member_id(m));
+    return node_member_id(m) != 0 ? bytes_text(text) : m->id.node_id;
+}
+
+bool node_member_is_newest(const struct node *n, const struct gossip_member *m)
+{
+    return gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
+}
+
+const struct gossip_member *node_next_member(const struct node *n, size_t *next)
 {
     while (*next < n->gossip.members.count) {
         const struct gossip_member *m = n->gossip.members.list[(*next)++];
 
-        if (gossip_member_is_live(m) && !node_member_is_too_old(m) &&
-                gossip_members_newest(&n->gossip.members, m->id.node_id) == m) {
+        if (node_member_is_newest(n, m)) {
             return m;
         }
     }
     return NULL;
 }
 
+const struct gossip_member *node_next_live_member(const struct node *n, size_t *next)
+{
+    const struct gossip_member *m;
+
+    do {
+        m = node_next_member(n, next);
+    } while (m != NULL && (!gossip_member_is_live(m) || node_member_is_too_old(m)));
+    return m;
+}
+
+bool node_member_is_present(const struct gossip_member *m)
+{
+    return m != NULL && gossip_member_is_live(m) && !node_member_has_left(m);
+}
+
 bool node_is_running(const struct node *n, uint64_t id)
 {
     const struct gossip_member *m = node_member(n, id);
 
-    return m != NULL && gossip_member_is_live(m) && !node_member_has_left(m) &&
-           !node_member_is_too_old(m);
+    return node_member_is_present(m) && !node_member_is_too_old(m);
 }
 
 bool node_is_alone(const struct node *n)
@@ -115,28 +146,30 @@ bool node_member_has_left(const struct gossip_member *m)
     return node_member_is_in_state(m, "left");
 }
 
-static bool is_active_member(const struct node *n, const struct gossip_member *m)
+bool node_member_is_suspended(const struct node *n, const struct gossip_member *m)
 {
-    return gossip_member_is_live(m) && node_member_is_in_state(m, "active") &&
-           gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
+    return checkpoint_health(&n->checkpoint, node_member_id(m)).is_suspended;
 }
 
-static bool is_suspended(const struct node *n, const struct gossip_member *m)
+uint64_t node_member_silence_ms(const struct node *n, const struct gossip_member *m)
 {
-    uint64_t id;
+    uint64_t silence_ms;
 
-    return gossip_member_node_id(m, &id) && checkpoint_health(&n->checkpoint, id).is_suspended;
+    if (gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
+        return silence_ms;
+    }
+    return m->is_self ? 0 : n->now_ms - m->added_ms;
 }
 
 static size_t count_active(const struct node *n, bool with_suspended)
 {
-    size_t count = n->gossip.members.count;
+    const struct gossip_member *m;
+    size_t next = 0;
     size_t active = 0;
 
-    for (size_t i = 0; i < count; i++) {
-        const struct gossip_member *m = n->gossip.members.list[i];
-
-        active += is_active_member(n, m) && (with_suspended || !is_suspended(n, m)) ? 1 : 0;
+    while ((m = node_next_live_member(n, &next)) != NULL) {
+        active += node_member_is_in_state(m, "active") &&
+                  (with_suspended || !node_member_is_suspended(n, m));
     }
     return active;
 }
@@ -167,16 +200,26 @@ size_t node_live_count(const struct node *n)
 
 size_t node_dead_count(const struct node *n)
 {
-    size_t count = n->gossip.members.count;
+    const struct gossip_member *m;
+    size_t next = 0;
     size_t dead = 0;
 
-    for (size_t i = 0; i < count; i++) {
-        const struct gossip_member *m = n->gossip.members.list[i];
-
-        dead += m->is_dead && !node_member_has_left(m) &&
-                                gossip_members_newest(&n->gossip.members, m->id.node_id) == m
-                        ? 1
-                        : 0;
+    while ((m = node_next_member(n, &next)) != NULL) {
+        dead += m->is_dead && !node_member_has_left(m);
     }
     return dead;
+}
+
+bool node_has_remote_sink(const struct node *n, struct bytes name)
+{
+    for (size_t i = 0; i < n->streams.members.count; i++) {
+        const struct shuffle_member *m = &n->streams.members.items[i].facts;
+
+        for (size_t k = 0; m->live && k < m->sinks_count; k++) {
+            if (bytes_equal(m->sinks[k].stage, name)) {
+                return true;
+            }
+        }
+    }
+    return false;
 }

@@ -4,6 +4,7 @@
  * use the newest generation. */
 #pragma once
 
+#include "base/text/format.h"
 #include "node/core/state/state.h"
 
 /* The state that is shown for a running member whose release is too old. */
@@ -45,12 +46,26 @@ struct bytes node_member_state(const struct gossip_member *m);
 bool node_member_is_in_state(const struct gossip_member *m, const char *state);
 bool node_member_has_left(const struct gossip_member *m);
 
+/* Returns true if the member, which may be NULL, is live and has not left. */
+bool node_member_is_present(const struct gossip_member *m);
+bool node_member_is_suspended(const struct node *n, const struct gossip_member *m);
+bool node_member_is_newest(const struct node *n, const struct gossip_member *m);
+
+/* A chitchat member may have no node id. Its id is then 0, and its text is its name in gossip. */
+uint64_t node_member_id(const struct gossip_member *m);
+struct bytes node_member_id_text(
+        const struct gossip_member *m, char text[static FORMAT_TEXT_BYTES]);
+
+/* Returns how long the member has been silent, or has been known if it was never heard. */
+uint64_t node_member_silence_ms(const struct node *n, const struct gossip_member *m);
+
 /* Returns the newest known generation of a node, or NULL if the node is unknown. */
 const struct gossip_member *node_member(const struct node *n, uint64_t id);
 
-/* Iterates over the members whose newest generation is live, including this node and members that
- * have no node id, but not those that are too old. Start with `*next` at 0. Returns NULL at the
- * end. */
+/* These iterate over the newest generation of each member, including this node and members that
+ * have no node id. The second skips the members that are dead or too old. Start with `*next` at 0.
+ * They return NULL at the end. */
+const struct gossip_member *node_next_member(const struct node *n, size_t *next);
 const struct gossip_member *node_next_live_member(const struct node *n, size_t *next);
 
 /* Returns true if the node is live, has not left, and is not too old. */
@@ -74,3 +89,6 @@ size_t node_live_count(const struct node *n);
 /* Returns the number of dead nodes. Older generations, and nodes that left cleanly, are not
  * counted. */
 size_t node_dead_count(const struct node *n);
+
+/* Returns true if another live node has a sink of the stage, even one that has not been placed. */
+bool node_has_remote_sink(const struct node *n, struct bytes name);

@@ -8,10 +8,9 @@ static bool is_unique(const struct node *n, uint64_t id, struct bytes name)
 {
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
-        uint64_t other;
+        uint64_t other = node_member_id(m);
 
-        if (gossip_member_node_id(m, &other) && other != id &&
-                bytes_equal(node_member_value(m, NODE_NAME_KEY), name)) {
+        if (other != 0 && other != id && bytes_equal(node_member_value(m, NODE_NAME_KEY), name)) {
             return false;
         }
     }

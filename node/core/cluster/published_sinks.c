@@ -19,7 +19,7 @@ static void publish_list(
         struct node *n, const char *key, const struct shuffle_member_sink *sinks, size_t count)
 {
     if (count == 0) {
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
+        node_unpublish(n, key);
     } else if (control_write_sinks(sinks, count, n->scratch->value, sizeof(n->scratch->value)) ==
                0) {
         node_publish(n, key, n->scratch->value);
@@ -121,7 +121,7 @@ void node_publish_placement(struct node *n, const struct shuffle_streams_action 
 
     (void)node_stage_key(NODE_PLACE_PREFIX, action->stage, key);
     if (!action->has_placement) {
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
+        node_unpublish(n, key);
     } else if (control_write_placement(
                        &action->sinks, n->scratch->value, sizeof(n->scratch->value)) == 0) {
         node_publish(n, key, n->scratch->value);

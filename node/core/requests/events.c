@@ -52,10 +52,8 @@ static void send_event(struct node *n, const char *kind, char *report)
 static uint64_t member_checksum(const struct node *n, const struct gossip_member *m)
 {
     char addr[ADDR_TEXT_BYTES];
-    uint64_t id;
     const uint64_t parts[] = {m->id.generation, gossip_member_is_live(m),
-            gossip_member_node_id(m, &id) && checkpoint_health(&n->checkpoint, id).is_suspended,
-            hash_xxh3(bytes_text(addr_format(&m->id.addr, addr))),
+            node_member_is_suspended(n, m), hash_xxh3(bytes_text(addr_format(&m->id.addr, addr))),
             hash_xxh3(node_member_value(m, NODE_NAME_KEY)),
             hash_xxh3(node_member_value(m, NODE_STATE_KEY)),
             hash_xxh3(node_member_value(m, NODE_VERSION_KEY)),
@@ -90,8 +88,7 @@ void node_event_member(struct node *n, const struct gossip_member *m)
 {
     if (!has_listener(n)) {
         n->events.members_count = 0;
-    } else if (m != NULL && gossip_members_newest(&n->gossip.members, m->id.node_id) == m &&
-               note_member(n, m)) {
+    } else if (m != NULL && node_member_is_newest(n, m) && note_member(n, m)) {
         send_event(n, "member", report_member(n, m));
     }
 }

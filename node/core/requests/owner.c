@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "node/core/cluster/member_view.h"
 #include "node/monitor/answers/report_json.h"
 #include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/stage.h"
@@ -41,29 +42,13 @@ static struct shuffle_wire_sinks at_most_once_sinks(const struct node *n, struct
     return in_use.packed.size > 0 ? in_use : all;
 }
 
-/* This is also true for a sink that has not been placed yet. */
-static bool has_any_sink(const struct node *n, struct bytes name)
-{
-    const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
-
-    for (size_t i = 0; i < n->streams.members.count; i++) {
-        const struct shuffle_member *m = &n->streams.members.items[i].facts;
-
-        for (size_t k = 0; m->live && k < m->sinks_count; k++) {
-            if (bytes_equal(m->sinks[k].stage, name)) {
-                return true;
-            }
-        }
-    }
-    return stage != NULL && stage->sink != NULL;
-}
-
 /* Chooses among the kinds of sinks in the same order as a source does. Returns false if the stage is
  * unknown. */
 static bool find_owner(const struct node *n, struct bytes stage, uint64_t hash, struct owner *owner)
 {
     const struct shuffle_partition *partitions = commit_find_partitions(&n->commit, stage);
     const struct shuffle_wire_sinks *placed = commit_find_unpartitioned_sinks(&n->commit, stage);
+    const struct shuffle_stage *local = shuffle_stage_find(&n->streams, stage);
     struct shuffle_wire_sinks sinks;
 
     *owner = (struct owner){.node = 0};
@@ -82,7 +67,8 @@ static bool find_owner(const struct node *n, struct bytes stage, uint64_t hash, 
     if (sinks.packed.size > 0) {
         owner->node = sink_of_hash(n, &sinks, hash).node;
     }
-    return placed != NULL || has_any_sink(n, stage);
+    return placed != NULL || (local != NULL && local->sink != NULL) ||
+           node_has_remote_sink(n, stage);
 }
 
 void node_request_owner(struct node *n, uint32_t client, uint32_t call, const struct request *r)

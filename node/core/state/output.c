@@ -1,11 +1,13 @@
 #include "node/core/state/output.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 enum {
     LOG_EVERY_MS = 60000,
+    NUMBER_BYTES = sizeof("18446744073709551615"),
 };
 
 void node_queue_action(struct node *n, const struct node_action *action)
@@ -57,6 +59,31 @@ void node_publish(struct node *n, const char *key, const char *value)
     if (gossip_kv_publish(&n->gossip, bytes_text(key), bytes_text(value), &err) != 0) {
         node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
     }
+}
+
+void node_publish_number(struct node *n, const char *key, uint64_t number)
+{
+    char value[NUMBER_BYTES];
+
+    (void)snprintf(value, sizeof(value), "%" PRIu64, number);
+    node_publish(n, key, value);
+}
+
+void node_publish_order(struct node *n, const char *key, uint64_t number)
+{
+    char value[NUMBER_BYTES];
+    struct error err;
+
+    (void)snprintf(value, sizeof(value), "%" PRIu64, number);
+    if (gossip_kv_set_with_ttl(&n->gossip, n->now_ms, bytes_text(key), bytes_text(value), &err) !=
+            0) {
+        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
+    }
+}
+
+void node_unpublish(struct node *n, const char *key)
+{
+    (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
 }
 
 bool node_next_own_action(struct node *n, struct node_action *action)

@@ -6,6 +6,7 @@
 
 #include "base/macros.h"
 #include "base/text/build_json.h"
+#include "node/core/cluster/member_view.h"
 
 /* Adds the checkpoint's outcome, or null if it is still running. */
 static void add_outcome(
@@ -19,8 +20,7 @@ static void add_outcome(
 static void add_step(struct json_object *object, const char *name,
         const struct checkpoint_entry *entry, enum checkpoint_step step)
 {
-    json_add(object, name,
-            entry->has_step[step] ? json_object_new_uint64(entry->step_us[step]) : NULL);
+    json_add_number_or_null(object, name, entry->has_step[step], entry->step_us[step]);
 }
 
 static void add_entry(struct json_object *object, const struct checkpoint_entry *entry)
@@ -108,15 +108,12 @@ static void add_latest(struct json_object *object, const struct checkpoint_histo
 
 static void add_suspended(struct json_object *array, const struct node *n)
 {
-    uint64_t last = 0;
+    const struct gossip_member *m;
+    size_t next = 0;
 
-    for (size_t i = 0; i < n->gossip.members.count; i++) {
-        uint64_t id;
-
-        if (gossip_member_node_id(n->gossip.members.list[i], &id) && id != last &&
-                id != n->options.id && checkpoint_health(&n->checkpoint, id).is_suspended) {
-            json_append_id(array, id);
-            last = id; /* The generations of a node are adjacent in the list. */
+    while ((m = node_next_member(n, &next)) != NULL) {
+        if (node_member_id(m) != n->options.id && node_member_is_suspended(n, m)) {
+            json_append_id(array, node_member_id(m));
         }
     }
 }

@@ -16,18 +16,13 @@ static void add_fingerprint(struct json_object *object, uint64_t key)
     json_add_text(object, "fingerprint", keyring_id_text(key, text));
 }
 
-/* A chitchat member may have no node id, and is then listed by its gossip id. */
 static void append_member(struct json_object *ids, const struct gossip_member *m)
 {
-    struct bytes name = m->id.node_id;
-    uint64_t id;
+    char text[FORMAT_TEXT_BYTES];
+    struct bytes id = node_member_id_text(m, text);
 
-    if (gossip_member_node_id(m, &id)) {
-        json_append_id(ids, id);
-    } else {
-        (void)json_object_array_add(
-                ids, json_object_new_string_len((const char *)name.data, (int)name.size));
-    }
+    (void)json_object_array_add(
+            ids, json_object_new_string_len((const char *)id.data, (int)id.size));
 }
 
 /* Returns the ids of the members that use, hold or lack the key, as selected by the relation. */

@@ -45,9 +45,9 @@ static void add_shuffle_addr(struct json_object *object, const struct gossip_mem
 static void add_liveness(
         struct json_object *object, const struct node *n, const struct gossip_member *m)
 {
-    struct json_object *silence = NULL;
     struct json_object *suspicion = NULL;
-    uint64_t silence_ms;
+    uint64_t silence_ms = 0;
+    bool was_heard = gossip_member_silence_ms(m, n->now_ms, &silence_ms);
     char text[32];
 
     if (gossip_phi_is_defined(&m->phi)) {
@@ -56,13 +56,10 @@ static void add_liveness(
         (void)snprintf(text, sizeof(text), "%.2f", phi);
         suspicion = json_object_new_double_s(phi, text);
     }
-    if (gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
-        silence = json_object_new_uint64(silence_ms);
-    }
     json_add_flag(object, "live", gossip_member_is_live(m));
     json_add_flag(object, "self", m->is_self);
     json_add(object, "phi", suspicion);
-    json_add(object, "last_heard_ms", silence);
+    json_add_number_or_null(object, "last_heard_ms", was_heard, silence_ms);
     if (m->is_dead && node_is_dismissed(n, m)) {
         json_add_flag(object, "dismissed", true);
     }
@@ -84,13 +81,9 @@ static void add_member(
         struct json_object *object, const struct node *n, const struct gossip_member *m)
 {
     bool is_v1 = gossip_versions_peek(&n->gossip.versions, &m->id.addr, n->now_ms) == GOSSIP_V1;
-    struct checkpoint_health health = {.is_suspended = false};
-    uint64_t id = 0;
+    struct checkpoint_health health = checkpoint_health(&n->checkpoint, node_member_id(m));
 
-    if (gossip_member_node_id(m, &id)) {
-        health = checkpoint_health(&n->checkpoint, id);
-    }
-    json_add_digits_or_null(object, "id", id);
+    json_add_digits_or_null(object, "id", node_member_id(m));
     json_add_bytes(object, "gossip_id", m->id.node_id);
     json_add_digits(object, "generation", m->id.generation);
     json_add_addr(object, "gossip_addr", &m->id.addr);
@@ -120,13 +113,11 @@ static int by_node_id(const void *a, const void *b)
 {
     const struct gossip_member *ma = *(const struct gossip_member *const *)a;
     const struct gossip_member *mb = *(const struct gossip_member *const *)b;
-    uint64_t ia = UINT64_MAX;
-    uint64_t ib = UINT64_MAX;
-    bool has_a = gossip_member_node_id(ma, &ia);
-    bool has_b = gossip_member_node_id(mb, &ib);
+    uint64_t ia = node_member_id(ma);
+    uint64_t ib = node_member_id(mb);
 
-    if (has_a != has_b) {
-        return has_a ? -1 : 1;
+    if ((ia == 0) != (ib == 0)) {
+        return ia != 0 ? -1 : 1;
     }
     if (ia != ib) {
         return ia < ib ? -1 : 1;
@@ -137,16 +128,13 @@ static int by_node_id(const void *a, const void *b)
 /* Returns a sorted array with the newest generation of each node. The caller frees it. */
 static const struct gossip_member **current_members(const struct node *n, size_t *count)
 {
-    size_t all = n->gossip.members.count;
-    const struct gossip_member **members = xcalloc(all, sizeof(*members));
+    const struct gossip_member **members = xcalloc(n->gossip.members.count, sizeof(*members));
+    const struct gossip_member *m;
+    size_t next = 0;
 
     *count = 0;
-    for (size_t i = 0; i < all; i++) {
-        const struct gossip_member *m = n->gossip.members.list[i];
-
-        if (gossip_members_newest(&n->gossip.members, m->id.node_id) == m) {
-            members[(*count)++] = m;
-        }
+    while ((m = node_next_member(n, &next)) != NULL) {
+        members[(*count)++] = m;
     }
     qsort(members, *count, sizeof(*members), by_node_id);
     return members;
@@ -221,9 +209,8 @@ char *report_kv_entry(const struct report_kv_entry *key)
 static void list_entries(
         struct writer *w, const struct gossip_member *m, const struct report_kv_filter *filter)
 {
-    struct report_kv_entry key = {.has_value = true};
+    struct report_kv_entry key = {.node = node_member_id(m), .has_value = true};
 
-    (void)gossip_member_node_id(m, &key.node);
     for (const struct kv_entry *e = kv_state_first(&m->state, filter->prefix); e != NULL;
             e = kv_state_next(&m->state, e, filter->prefix)) {
         if (filter->is_exact && e->node.key.size > filter->prefix.size) {

@@ -38,15 +38,13 @@ static void drop(struct node *n, uint64_t id)
 
 static bool has_dismissal(const struct node *n, const struct gossip_member *m)
 {
-    uint64_t id;
+    uint64_t id = node_member_id(m);
 
-    if (!gossip_member_node_id(m, &id)) {
-        return false;
-    }
     for (size_t i = 0; i < MIN(n->gone.dismissals_count, NODE_GONE_MAX); i++) {
         const struct node_dismissal *d = &n->gone.dismissals[i];
 
-        if (d->id == id && d->generation == m->id.generation && d->heartbeat == m->heartbeat) {
+        if (id != 0 && d->id == id && d->generation == m->id.generation &&
+                d->heartbeat == m->heartbeat) {
             return true;
         }
     }
@@ -96,11 +94,6 @@ bool node_is_dismissed(const struct node *n, const struct gossip_member *m)
 
 static bool has_new_id(const struct node *n, const struct gossip_member *m, uint64_t id)
 {
-    for (size_t i = 0; i < n->gone.count; i++) {
-        if (n->gone.members[i].id == id) {
-            return false;
-        }
-    }
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *other = n->gossip.members.list[i];
 
@@ -108,7 +101,7 @@ static bool has_new_id(const struct node *n, const struct gossip_member *m, uint
             return false;
         }
     }
-    return true;
+    return find_gone(n, id) == n->gone.count;
 }
 
 /* Returns the id of the namesake that had been silent the longest when `newcomer` appeared, or 0.
@@ -166,17 +159,10 @@ void node_gone_read_entry(
 void node_forget_member(struct node *n, uint64_t id)
 {
     char key[sizeof(NODE_FORGET_MEMBER_PREFIX) + FORMAT_TEXT_BYTES];
-    char value[FORMAT_TEXT_BYTES];
-    struct error err;
 
     dismiss(n, id, 0);
     (void)snprintf(key, sizeof(key), NODE_FORGET_MEMBER_PREFIX "%" PRIu64, id);
-    /* The value differs each time, so that a repeated order is gossiped again. */
-    (void)snprintf(value, sizeof(value), "%" PRIu64, n->now_ms);
-    if (gossip_kv_set_with_ttl(&n->gossip, n->now_ms, bytes_text(key), bytes_text(value), &err) !=
-            0) {
-        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
-    }
+    node_publish_order(n, key, n->now_ms);
 }
 
 /* --- removed members --- */
@@ -222,7 +208,7 @@ void node_drop_replaced(struct node *n)
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
 
-        live += gossip_member_is_live(m) && !node_member_has_left(m);
+        live += node_member_is_present(m);
     }
     for (size_t i = n->gone.count; i > 0; i--) {
         const struct node_gone *gone = &n->gone.members[i - 1];

@@ -169,8 +169,7 @@ void node_note_connected(struct node *n)
 static bool can_probe(const struct node *n, const struct gossip_member *m)
 {
     return m->is_live && node_member_value(m, NODE_SESSION_KEY).size > 0 &&
-           node_member_is_in_state(m, "active") &&
-           gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
+           node_member_is_in_state(m, "active") && node_member_is_newest(n, m);
 }
 
 /* Returns the id of the member to probe, or 0. As long as it answers, this is the member after
@@ -274,7 +273,7 @@ static void add_lost(struct lost *lost, const char *name)
 static bool is_lost(const struct node *n, const struct gossip_member *m)
 {
     return m->is_dead && !gossip_member_is_unconfirmed(m) && !node_member_has_left(m) &&
-           gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
+           node_member_is_newest(n, m);
 }
 
 /* A member that is not a Weft node may have any name in gossip, and no node id. */

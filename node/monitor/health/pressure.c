@@ -29,6 +29,6 @@ void node_check_pressure(struct node *n)
     if (!was_starved && percent > STARVED_PERCENT) {
         node_publish(n, NODE_PRESSURE_KEY, "high");
     } else if (was_starved && percent < RECOVERED_PERCENT) {
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(NODE_PRESSURE_KEY), NULL);
+        node_unpublish(n, NODE_PRESSURE_KEY);
     }
 }

@@ -16,6 +16,7 @@
 #include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/crash_rules.h"
 #include "node/monitor/programs/incidents_json.h"
+#include "node/monitor/programs/rows_json.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/peers/progress.h"
 
@@ -147,17 +148,12 @@ static void publish_runs(struct node *n)
 {
     struct json_object *object = json_object_new_object();
     struct json_object *names = json_add_array(object, "stages");
-    char *text;
 
     if (n->state < NODE_DRAINING) {
         list_stages(names, n);
     }
     json_add_digits(object, "run", n->incidents.first_generation);
-    text = json_finish(object);
-    if (!bytes_equal_text(node_member_value(n->gossip.self, NODE_RUNS_KEY), text)) {
-        node_publish(n, NODE_RUNS_KEY, text);
-    }
-    free(text);
+    (void)rows_publish(n, NODE_RUNS_KEY, object);
 }
 
 void node_update_runs(struct node *n)

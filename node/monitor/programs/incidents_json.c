@@ -122,10 +122,8 @@ void node_merge_incidents(struct node *n, const struct gossip_member *m)
 
 void node_publish_incidents(struct node *n)
 {
-    struct bytes published = node_member_value(n->gossip.self, NODE_INCIDENTS_KEY);
     struct json_object *rows = json_object_new_array();
     size_t room = NODE_INCIDENTS_ENTRY_BYTES - strlen("[");
-    char *text;
 
     for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
         node_collect_losses(n, stage);
@@ -139,9 +137,5 @@ void node_publish_incidents(struct node *n)
             (void)rows_append(rows, write_row(row), &room);
         }
     }
-    text = json_finish(rows);
-    if (!bytes_equal_text(published.size == 0 ? bytes_text("[]") : published, text)) {
-        node_publish(n, NODE_INCIDENTS_KEY, text);
-    }
-    free(text);
+    (void)rows_publish(n, NODE_INCIDENTS_KEY, rows);
 }

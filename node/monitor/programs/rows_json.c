@@ -1,12 +1,15 @@
 #include "node/monitor/programs/rows_json.h"
 
 #include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <json-c/json.h>
 
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/state/output.h"
 #include "shuffle/report.h"
 
 #define SOURCE(member, kind)                                                                       \
@@ -154,4 +157,17 @@ bool rows_append(struct json_object *array, struct json_object *object, size_t *
     *room -= size + 1;
     (void)json_object_array_add(array, object);
     return true;
+}
+
+bool rows_publish(struct node *n, const char *key, struct json_object *document)
+{
+    struct bytes published = node_member_value(n->gossip.self, key);
+    char *text = json_finish(document);
+    bool has_changed = !bytes_equal_text(published.size == 0 ? bytes_text("[]") : published, text);
+
+    if (has_changed) {
+        node_publish(n, key, text);
+    }
+    free(text);
+    return has_changed;
 }

@@ -5,6 +5,7 @@
 #include "api/row.h"
 
 struct json_object;
+struct node;
 
 /* A source, as nodes report it to each other and to clients. */
 struct source_row {
@@ -39,3 +40,7 @@ bool rows_read(const struct row_field *table, unsigned uses, void *row, struct j
 /* Appends the object to the array if it fits into `*room` bytes together with a comma, and reduces
  * `*room`. Otherwise releases the object and returns false. */
 bool rows_append(struct json_object *array, struct json_object *object, size_t *room);
+
+/* Frees the document and publishes it, unless the KV entry has that value already. An absent entry
+ * equals an empty array. Returns true if the entry has changed. */
+bool rows_publish(struct node *n, const char *key, struct json_object *document);

@@ -10,6 +10,7 @@
 #include "base/text/build_json.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/source_reports_json.h"
@@ -448,16 +449,7 @@ bool node_stage_has_sink(const struct node *n, const char *stage)
             return true;
         }
     }
-    for (size_t i = 0; i < n->streams.members.count; i++) {
-        const struct shuffle_member *m = &n->streams.members.items[i].facts;
-
-        for (size_t k = 0; m->live && k < m->sinks_count; k++) {
-            if (bytes_equal_text(m->sinks[k].stage, stage)) {
-                return true;
-            }
-        }
-    }
-    return false;
+    return node_has_remote_sink(n, bytes_text(stage));
 }
 
 static bool is_outdated(const struct node *n, const struct node_report *report)

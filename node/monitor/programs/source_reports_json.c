@@ -435,21 +435,12 @@ static void append_watched(
  * word of its node. */
 bool node_publish_sources(struct node *n)
 {
-    struct bytes published = node_member_value(n->gossip.self, NODE_SOURCES_KEY);
     struct json_object *rows = json_object_new_array();
     size_t room = NODE_SOURCES_ENTRY_BYTES - strlen("[");
-    bool has_changed;
-    char *text;
 
     append_watched(rows, n, NODE_SOURCE_CRASHED, &room);
     append_watched(rows, n, NODE_SOURCE_RUNNING, &room);
-    text = json_finish(rows);
-    has_changed = !bytes_equal_text(published.size == 0 ? bytes_text("[]") : published, text);
-    if (has_changed) {
-        node_publish(n, NODE_SOURCES_KEY, text);
-    }
-    free(text);
-    return has_changed;
+    return rows_publish(n, NODE_SOURCES_KEY, rows);
 }
 
 /* --- learning from other nodes and earlier runs --- */
@@ -489,16 +480,12 @@ static void adopt_from(struct node *n, const struct gossip_member *m, uint64_t i
 {
     struct json_object *rows = node_read_source_rows(m);
     struct source_row holder;
-    uint64_t silence_ms;
 
-    if (!gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
-        silence_ms = n->now_ms - m->added_ms;
-    }
     for (size_t i = 0; i < json_count(rows); i++) {
         struct json_object *row = json_item(rows, i);
 
         if (read_holder(row, &holder) && holder.node == id && holder.generation == session) {
-            adopt(n, &holder, silence_ms);
+            adopt(n, &holder, node_member_silence_ms(n, m));
         }
     }
     json_close(rows);

@@ -46,7 +46,7 @@ static void update_candidacy(struct node *n)
         node_publish(n, NODE_SAMPLING_KEY, "1");
         s->due_ms = n->now_ms + SAMPLE_INTERVAL_MS;
     } else if (!is_candidate && s->is_candidate) {
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(NODE_SAMPLING_KEY), NULL);
+        node_unpublish(n, NODE_SAMPLING_KEY);
     }
     s->is_candidate = is_candidate;
 }
