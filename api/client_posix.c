@@ -88,11 +88,9 @@ int client_connect_or_advise(struct client *c, const char *path, struct error *e
 {
     int rc = client_connect(c, path, err);
 
-    if (rc == ERR_NOT_FOUND && err != NULL) {
-        size_t size = strlen(err->text);
-
-        (void)snprintf(err->text + size, sizeof(err->text) - size,
-                "; start a local cluster with `weft dev`, or a single node with `weft run`");
+    if (rc == ERR_NOT_FOUND) {
+        error_append(
+                err, "; start a local cluster with `weft dev`, or a single node with `weft run`");
     }
     return rc;
 }

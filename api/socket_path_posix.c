@@ -53,24 +53,30 @@ int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES], str
     return 0;
 }
 
-bool socket_path_is_listening(const char *path)
+int socket_path_probe(const char *path)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    bool is_listening;
+    int reason = 0;
     int fd;
 
-    if (strlen(path) >= sizeof(address.sun_path) || socket_path_check(path, NULL) != 0) {
-        return false;
+    if (strlen(path) >= sizeof(address.sun_path)) {
+        return ENAMETOOLONG;
     }
     memcpy(address.sun_path, path, strlen(path) + 1);
     fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
-        return false;
+        return errno;
     }
-    is_listening =
-            connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 || errno == EAGAIN;
+    if (connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0 && errno != EAGAIN) {
+        reason = errno;
+    }
     (void)close(fd);
-    return is_listening;
+    return reason;
+}
+
+bool socket_path_is_listening(const char *path)
+{
+    return socket_path_check(path, NULL) == 0 && socket_path_probe(path) == 0;
 }
 
 int socket_path_find(const char *configured, char path[static SOCKET_PATH_BYTES], struct error *err)

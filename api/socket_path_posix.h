@@ -29,7 +29,11 @@ int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES], str
 int socket_path_find(
         const char *configured, char path[static SOCKET_PATH_BYTES], struct error *err);
 
-/* True if a process is listening on the socket. */
+/* Tries to connect. Returns 0 if a process is listening, and otherwise an errno: ECONNREFUSED if
+ * that process has exited, and EACCES if the socket belongs to another user. */
+int socket_path_probe(const char *path);
+
+/* True if a process is listening on the socket, and socket_path_check accepts the path. */
 bool socket_path_is_listening(const char *path);
 
 /* These three functions let a script run a command directly after `weft dev &`.

@@ -190,7 +190,8 @@ static void warn_of_memory_limit(const struct conf *conf)
 {
     char text[CONF_WARNING_BYTES];
 
-    if (conf_memory_warning(conf, cgroup_memory_limit(""), cgroup_hard_memory_limit(""), text)) {
+    if (conf_memory_warning(
+                conf, cgroup_memory_limit("", false), cgroup_memory_limit("", true), text)) {
         cmd_notice("warning: %s", text);
     }
 }

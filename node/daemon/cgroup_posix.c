@@ -115,7 +115,7 @@ static uint64_t limit_of_line(const char *root, const char *line, bool only_hard
     return UINT64_MAX;
 }
 
-static uint64_t limit_of_process(const char *root, bool only_hard)
+uint64_t cgroup_memory_limit(const char *root, bool only_hard)
 {
     FILE *file = open_in(root, "proc/self/cgroup");
     uint64_t smallest = UINT64_MAX;
@@ -133,14 +133,4 @@ static uint64_t limit_of_process(const char *root, bool only_hard)
     }
     (void)fclose(file);
     return smallest;
-}
-
-uint64_t cgroup_memory_limit(const char *root)
-{
-    return limit_of_process(root, false);
-}
-
-uint64_t cgroup_hard_memory_limit(const char *root)
-{
-    return limit_of_process(root, true);
 }

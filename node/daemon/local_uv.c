@@ -282,34 +282,8 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     watch(client);
 }
 
-static struct sockaddr_un address_of(const char *path)
-{
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-
-    assert(strlen(path) < sizeof(address.sun_path));
-    memcpy(address.sun_path, path, strlen(path) + 1);
-    return address;
-}
-
-/* Tries to connect, and returns the resulting errno. It is 0 or EAGAIN if a node is listening,
- * ECONNREFUSED if that node has exited, and EACCES if the socket belongs to another user. */
-static int try_connect(const struct sockaddr_un *address)
-{
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    int reason = 0;
-
-    if (fd < 0) {
-        return errno;
-    }
-    if (connect(fd, (const struct sockaddr *)address, sizeof(*address)) != 0) {
-        reason = errno;
-    }
-    (void)close(fd);
-    return reason;
-}
-
 /* Removes a socket that a crashed node left at the path. Any other file there is an error. */
-static int clear_path(const char *path, const struct sockaddr_un *address, struct error *err)
+static int clear_path(const char *path, struct error *err)
 {
     struct stat st;
     int reason;
@@ -321,8 +295,8 @@ static int clear_path(const char *path, const struct sockaddr_un *address, struc
         return error_set(err, ERR_IO,
                 "\"%s\" exists and is not a socket; set node.socket to another path", path);
     }
-    reason = try_connect(address);
-    if (reason == 0 || reason == EAGAIN) {
+    reason = socket_path_probe(path);
+    if (reason == 0) {
         return error_set(err, ERR_IO,
                 "another node is already running at \"%s\"; set node.socket to another path", path);
     }
@@ -337,14 +311,16 @@ static int clear_path(const char *path, const struct sockaddr_un *address, struc
 }
 
 /* Clients cannot connect before `listen`, so the mode is set in time. */
-static int bind_path(
-        struct local_uv *self, int fd, const struct sockaddr_un *address, struct error *err)
+static int bind_path(struct local_uv *self, int fd, struct error *err)
 {
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
     gid_t group = self->options.group;
     struct stat st = {.st_ino = 0};
     int code;
 
-    if (bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0) {
+    static_assert(sizeof(self->path) <= sizeof(address.sun_path), "the path fits");
+    memcpy(address.sun_path, self->path, sizeof(self->path));
+    if (bind(fd, (const struct sockaddr *)&address, sizeof(address)) != 0) {
         return error_set(err, ERR_IO,
                 "cannot create the local socket \"%s\" (%s); set node.socket to another path",
                 self->path, strerror(errno));
@@ -366,8 +342,7 @@ static int bind_path(
 /* Returns a socket that listens at the path, or a negative error code. */
 static int listen_at_path(struct local_uv *self, struct error *err)
 {
-    struct sockaddr_un address = address_of(self->path);
-    int code = clear_path(self->path, &address, err);
+    int code = clear_path(self->path, err);
     int fd;
 
     if (code != 0) {
@@ -377,7 +352,7 @@ static int listen_at_path(struct local_uv *self, struct error *err)
     if (fd < 0) {
         return error_set(err, ERR_IO, "cannot open the local socket: %s", strerror(errno));
     }
-    code = bind_path(self, fd, &address, err);
+    code = bind_path(self, fd, err);
     if (code != 0) {
         (void)close(fd);
         return code;

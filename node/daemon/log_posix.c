@@ -67,15 +67,13 @@ static int format_json(const struct log *log, const struct log_repeat *message, 
 const char *log_text(
         const struct log_repeat *message, uint64_t dropped, char text[static LOG_TEXT_BYTES])
 {
-    size_t size = strlen(format_printable(bytes_text(message->text.text), text, TEXT_BYTES));
-
+    (void)format_printable(bytes_text(message->text.text), text, TEXT_BYTES);
     if (message->count > 0) {
-        size += (size_t)snprintf(
-                text + size, LOG_TEXT_BYTES - size, " (repeated: %" PRIu64 ")", message->count);
+        format_append(text, LOG_TEXT_BYTES, " (repeated: %" PRIu64 ")", message->count);
     }
     if (dropped > 0) {
-        (void)snprintf(text + size, LOG_TEXT_BYTES - size,
-                " (%" PRIu64 " lines were dropped before this)", dropped);
+        format_append(
+                text, LOG_TEXT_BYTES, " (%" PRIu64 " lines were dropped before this)", dropped);
     }
     return text;
 }

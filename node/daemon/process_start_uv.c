@@ -51,8 +51,7 @@ uint64_t process_wall_clock_ms(void)
 /* Chooses the id and the generation, and stores them before the first datagram is sent. */
 static int choose_identity(struct process *p, struct error *err)
 {
-    int code = p->host.owns_process ? store_open(&p->store, p->conf->node.data_dir, err)
-                                    : store_open_in_program(&p->store, p->conf->node.data_dir, err);
+    int code = store_open(&p->store, p->conf->node.data_dir, !p->host.owns_process, err);
     struct identity_inputs facts = {
             .configured_id = p->conf->node.id,
             .stored_id = p->store.id,
@@ -283,13 +282,6 @@ static int start_http(struct process *p, struct error *err)
     return code == 0 ? 0 : error_prefix(err, code, "admin.bind: ");
 }
 
-static void start_store_writer(struct process *p)
-{
-    p->store_writer.on_stored = process_on_stored;
-    p->store_writer.owner = p;
-    store_writer_init(&p->store_writer, &p->loop, &p->store);
-}
-
 static void register_peers(struct process *p)
 {
     const struct conf_list *peers = &p->conf->shuffle.peer;
@@ -317,7 +309,7 @@ static void log_memory(struct process *p)
             "memory limits: %s for records in transit, %s for the KV entries of other nodes",
             conf_text_size(records, text[0]), conf_text_size(keys, text[1]));
     if (conf_memory_warning(
-                p->conf, cgroup_memory_limit(""), cgroup_hard_memory_limit(""), warning)) {
+                p->conf, cgroup_memory_limit("", false), cgroup_memory_limit("", true), warning)) {
         log_line(&p->log, LOG_WARN, "%s", warning);
     }
 }
@@ -378,7 +370,9 @@ static int start_node(struct process *p, const struct advertise_choice *choice, 
     p->has_node = true;
     p->phase = RUNNING;
     p->suspended_us = process_suspended_us(uv_hrtime() / 1000);
-    start_store_writer(p);
+    p->store_writer.on_stored = process_on_stored;
+    p->store_writer.owner = p;
+    store_writer_init(&p->store_writer, &p->loop, &p->store);
     code = start_shuffle(p, err);
     if (code == 0) {
         code = start_local(p, err);

@@ -29,13 +29,6 @@ enum {
 
 /* --- opening --- */
 
-static bool exists(const char *dir)
-{
-    struct stat st;
-
-    return stat(dir, &st) == 0;
-}
-
 /* Reports errno, with the command that fixes a directory that is missing or belongs to another
  * user. */
 static int fail_at(struct error *err, const char *what, const char *dir, const char *name)
@@ -43,13 +36,12 @@ static int fail_at(struct error *err, const char *what, const char *dir, const c
     int reason = errno;
     int code = error_set(
             err, ERR_IO, "cannot %s node.data_dir \"%s%s\": %s", what, dir, name, strerror(reason));
-    size_t size = strlen(err->text);
     char word[400];
 
     if (reason == EACCES || reason == ENOENT) {
-        (void)snprintf(err->text + size, sizeof(err->text) - size, "; as root, run %s%lu %s",
-                exists(dir) ? "chown -R " : "install -d -m 700 -o ", (unsigned long)geteuid(),
-                format_shell_word(dir, word, sizeof(word)));
+        error_append(err, "; as root, run %s%lu %s",
+                access(dir, F_OK) == 0 ? "chown -R " : "install -d -m 700 -o ",
+                (unsigned long)geteuid(), format_shell_word(dir, word, sizeof(word)));
     }
     return code;
 }
@@ -246,7 +238,7 @@ static int sync_parent(const struct store *s, const char *dir, struct error *err
     return code;
 }
 
-static int open_store(struct store *s, const char *dir, int lock_command, struct error *err)
+int store_open(struct store *s, const char *dir, bool shares_process, struct error *err)
 {
     bool is_new;
     int code = 0;
@@ -267,7 +259,7 @@ static int open_store(struct store *s, const char *dir, int lock_command, struct
         code = sync_parent(s, dir, err);
     }
     if (code == 0) {
-        code = lock_directory(s, dir, lock_command, err);
+        code = lock_directory(s, dir, shares_process ? F_OFD_SETLK : F_SETLK, err);
     }
     if (code == 0) {
         s->is_original = has_valid_stamp(s);
@@ -277,16 +269,6 @@ static int open_store(struct store *s, const char *dir, int lock_command, struct
         store_close(s);
     }
     return code;
-}
-
-int store_open(struct store *s, const char *dir, struct error *err)
-{
-    return open_store(s, dir, F_SETLK, err);
-}
-
-int store_open_in_program(struct store *s, const char *dir, struct error *err)
-{
-    return open_store(s, dir, F_OFD_SETLK, err);
 }
 
 /* --- writing --- */

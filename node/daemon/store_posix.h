@@ -59,12 +59,11 @@ struct store {
 
 /* Opens `dir`, creates it with mode 0700 if it is missing, and reads its files. If `dir` is empty,
  * nothing is stored. Returns ERR_IO after a system error or if another node holds the lock, and
- * ERR_INVALID if a file is damaged. */
-int store_open(struct store *s, const char *dir, struct error *err);
-
-/* Like store_open, but the lock also excludes other nodes of this process. In return, it does not
+ * ERR_INVALID if a file is damaged.
+ *
+ * With `shares_process`, the lock also excludes other nodes of this process. In return, it does not
  * reveal the id of the process, by which `weft dev` finds its nodes. */
-int store_open_in_program(struct store *s, const char *dir, struct error *err);
+int store_open(struct store *s, const char *dir, bool shares_process, struct error *err);
 
 /* Writes the identity to disk. After ERR_IO the old content is valid. */
 int store_write_identity(struct store *s, uint64_t id, uint64_t generation, struct error *err);

@@ -64,7 +64,7 @@ static void live_again(const char *dir, const struct store *before)
     struct checkpoint_decision last;
     struct error err;
 
-    assert(store_open(&s, dir, &err) == 0);
+    assert(store_open(&s, dir, false, &err) == 0);
     assert(s.id == before->id && s.generation == before->generation);
     assert(s.decisions_count == before->decisions_count);
     for (size_t i = 0; i < s.decisions_count; i++) {
@@ -86,7 +86,7 @@ static void live(const char *dir, struct reader *r)
     struct store s;
     struct error err;
 
-    if (store_open(&s, dir, &err) != 0) {
+    if (store_open(&s, dir, false, &err) != 0) {
         assert(err.text[0] != '\0');
         return;
     }

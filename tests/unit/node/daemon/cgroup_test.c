@@ -53,9 +53,9 @@ static void put(const char *root, const char *name, const char *text)
 
 TREE_TEST(missing_files_mean_no_limit)
 {
-    assert_int_equal(cgroup_memory_limit(*state), UINT64_MAX);
+    assert_int_equal(cgroup_memory_limit(*state, false), UINT64_MAX);
     put(*state, GROUPS, "4:memory:/a\n0::/a\n");
-    assert_int_equal(cgroup_memory_limit(*state), UINT64_MAX);
+    assert_int_equal(cgroup_memory_limit(*state, false), UINT64_MAX);
 }
 
 TREE_TEST(version_2_has_the_smallest_limit_of_all_ancestors)
@@ -63,15 +63,15 @@ TREE_TEST(version_2_has_the_smallest_limit_of_all_ancestors)
     put(*state, GROUPS, "0::/a.slice/b:c.slice/weft.service\n");
     put(*state, V2 "/a.slice/other.slice/memory.max", "1\n");
     put(*state, V2 "/a.slice/b:c.slice/weft.service/memory.max", "max\n");
-    assert_int_equal(cgroup_memory_limit(*state), UINT64_MAX);
+    assert_int_equal(cgroup_memory_limit(*state, false), UINT64_MAX);
     put(*state, V2 "/a.slice/b:c.slice/weft.service/memory.max", "4000\n");
-    assert_int_equal(cgroup_memory_limit(*state), 4000);
+    assert_int_equal(cgroup_memory_limit(*state, false), 4000);
     put(*state, V2 "/a.slice/memory.max", "3000\n");
     put(*state, V2 "/a.slice/b:c.slice/memory.max", "5000\n");
-    assert_int_equal(cgroup_memory_limit(*state), 3000);
+    assert_int_equal(cgroup_memory_limit(*state, false), 3000);
     put(*state, V2 "/a.slice/b:c.slice/memory.high", "2000\n");
-    assert_int_equal(cgroup_memory_limit(*state), 2000);
-    assert_int_equal(cgroup_hard_memory_limit(*state), 3000);
+    assert_int_equal(cgroup_memory_limit(*state, false), 2000);
+    assert_int_equal(cgroup_memory_limit(*state, true), 3000);
 }
 
 TREE_TEST(version_1_follows_only_the_memory_controller)
@@ -80,9 +80,9 @@ TREE_TEST(version_1_follows_only_the_memory_controller)
     put(*state, V1 "/other/memory.limit_in_bytes", "1\n");
     put(*state, V1 "/memory.limit_in_bytes", V1_UNLIMITED);
     put(*state, V1 "/a/b/memory.limit_in_bytes", "4000\n");
-    assert_int_equal(cgroup_memory_limit(*state), 4000);
+    assert_int_equal(cgroup_memory_limit(*state, false), 4000);
     put(*state, V1 "/a/memory.limit_in_bytes", "3000\n");
-    assert_int_equal(cgroup_memory_limit(*state), 3000);
+    assert_int_equal(cgroup_memory_limit(*state, false), 3000);
 }
 
 TREE_TEST(container_with_a_namespace_has_its_limit_at_the_mount_point)
@@ -90,7 +90,7 @@ TREE_TEST(container_with_a_namespace_has_its_limit_at_the_mount_point)
     put(*state, GROUPS, "0::/\n");
     put(*state, V2 "/memory.max", "4000\n");
     put(*state, "/sys/fs/memory.max", "1\n");
-    assert_int_equal(cgroup_memory_limit(*state), 4000);
+    assert_int_equal(cgroup_memory_limit(*state, false), 4000);
 }
 
 TREE_TEST(container_without_a_namespace_sees_only_its_subtree)
@@ -98,9 +98,9 @@ TREE_TEST(container_without_a_namespace_sees_only_its_subtree)
     put(*state, GROUPS, "4:memory:/docker/1f2e\n");
     put(*state, V1 "/memory.limit_in_bytes", "4000\n");
     put(*state, V1 "/app/memory.limit_in_bytes", "3000\n");
-    assert_int_equal(cgroup_memory_limit(*state), 4000);
+    assert_int_equal(cgroup_memory_limit(*state, false), 4000);
     put(*state, GROUPS, "4:memory:/docker/1f2e/app\n");
-    assert_int_equal(cgroup_memory_limit(*state), 3000);
+    assert_int_equal(cgroup_memory_limit(*state, false), 3000);
 }
 
 TREE_TEST(version_1_reveals_the_limit_of_a_hidden_ancestor)
@@ -109,7 +109,7 @@ TREE_TEST(version_1_reveals_the_limit_of_a_hidden_ancestor)
     put(*state, V1 "/memory.limit_in_bytes", V1_UNLIMITED);
     put(*state, V1 "/memory.stat",
             "cache 1\nhierarchical_memory_limit 4000\nhierarchical_memsw_limit 8000\n");
-    assert_int_equal(cgroup_memory_limit(*state), 4000);
+    assert_int_equal(cgroup_memory_limit(*state, false), 4000);
 }
 
 TREE_TEST(malformed_lines_are_ignored)
@@ -120,5 +120,5 @@ TREE_TEST(malformed_lines_are_ignored)
     put(*state, V2 "/memory.high", "");
     put(*state, V2 "/a/memory.high", "99999999999999999999999\n");
     put(*state, V2 "/a/memory.max", "4000");
-    assert_int_equal(cgroup_memory_limit(*state), 4000);
+    assert_int_equal(cgroup_memory_limit(*state, false), 4000);
 }

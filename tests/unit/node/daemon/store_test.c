@@ -91,7 +91,7 @@ static void write_file(struct fixture *f, const char *name, struct bytes text)
 static void assert_rejected(struct fixture *f, const char *name, struct bytes text)
 {
     write_file(f, name, text);
-    assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);
+    assert_int_equal(store_open(&f->s, f->dir, false, &f->err), ERR_INVALID);
     assert_contains(f->err.text, path_of(f, name));
     assert_int_equal(f->s.dir_fd, -1);
     assert_int_equal(f->s.lock_fd, -1);
@@ -101,7 +101,7 @@ static void assert_rejected(struct fixture *f, const char *name, struct bytes te
 static void open_store(struct fixture *f)
 {
     store_close(&f->s);
-    if (store_open(&f->s, f->dir, &f->err) != 0) {
+    if (store_open(&f->s, f->dir, false, &f->err) != 0) {
         fail_msg("%s", f->err.text);
     }
 }
@@ -110,11 +110,11 @@ FIXTURE_TEST(without_a_directory_nothing_is_stored)
 {
     struct fixture *f = *state;
 
-    assert_int_equal(store_open(&f->s, "", &f->err), 0);
+    assert_int_equal(store_open(&f->s, "", false, &f->err), 0);
     assert_int_equal(f->s.id, 0);
     assert_int_equal(store_write_identity(&f->s, 7, 1000, &f->err), 0);
     store_close(&f->s);
-    assert_int_equal(store_open(&f->s, "", &f->err), 0);
+    assert_int_equal(store_open(&f->s, "", false, &f->err), 0);
     assert_int_equal(f->s.id, 0);
 }
 
@@ -223,7 +223,7 @@ FIXTURE_TEST(a_second_node_finds_the_directory_locked)
     assert_true(child >= 0);
     if (child == 0) {
         struct store second;
-        int code = store_open(&second, f->dir, &f->err);
+        int code = store_open(&second, f->dir, false, &f->err);
 
         _exit(code == ERR_IO && strstr(f->err.text, "data_dir") != NULL ? 0 : 1);
     }
@@ -236,7 +236,7 @@ FIXTURE_TEST(a_second_node_finds_the_directory_locked)
     if (child == 0) {
         struct store second;
 
-        _exit(store_open(&second, f->dir, &f->err) == 0 ? 0 : 1);
+        _exit(store_open(&second, f->dir, false, &f->err) == 0 ? 0 : 1);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
@@ -246,7 +246,7 @@ FIXTURE_TEST(system_errors_are_reported)
 {
     struct fixture *f = *state;
 
-    assert_int_equal(store_open(&f->s, path_of(f, "not/there"), &f->err), ERR_IO);
+    assert_int_equal(store_open(&f->s, path_of(f, "not/there"), false, &f->err), ERR_IO);
     assert_contains(f->err.text, path_of(f, "not/there"));
     open_store(f);
     assert_int_equal(store_write_identity(&f->s, 7, 1000, &f->err), 0);
@@ -402,8 +402,8 @@ FIXTURE_TEST(too_many_decisions_are_rejected)
     for (int epoch = 1; epoch <= STORE_DECISIONS_MAX + 1; epoch++) {
         size += (size_t)snprintf(&text[size], sizeof(text) - size, "1 1 %d aborted\n", epoch);
         write_file(f, "decisions", bytes_of(text, size));
-        assert_int_equal(
-                store_open(&f->s, f->dir, &f->err), epoch <= STORE_DECISIONS_MAX ? 0 : ERR_INVALID);
+        assert_int_equal(store_open(&f->s, f->dir, false, &f->err),
+                epoch <= STORE_DECISIONS_MAX ? 0 : ERR_INVALID);
         store_close(&f->s);
     }
 }
@@ -547,7 +547,7 @@ FIXTURE_TEST(decisions_without_a_directory_are_forgotten)
 {
     struct fixture *f = *state;
 
-    assert_int_equal(store_open(&f->s, "", &f->err), 0);
+    assert_int_equal(store_open(&f->s, "", false, &f->err), 0);
     keep_decision(f, 1, true);
     assert_int_equal(f->s.decisions_count, 0);
 }

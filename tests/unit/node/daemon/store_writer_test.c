@@ -76,7 +76,7 @@ static void open_store(struct fixture *f)
 {
     struct error err;
 
-    if (store_open(&f->store, f->dir, &err) != 0) {
+    if (store_open(&f->store, f->dir, false, &err) != 0) {
         fail_msg("%s", err.text);
     }
 }
