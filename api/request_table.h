@@ -20,17 +20,17 @@
     X(REQUEST_MEMBERS, "members", request_members, READ("/v1/members", 500))                       \
     X(REQUEST_INFO, "info", request_info, READ("/v1/info", 503))                                   \
     X(REQUEST_HEALTH, "health", request_health, SOCKET_ONLY)                                       \
-    X(REQUEST_STAGES, "stages", request_stages, READ("/v1/stages", 500))                           \
+    X(REQUEST_STAGES, "stages", request_report, READ("/v1/stages", 500))                           \
     /* Describes all stages of the cluster, or only `stage`. */                                    \
     X(REQUEST_PIPELINE, "pipeline", node_request_pipeline, READ("/v1/pipeline", 404))              \
     /* Returns the recent rates, backlogs and faults of the stages. */                             \
-    X(REQUEST_TIMELINE, "timeline", request_timeline, READ("/v1/timeline", 500))                   \
+    X(REQUEST_TIMELINE, "timeline", request_report, READ("/v1/timeline", 500))                     \
     /* The answer is Prometheus text. */                                                           \
-    X(REQUEST_METRICS, "metrics", request_metrics, METRICS("/metrics", 500))                       \
+    X(REQUEST_METRICS, "metrics", request_report, METRICS("/metrics", 500))                        \
     /* Sends one answer per event, indefinitely. */                                                \
     X(REQUEST_EVENTS, "events", request_events, READ("/v1/events", 503))                           \
     X(REQUEST_LEAVE, "leave", request_leave, WRITE("POST", "/v1/leave", 409))                      \
-    X(REQUEST_CHECKPOINTS, "checkpoints", request_checkpoints, READ("/v1/checkpoints", 500))       \
+    X(REQUEST_CHECKPOINTS, "checkpoints", request_report, READ("/v1/checkpoints", 500))            \
     X(REQUEST_BARRIER, "barrier", request_barrier, WRITE("POST", "/v1/checkpoints", 409))          \
     /* Asks for the outcome of `epoch` and `checkpoint`. Epoch 0 asks only for the node's id. */   \
     X(REQUEST_OUTCOME, "outcome", request_outcome, SOCKET_ONLY)                                    \
@@ -48,11 +48,11 @@
     /* Fails this node's member of the group `name`, and tells the others the `reason`. */         \
     X(REQUEST_ABORT_GROUP, "abort_group", request_abort_group, SOCKET_ONLY)                        \
     X(REQUEST_KV_GET, "kv_get", node_kv_get, READ("/v1/kv/", 404))                                 \
-    X(REQUEST_KV_SET, "kv_set", node_kv_set, WRITE("PUT", "/v1/kv/", 400))                         \
-    X(REQUEST_KV_DEL, "kv_del", node_kv_del, WRITE("DELETE", "/v1/kv/", 400))                      \
+    X(REQUEST_KV_SET, "kv_set", node_kv_change, WRITE("PUT", "/v1/kv/", 400))                      \
+    X(REQUEST_KV_DEL, "kv_del", node_kv_change, WRITE("DELETE", "/v1/kv/", 400))                   \
     X(REQUEST_KV_LS, "kv_ls", node_kv_ls, READ("/v1/kv", 404))                                     \
     X(REQUEST_KV_WATCH, "kv_watch", node_kv_watch, SOCKET_ONLY)                                    \
-    X(REQUEST_KEYS, "keys", request_keys, SOCKET_ONLY)                                             \
+    X(REQUEST_KEYS, "keys", request_report, SOCKET_ONLY)                                           \
     /* `key` is a cluster key. In the next two requests, it is a fingerprint. */                   \
     X(REQUEST_KEYS_ADD, "keys_add", request_key_order, SOCKET_ONLY)                                \
     X(REQUEST_KEYS_USE, "keys_use", request_key_order, SOCKET_ONLY)                                \

@@ -157,8 +157,7 @@ bool node_check_requested_stage(
     if (shuffle_wire_is_stage(r->stage)) {
         return true;
     }
-    node_answer_report(n, client, call, 2,
-            report_error("the name of a stage must be 1 to 64 letters, digits, dots, dashes or "
-                         "underscores"));
+    node_refuse_request(n, client, call, 2,
+            "the name of a stage must be 1 to 64 letters, digits, dots, dashes or underscores");
     return false;
 }

@@ -17,12 +17,6 @@ enum {
     FORGET_REPEAT_MS = 100, /* The interval at which a request to the leader is repeated. */
 };
 
-/* Makes the waiting requests to forget something due for their next attempt at once. */
-static void schedule_attempt(struct node *n)
-{
-    n->forget_ms = n->now_ms;
-}
-
 /* --- source names --- */
 
 /* Returns the source name that a waiting client wants to remove, which is stored as "STAGE
@@ -49,7 +43,7 @@ static void begin_forgetting_name(
     c->wait_text_bytes = w.size;
     c->wait_number = commit_head(&n->commit);
     c->forget_names = (struct commit_names_forget){.fresh_epoch = c->wait_number + 1};
-    schedule_attempt(n);
+    n->forget_ms = n->now_ms;
 }
 
 void node_forget_source(struct node *n, uint32_t client, uint32_t call, const struct request *r)
@@ -160,7 +154,7 @@ void node_forget_partitions(struct node *n, uint32_t client, uint32_t call, cons
             node_begin_waiting(n, client, LOCAL_WAIT_FORGET_PARTITIONS, call)) {
         memcpy(forget.stage, r->stage.data, r->stage.size);
         n->local.clients[client].forget_partitions = forget;
-        schedule_attempt(n);
+        n->forget_ms = n->now_ms;
     }
 }
 
@@ -338,7 +332,7 @@ void node_forget_voters(struct node *n, uint32_t client, uint32_t call, const st
         node_answer_report(n, client, call, 0, dismiss_members(n, &forget));
     } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET_NODE, call)) {
         n->local.clients[client].forget = forget;
-        schedule_attempt(n);
+        n->forget_ms = n->now_ms;
     }
 }
 

@@ -39,7 +39,6 @@ static void add_name(struct node *n, struct bytes key)
     int code = kv_state_set(&n->values.names, key, bytes_of(NULL, 0), KV_SET, n->now_ms);
 
     assert(code == 0);
-    (void)code;
 }
 
 static int refuse_damaged(struct error *err)
@@ -234,12 +233,16 @@ static struct report_kv_entry describe_entry(uint64_t node, const struct kv_entr
             .version = entry->version};
 }
 
-static void answer_entry(
-        struct node *n, uint32_t client, uint32_t call, uint64_t node, const struct kv_entry *entry)
+/* Answers a change with this node's entry as it is now, or with its absence. */
+static void answer_change(struct node *n, uint32_t client, uint32_t call, struct bytes key)
 {
-    struct report_kv_entry key = describe_entry(node, entry);
+    const struct kv_entry *entry = value_of(n, key);
+    struct report_kv_entry report = {.node = n->options.id, .key = key};
 
-    node_answer_report(n, client, call, 0, report_kv_entry(&key));
+    if (entry != NULL) {
+        report = describe_entry(n->options.id, entry);
+    }
+    node_answer_report(n, client, call, 0, report_kv_entry(&report));
 }
 
 static int check_key(const struct request *r, struct error *err)
@@ -279,7 +282,9 @@ void node_kv_get(struct node *n, uint32_t client, uint32_t call, const struct re
     struct error err;
 
     if (entry != NULL) {
-        answer_entry(n, client, call, r->node == 0 ? n->options.id : r->node, entry);
+        struct report_kv_entry report = describe_entry(node_member_id(owner), entry);
+
+        node_answer_report(n, client, call, 0, report_kv_entry(&report));
     } else if (owner != NULL) {
         explain_missing_entry(n, r, &err);
         node_answer_error(n, client, call, 1, &err);
@@ -300,72 +305,49 @@ void node_kv_ls(struct node *n, uint32_t client, uint32_t call, const struct req
     }
 }
 
-/* Delays the answer until the change is on disk, and returns true. Returns false if the entry is
- * not persistent, or if the client already waits for something else. */
-static bool wait_for_disk(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static int change_entry(struct node *n, const struct request *r, struct error *err)
+{
+    if (r->command == REQUEST_KV_DEL) {
+        return gossip_kv_delete(&n->gossip, n->now_ms, r->key, err);
+    }
+    if (r->keep && r->ttl) {
+        return error_set(err, ERR_INVALID, "a KV entry cannot have both --keep and --ttl");
+    }
+    if (r->ttl) {
+        return gossip_kv_set_with_ttl(&n->gossip, n->now_ms, r->key, r->value, err);
+    }
+    if (r->keep && check_persistent_value(n, r->key, r->value, err) != 0) {
+        return ERR_INVALID;
+    }
+    return gossip_kv_set(&n->gossip, r->key, r->value, err);
+}
+
+/* The answer about a persistent entry is delayed until the change is on disk, unless the client
+ * already waits for something else. */
+void node_kv_change(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct local_client *c = &n->local.clients[client];
-    uint64_t change = node_value_changed(n, r->key, r->keep);
+    struct error err;
+    uint64_t change;
 
+    if (check_key(r, &err) != 0 || change_entry(n, r, &err) != 0) {
+        node_answer_error(n, client, call, 1, &err);
+        return;
+    }
+    /* The other states end with early rounds of their own. */
+    if (n->state == NODE_ACTIVE) {
+        gossip_early_offer(&n->gossip, n->now_ms, r->key.size + r->value.size);
+    }
+    change = node_value_changed(n, r->key, r->keep);
     if (change == 0 || c->wait != LOCAL_WAIT_NONE) {
-        return false;
+        answer_change(n, client, call, r->key);
+        return;
     }
     c->wait = LOCAL_WAIT_DISK;
     c->wait_call = call;
     c->wait_number = change;
     c->wait_text_bytes = r->key.size;
     memcpy(c->wait_text, r->key.data, r->key.size);
-    return true;
-}
-
-/* The other states end with early rounds of their own. */
-static void spread_change(struct node *n, const struct request *r)
-{
-    if (n->state == NODE_ACTIVE) {
-        gossip_early_offer(&n->gossip, n->now_ms, r->key.size + r->value.size);
-    }
-}
-
-void node_kv_set(struct node *n, uint32_t client, uint32_t call, const struct request *r)
-{
-    struct error err;
-    int code = check_key(r, &err);
-
-    if (code == 0 && r->keep) {
-        code = r->ttl ? error_set(&err, ERR_INVALID, "a KV entry cannot have both --keep and --ttl")
-                      : check_persistent_value(n, r->key, r->value, &err);
-    }
-    if (code == 0) {
-        code = r->ttl ? gossip_kv_set_with_ttl(&n->gossip, n->now_ms, r->key, r->value, &err)
-                      : gossip_kv_set(&n->gossip, r->key, r->value, &err);
-    }
-    if (code != 0) {
-        node_answer_error(n, client, call, 1, &err);
-        return;
-    }
-    spread_change(n, r);
-    if (!wait_for_disk(n, client, call, r)) {
-        answer_entry(n, client, call, n->options.id, value_of(n, r->key));
-    }
-}
-
-void node_kv_del(struct node *n, uint32_t client, uint32_t call, const struct request *r)
-{
-    const struct report_kv_entry key = {.node = n->options.id, .key = r->key};
-    struct error err;
-    int code = check_key(r, &err);
-
-    if (code == 0) {
-        code = gossip_kv_delete(&n->gossip, n->now_ms, r->key, &err);
-    }
-    if (code != 0) {
-        node_answer_error(n, client, call, 1, &err);
-        return;
-    }
-    spread_change(n, r);
-    if (!wait_for_disk(n, client, call, r)) {
-        node_answer_report(n, client, call, 0, report_kv_entry(&key));
-    }
 }
 
 /* Answers the clients that wait for a change of a persistent KV entry, up to number `change`.
@@ -374,22 +356,16 @@ static void answer_stored(struct node *n, uint64_t change, const char *why)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         struct local_client *c = &n->local.clients[i];
-        struct report_kv_entry key = {
-                .node = n->options.id, .key = bytes_of(c->wait_text, c->wait_text_bytes)};
-        const struct kv_entry *entry;
 
         if (!node_is_waiting(n, i, LOCAL_WAIT_DISK) || c->wait_number > change) {
             continue;
         }
         c->wait = LOCAL_WAIT_NONE;
-        entry = value_of(n, key.key);
         if (why != NULL) {
             node_refuse_request(n, i, c->wait_call, 1,
                     "the KV entry was changed, but could not be saved to disk: %s", why);
-        } else if (entry != NULL) {
-            answer_entry(n, i, c->wait_call, n->options.id, entry);
         } else {
-            node_answer_report(n, i, c->wait_call, 0, report_kv_entry(&key));
+            answer_change(n, i, c->wait_call, bytes_of(c->wait_text, c->wait_text_bytes));
         }
     }
 }

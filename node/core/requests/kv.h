@@ -38,8 +38,7 @@ void node_values_written(struct node *n, const char *why);
 
 node_handler node_kv_get;
 node_handler node_kv_ls;
-node_handler node_kv_set;
-node_handler node_kv_del;
+node_handler node_kv_change; /* Sets or deletes an entry. */
 node_handler node_kv_watch;
 
 /* Sends a changed or dropped KV entry to the clients that watch it. */

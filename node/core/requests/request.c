@@ -72,23 +72,23 @@ static void request_health(struct node *n, uint32_t client, uint32_t call, const
     node_answer_report(n, client, call, is_healthy ? 0 : 1, report);
 }
 
-static void request_stages(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+static char *report_timeline(const struct node *n)
 {
-    (void)r;
-    node_answer_report(n, client, call, 0, report_stages(n));
+    return timeline_answer(n->sampling.timeline, n->now_ms);
 }
 
-static void request_timeline(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+/* Answers the requests that have no arguments, and only describe the node. */
+static void request_report(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    (void)r;
-    node_answer_report(n, client, call, 0, timeline_answer(n->sampling.timeline, n->now_ms));
-}
+    static char *(*const reports[])(const struct node *n) = {
+            [REQUEST_STAGES] = report_stages,
+            [REQUEST_TIMELINE] = report_timeline,
+            [REQUEST_METRICS] = node_metrics,
+            [REQUEST_CHECKPOINTS] = report_checkpoints,
+            [REQUEST_KEYS] = report_keyring,
+    };
 
-static void request_metrics(struct node *n, uint32_t client, uint32_t call, const struct request *r)
-{
-    (void)r;
-    node_answer_report(n, client, call, 0, node_metrics(n));
+    node_answer_report(n, client, call, 0, reports[r->command](n));
 }
 
 static void request_events(struct node *n, uint32_t client, uint32_t call, const struct request *r)
@@ -118,13 +118,6 @@ void node_answer_left(struct node *n)
 }
 
 /* --- checkpoints --- */
-
-static void request_checkpoints(
-        struct node *n, uint32_t client, uint32_t call, const struct request *r)
-{
-    (void)r;
-    node_answer_report(n, client, call, 0, report_checkpoints(n));
-}
 
 static void request_barrier(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
@@ -164,12 +157,6 @@ void node_answer_barrier(struct node *n, const struct checkpoint_action *answer)
 }
 
 /* --- cluster keys --- */
-
-static void request_keys(struct node *n, uint32_t client, uint32_t call, const struct request *r)
-{
-    (void)r;
-    node_answer_report(n, client, call, 0, report_keyring(n));
-}
 
 static void request_key_order(
         struct node *n, uint32_t client, uint32_t call, const struct request *r)
