@@ -290,7 +290,7 @@ void node_close(struct node *n)
     node_crash_log_close(n);
     node_events_close(n);
     node_commit_close(n);
-    stage_reasons_clear(&n->waits.logged);
+    stage_reasons_clear(&n->fault_log.stalled);
     placement_close(&n->placement);
     node_checkpoint_close(n);
     shuffle_pool_close(&n->pool); /* Its queues hold blocks of the streams, so it closes first. */

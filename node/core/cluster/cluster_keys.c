@@ -52,19 +52,18 @@ void node_keys_close(struct node *n)
 
 void node_publish_keys(struct node *n)
 {
-    char text[KEYS_TEXT_BYTES];
+    char text[KEYS_TEXT_BYTES] = "";
     char id[KEYRING_ID_TEXT_BYTES];
-    size_t size = 0;
 
     if (n->keys.count == 0) {
         return;
     }
     for (size_t i = 0; i < n->keys.count; i++) {
-        size += (size_t)snprintf(text + size, sizeof(text) - size, "%s%s", i == 0 ? "" : " ",
+        format_append(text, sizeof(text), "%s%s", i == 0 ? "" : " ",
                 keyring_id_text(n->keys.keys[i].id, id));
     }
     if (!n->options.checkpoint.has_disk) {
-        (void)snprintf(text + size, sizeof(text) - size, " %s", FIXED);
+        format_append(text, sizeof(text), " %s", FIXED);
     }
     node_publish(n, NODE_CLUSTER_KEYS_KEY, text);
 }
@@ -134,10 +133,9 @@ bool node_member_has_keys(const struct gossip_member *m)
 const struct gossip_member *node_next_key_holder(const struct node *n, size_t *next)
 {
     const struct gossip_member *m;
-    uint64_t id;
 
     while ((m = node_next_live_member(n, next)) != NULL) {
-        if (gossip_member_node_id(m, &id) && node_member_has_keys(m)) {
+        if (node_member_id(m) != 0 && node_member_has_keys(m)) {
             return m;
         }
     }
@@ -163,7 +161,7 @@ bool node_key_order_is_done(const struct gossip_member *m, enum node_key_verb ve
 
 bool node_has_removed_key(const struct node *n, uint64_t key)
 {
-    return key != 0 && array_has_u64(n->key_history.removed, KEYRING_MAX, key);
+    return key != 0 && array_has_u64(n->key_changes.removed, KEYRING_MAX, key);
 }
 
 /* If the node is alone because it lacked this key, it also starts to encrypt with it. */
@@ -203,7 +201,7 @@ static int change_ring(struct node *n, const struct node_key_order *order, struc
         }
         if (has_key) {
             keyring_remove(&n->keys, order->key);
-            n->key_history.removed[n->key_history.removed_count++ % KEYRING_MAX] = order->key;
+            n->key_changes.removed[n->key_changes.removed_count++ % KEYRING_MAX] = order->key;
         }
         break;
     }
@@ -242,10 +240,10 @@ static void adopt_primary_key(struct node *n)
                 !node_key_at(m, 0, &used) || keyring_find(&n->keys, used) == NULL) {
             return;
         }
-        (void)gossip_member_node_id(m, &by);
+        by = node_member_id(m);
     }
     if (used != 0) {
-        n->key_history.ordered_by = by;
+        n->key_changes.ordered_by = by;
         (void)apply_order(n, &(struct node_key_order){.verb = NODE_KEY_USE, .key = used}, NULL);
     }
 }
@@ -307,11 +305,9 @@ static int check_holder(const struct node *n, const struct gossip_member *m,
     enum node_key_relation relation = node_key_relation(m, order->key);
     char peer[NODE_PEER_BYTES];
     char key[KEYRING_ID_TEXT_BYTES];
-    uint64_t id = 0;
     uint64_t last_key;
 
-    (void)gossip_member_node_id(m, &id);
-    (void)node_peer_text(n, id, peer);
+    (void)node_peer_text(n, node_member_id(m), peer);
     (void)keyring_id_text(order->key, key);
     if (is_fixed(m)) {
         return error_set(err, ERR_INVALID,
@@ -343,12 +339,10 @@ static void note_order(struct node *n, const struct node_key_order *order)
     struct node_key_wait *w = &n->key_changes.wait;
 
     if (w->key != order->key || w->verb != (int)order->verb) {
-        bool is_reported = w->is_reported;
-
         *w = (struct node_key_wait){.key = order->key,
                 .verb = (int)order->verb,
                 .since_ms = n->now_ms,
-                .is_reported = is_reported};
+                .is_reported = w->is_reported};
     }
     w->asked_ms = n->now_ms;
 }
@@ -357,25 +351,26 @@ int node_order_keys(struct node *n, const struct node_key_order *order, struct e
 {
     const struct gossip_member *m;
     size_t next = 0;
-    uint64_t id;
-    int code = n->keys.count > 0 ? 0
-                                 : error_set(err, ERR_INVALID,
-                                           "this node has no cluster key, so its traffic is "
-                                           "unencrypted; set security.key_file");
+    int code;
 
-    while (code == 0 && (m = node_next_key_holder(n, &next)) != NULL) {
+    if (n->keys.count == 0) {
+        return error_set(err, ERR_INVALID,
+                "this node has no cluster key, so its traffic is unencrypted; set "
+                "security.key_file");
+    }
+    while ((m = node_next_key_holder(n, &next)) != NULL) {
         code = check_holder(n, m, order, err);
+        if (code != 0) {
+            return code;
+        }
     }
-    if (code == 0) {
-        n->key_history.ordered_by = 0;
-        code = apply_order(n, order, err);
-        note_order(n, order);
-    }
+    n->key_changes.ordered_by = 0;
+    code = apply_order(n, order, err);
+    note_order(n, order);
     next = 0;
     while (code == 0 && (m = node_next_key_holder(n, &next)) != NULL) {
-        if (!m->is_self && !node_key_order_is_done(m, order->verb, order->key) &&
-                gossip_member_node_id(m, &id)) {
-            send_order(n, id, order);
+        if (!m->is_self && !node_key_order_is_done(m, order->verb, order->key)) {
+            send_order(n, node_member_id(m), order);
         }
     }
     return code;
@@ -405,7 +400,7 @@ void node_receive_key_order(
         code = read_order(&order, text, &err);
     }
     if (code == 0) {
-        n->key_history.ordered_by = action->peer;
+        n->key_changes.ordered_by = action->peer;
         code = apply_order(n, &order, &err);
         keyring_wipe(&order, sizeof(order));
     }
@@ -435,29 +430,15 @@ void node_note_keys_written(struct node *n)
 
 /* --- rotations --- */
 
-/* Describes who ordered the latest change, as in "node 1 (loom) at 10.0.0.1:7741". */
-static void describe_requester(const struct node *n, char text[static NODE_PEER_BYTES + 64])
-{
-    const struct gossip_member *m =
-            n->key_history.ordered_by == 0 ? NULL : node_member(n, n->key_history.ordered_by);
-    char peer[NODE_PEER_BYTES];
-    char address[ADDR_TEXT_BYTES];
-
-    if (n->key_history.ordered_by == 0) {
-        (void)snprintf(text, NODE_PEER_BYTES + 64, "a program on this node");
-    } else {
-        (void)snprintf(text, NODE_PEER_BYTES + 64, "%s%s%s",
-                node_peer_text(n, n->key_history.ordered_by, peer), m == NULL ? "" : " at ",
-                m == NULL ? "" : addr_format(&m->id.addr, address));
-    }
-}
-
 /* Logs a change of the primary key. A second change within a minute is logged when that minute is
  * over. */
 static void log_rotation(struct node *n)
 {
     uint64_t key = n->keys.count == 0 ? 0 : n->keys.keys[0].id;
-    char by[NODE_PEER_BYTES + 64];
+    uint64_t by = n->key_changes.ordered_by;
+    const struct gossip_member *m = by == 0 ? NULL : node_member(n, by);
+    char peer[NODE_PEER_BYTES];
+    char address[ADDR_TEXT_BYTES];
     char ids[2][KEYRING_ID_TEXT_BYTES];
 
     if (n->key_changes.logged_key == 0) {
@@ -467,9 +448,11 @@ static void log_rotation(struct node *n)
             !node_may_log_again(n, &n->key_changes.rotation_logged_ms)) {
         return;
     }
-    describe_requester(n, by);
-    node_log(n, NODE_NOTICE, "now encrypting with cluster key %s instead of %s, as requested by %s",
-            keyring_id_text(key, ids[0]), keyring_id_text(n->key_changes.logged_key, ids[1]), by);
+    node_log(n, NODE_NOTICE,
+            "now encrypting with cluster key %s instead of %s, as requested by %s%s%s",
+            keyring_id_text(key, ids[0]), keyring_id_text(n->key_changes.logged_key, ids[1]),
+            by == 0 ? "a program on this node" : node_peer_text(n, by, peer),
+            m == NULL ? "" : " at ", m == NULL ? "" : addr_format(&m->id.addr, address));
     n->key_changes.logged_key = key;
 }
 
@@ -494,13 +477,10 @@ void node_key_obstacle(
     struct bytes reason = node_member_value(m, NODE_KEYS_OBSTACLE_KEY);
     char peer[NODE_PEER_BYTES];
     char took[FORMAT_TEXT_BYTES];
-    const char *error;
+    const char *error = connection_error(n, node_member_id(m));
     uint64_t silence_ms;
-    uint64_t id = 0;
 
-    (void)gossip_member_node_id(m, &id);
-    (void)node_peer_text(n, id, peer);
-    error = connection_error(n, id);
+    (void)node_peer_text(n, node_member_id(m), peer);
     if (reason.size > 0) {
         (void)snprintf(text, NODE_OBSTACLE_BYTES, "%s %.*s", peer, (int)reason.size,
                 (const char *)reason.data);

@@ -33,23 +33,22 @@ static void log_refusal(struct node *n, const char *what, const struct node_unkn
     struct node_unknown_sender *s = find_sender(n, who);
     char address[ADDR_TEXT_BYTES];
     char id[KEYRING_ID_TEXT_BYTES];
-    char key[KEYRING_ID_TEXT_BYTES + 8] = "";
-    char more[64] = "";
+    struct error details = {.text = ""};
 
     if (s == NULL || !node_may_log_again(n, &s->logged_ms)) {
         n->unknown_senders.unlogged_count++;
         return;
     }
     if (who->key != 0) {
-        (void)snprintf(key, sizeof(key), " (key %s)", keyring_id_text(who->key, id));
+        error_append(&details, " (key %s)", keyring_id_text(who->key, id));
     }
     if (n->unknown_senders.unlogged_count > 0) {
-        (void)snprintf(more, sizeof(more), "; %" PRIu64 " earlier refusals were not logged",
+        error_append(&details, "; %" PRIu64 " earlier refusals were not logged",
                 n->unknown_senders.unlogged_count);
         n->unknown_senders.unlogged_count = 0;
     }
-    node_log(n, NODE_WARNING, "refused %s from %s: %s%s%s", what, addr_format(&who->from, address),
-            who->why, key, more);
+    node_log(n, NODE_WARNING, "refused %s from %s: %s%s", what, addr_format(&who->from, address),
+            who->why, details.text);
 }
 
 void node_refuse_gossip(

@@ -178,16 +178,12 @@ struct node_key_wait {
     bool is_reported; /* The node has logged what blocks the order. */
 };
 
-/* The progress of changes to the cluster keys (cluster/cluster_keys.c). */
+/* The current and past changes to the cluster keys (cluster/cluster_keys.c). */
 struct node_key_changes {
     uint64_t retry_ms; /* When to retry storing the keys, or 0 if they are stored. */
     uint64_t logged_key; /* The primary key, as the log last reported it. */
     uint64_t rotation_logged_ms;
     struct node_key_wait wait;
-};
-
-/* Past changes to the cluster keys (cluster/cluster_keys.c). */
-struct node_key_history {
     uint64_t ordered_by; /* The node that ordered the latest change, or 0 for this node. */
     uint64_t removed[KEYRING_MAX]; /* A ring buffer of the fingerprints of removed keys. */
     size_t removed_count; /* Keys that were removed since the node started. */
@@ -200,10 +196,12 @@ struct node_trouble {
     bool is_logged;
 };
 
-/* What the log has reported about commits (node/monitor/health/fault_log.c). */
-struct node_commit_watch {
+/* What the log has reported about commits and stages (node/monitor/health/fault_log.c). */
+struct node_fault_log {
     struct node_trouble trouble;
     struct commit_roster roster;
+    struct stage_reasons stalled; /* The stages that the log has reported as stalled. */
+    uint64_t check_ms; /* When to check the stages again. */
 };
 
 /* A sender whose gossip or connection this node has refused. */
@@ -218,12 +216,6 @@ struct node_unknown_sender {
 struct node_unknown_senders {
     struct node_unknown_sender logged[NODE_UNKNOWN_SENDERS_MAX];
     uint64_t unlogged_count; /* Refusals since the latest log message. */
-};
-
-/* Stalled stages (node/monitor/health/fault_log.c). */
-struct node_waits {
-    struct stage_reasons logged; /* The stages that the log has reported as stalled. */
-    uint64_t check_ms; /* When to check the stages again. */
 };
 
 /* The latest report of the sink that uses one directory. */
@@ -496,10 +488,4 @@ struct node_member_checks {
     size_t checked_index; /* The member that was last checked for a shared address. */
     uint64_t shared_logged_ms;
     uint64_t old_logged_ms;
-};
-
-/* Warnings about other nodes with this node's identity (node_rejoin.c). */
-struct node_rejoin_log {
-    uint64_t duplicate_logged_ms;
-    uint64_t clone_logged_ms;
 };

@@ -154,7 +154,6 @@ struct node {
     /* cluster/: each part belongs to the file of the same name, unless it says otherwise. */
     struct node_encryption encryption;
     struct node_key_changes key_changes;
-    struct node_key_history key_history;
     struct node_unknown_senders unknown_senders;
     struct node_live_seeds seeds;
 
@@ -168,8 +167,7 @@ struct node {
     struct node_incidents incidents;
     struct node_runs runs;
     struct node_crash_log crash_log;
-    struct node_commit_watch commit_watch;
-    struct node_waits waits;
+    struct node_fault_log fault_log;
     struct node_totals totals;
 
     /* requests/answer.c */
@@ -213,7 +211,8 @@ struct node {
 
     /* node_rejoin.c */
     uint64_t session; /* The generation with which the current session began. */
-    struct node_rejoin_log rejoin;
+    uint64_t duplicate_logged_ms;
+    uint64_t clone_logged_ms;
 
     /* node_shuffle.c */
     bool sinks_changed; /* The node's sinks have changed since it last published them. */

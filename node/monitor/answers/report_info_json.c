@@ -5,6 +5,7 @@
 #include <json-c/json.h>
 
 #include "base/text/build_json.h"
+#include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
@@ -184,14 +185,13 @@ static void add_stage(
 static void add_obstacle(struct json_object *object, const struct stage_reasons *waiting)
 {
     char text[4 * STAGE_REASON_BYTES] = "";
-    size_t size = 0;
 
-    for (size_t i = 0; i < waiting->count && size < sizeof(text); i++) {
+    for (size_t i = 0; i < waiting->count; i++) {
         const struct stage_reason *reason = &waiting->items[i];
 
-        size += (size_t)snprintf(text + size, sizeof(text) - size, "%s%.*s %.*s",
-                i == 0 ? "" : "; ", (int)reason->stage.size, (const char *)reason->stage.data,
-                (int)reason->text.size, (const char *)reason->text.data);
+        format_append(text, sizeof(text), "%s%.*s %.*s", i == 0 ? "" : "; ",
+                (int)reason->stage.size, (const char *)reason->stage.data, (int)reason->text.size,
+                (const char *)reason->text.data);
     }
     json_add_text(object, "obstacle", text);
 }

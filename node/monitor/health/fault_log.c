@@ -50,8 +50,8 @@ static void log_end(struct node *n)
     };
     char took[FORMAT_TEXT_BYTES];
 
-    node_log(n, NODE_NOTICE, "%s (after %s)", ends[n->commit_watch.trouble.cause],
-            format_ms(n->now_ms - n->commit_watch.trouble.since_ms, took));
+    node_log(n, NODE_NOTICE, "%s (after %s)", ends[n->fault_log.trouble.cause],
+            format_ms(n->now_ms - n->fault_log.trouble.since_ms, took));
 }
 
 static void check_trouble(struct node *n)
@@ -59,16 +59,16 @@ static void check_trouble(struct node *n)
     struct error why;
     enum commit_trouble cause = node_find_trouble(n, &why);
 
-    if (cause != n->commit_watch.trouble.cause) {
+    if (cause != n->fault_log.trouble.cause) {
         /* A new fault may merely hide the previous fault, so it does not prove a repair. */
-        if (n->commit_watch.trouble.is_logged && cause == COMMIT_TROUBLE_NONE) {
+        if (n->fault_log.trouble.is_logged && cause == COMMIT_TROUBLE_NONE) {
             log_end(n);
         }
-        n->commit_watch.trouble = (struct node_trouble){.cause = cause, .since_ms = n->now_ms};
-    } else if (cause != COMMIT_TROUBLE_NONE && !n->commit_watch.trouble.is_logged &&
-               n->now_ms - n->commit_watch.trouble.since_ms >= QUIET_MS) {
+        n->fault_log.trouble = (struct node_trouble){.cause = cause, .since_ms = n->now_ms};
+    } else if (cause != COMMIT_TROUBLE_NONE && !n->fault_log.trouble.is_logged &&
+               n->now_ms - n->fault_log.trouble.since_ms >= QUIET_MS) {
         warn_about_node(n, commit_trouble_find_node(&n->commit, cause), &why);
-        n->commit_watch.trouble.is_logged = true;
+        n->fault_log.trouble.is_logged = true;
     }
 }
 
@@ -76,11 +76,9 @@ static void log_voters(struct node *n, const struct commit_roster *roster)
 {
     char ids[VOTERS_BYTES] = "";
     char name[NODE_PEER_BYTES];
-    size_t size = 0;
 
     for (size_t i = 0; i < roster->voters_count; i++) {
-        size += (size_t)snprintf(ids + size, sizeof(ids) - size, "%s%" PRIu64 "%s",
-                i == 0 ? "" : ", ", roster->voters[i].id,
+        format_append(ids, sizeof(ids), "%s%" PRIu64 "%s", i == 0 ? "" : ", ", roster->voters[i].id,
                 node_name_suffix(n, roster->voters[i].id, name));
     }
     node_log(n, NODE_NOTICE,
@@ -92,7 +90,7 @@ static void log_voters(struct node *n, const struct commit_roster *roster)
 static void check_voters(struct node *n)
 {
     const struct commit_roster *roster = &n->commit.decided.roster;
-    const struct commit_roster *logged = &n->commit_watch.roster;
+    const struct commit_roster *logged = &n->fault_log.roster;
 
     if (roster->former_history != 0 && roster->former_history == logged->history) {
         node_log(n, NODE_WARNING,
@@ -102,7 +100,7 @@ static void check_voters(struct node *n)
     if (roster->voters_count > 0 && !commit_roster_has_same_voters(roster, logged)) {
         log_voters(n, roster);
     }
-    n->commit_watch.roster = *roster;
+    n->fault_log.roster = *roster;
 }
 
 void node_log_commit_changes(struct node *n)
@@ -180,7 +178,7 @@ static void log_wait_end(struct node *n, const struct stage_reason *wait)
 /* A stall is logged once, and again if only a change to the program can end it. */
 static bool is_news(const struct node *n, const struct stage_reason *wait)
 {
-    const struct stage_reason *logged = stage_reasons_find(&n->waits.logged, wait->stage);
+    const struct stage_reason *logged = stage_reasons_find(&n->fault_log.stalled, wait->stage);
 
     return logged == NULL ||
            (wait->code == SHUFFLE_WAIT_OTHER_HANDLE && logged->code != wait->code);
@@ -214,14 +212,14 @@ void node_check_waits(struct node *n)
     const struct stage_reasons *waits = &n->streams.waits;
     struct stage_reasons reported = {.items = NULL};
 
-    if (n->now_ms < n->waits.check_ms) {
+    if (n->now_ms < n->fault_log.check_ms) {
         return;
     }
     node_log_losses(n);
     node_check_pressure(n);
     shuffle_stalled_update(&n->streams, n->now_ms);
-    log_congestion(n, MAX(n->waits.check_ms, WAITS_CHECK_MS) - WAITS_CHECK_MS);
-    n->waits.check_ms = n->now_ms + WAITS_CHECK_MS;
+    log_congestion(n, MAX(n->fault_log.check_ms, WAITS_CHECK_MS) - WAITS_CHECK_MS);
+    n->fault_log.check_ms = n->now_ms + WAITS_CHECK_MS;
     for (size_t i = 0; i < waits->count; i++) {
         const struct stage_reason *wait = &waits->items[i];
 
@@ -234,13 +232,13 @@ void node_check_waits(struct node *n)
         stage_reasons_copy(&reported, wait);
         reported.items[reported.count - 1].since_ms = wait->since_ms;
     }
-    for (size_t i = 0; i < n->waits.logged.count; i++) {
-        const struct stage_reason *before = &n->waits.logged.items[i];
+    for (size_t i = 0; i < n->fault_log.stalled.count; i++) {
+        const struct stage_reason *before = &n->fault_log.stalled.items[i];
 
         if (stage_reasons_find(&reported, before->stage) == NULL) {
             log_wait_end(n, before);
         }
     }
-    stage_reasons_clear(&n->waits.logged);
-    n->waits.logged = reported;
+    stage_reasons_clear(&n->fault_log.stalled);
+    n->fault_log.stalled = reported;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agreement/commit/state/participants.h"
+#include "base/text/format.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/member_view.h"
@@ -217,49 +218,37 @@ static bool are_probes_failing(const struct node *n)
     return n->health.probes_unanswered > asked_max && !node_is_alone(n);
 }
 
-/* Returns the error message of a peer that refused this node because shuffle.vnodes differs, or
- * NULL. */
-static const char *find_vnodes_mismatch(const struct node *n)
-{
-    struct shuffle_info row;
-    const char *found = NULL;
-
-    for (size_t i = 0; found == NULL && shuffle_info_at(&n->pool, i, &row); i++) {
-        found = row.vnodes_mismatch;
-    }
-    return found;
-}
-
 static void explain_unconnected(const struct node *n, struct error *reason)
 {
-    const char *mismatch = find_vnodes_mismatch(n);
     char text[ADDR_TEXT_BYTES];
+    struct shuffle_info row;
 
-    if (mismatch != NULL) {
-        (void)error_set(reason, 0,
-                "other nodes cannot connect to this node: %s; set the same number on all nodes",
-                mismatch);
-    } else {
-        (void)error_set(reason, 0,
-                "other nodes cannot connect to this node at its advertised address %s; set "
-                "shuffle.advertise to an address that they can reach, or open this TCP port in the "
-                "firewall",
-                addr_format(&n->shuffle_addr, text));
+    for (size_t i = 0; shuffle_info_at(&n->pool, i, &row); i++) {
+        if (row.vnodes_mismatch != NULL) {
+            (void)error_set(reason, 0,
+                    "other nodes cannot connect to this node: %s; set the same number on all nodes",
+                    row.vnodes_mismatch);
+            return;
+        }
     }
+    (void)error_set(reason, 0,
+            "other nodes cannot connect to this node at its advertised address %s; set "
+            "shuffle.advertise to an address that they can reach, or open this TCP port in the "
+            "firewall",
+            addr_format(&n->shuffle_addr, text));
 }
 
 /* --- a node that is alone --- */
 
 struct lost {
     char text[LOST_TEXT_BYTES]; /* For example, "node 2 (weaver), node 3". */
-    size_t size;
     size_t count;
     size_t unnamed; /* The number of members whose names did not fit. */
 };
 
 static void add_lost(struct lost *lost, const char *name)
 {
-    size_t room = sizeof(lost->text) - lost->size;
+    size_t room = sizeof(lost->text) - strlen(lost->text);
     const char *comma = lost->count > 0 ? ", " : "";
 
     lost->count++;
@@ -267,13 +256,7 @@ static void add_lost(struct lost *lost, const char *name)
         lost->unnamed++;
         return;
     }
-    lost->size += (size_t)snprintf(lost->text + lost->size, room, "%s%s", comma, name);
-}
-
-static bool is_lost(const struct node *n, const struct gossip_member *m)
-{
-    return m->is_dead && !gossip_member_is_unconfirmed(m) && !node_member_has_left(m) &&
-           node_member_is_newest(n, m);
+    format_append(lost->text, sizeof(lost->text), "%s%s", comma, name);
 }
 
 /* A member that is not a Weft node may have any name in gossip, and no node id. */
@@ -294,15 +277,17 @@ static void add_lost_member(const struct node *n, struct lost *lost, const struc
 /* Lists the members that have died, including any that gossip has since removed. */
 static struct lost find_lost(const struct node *n)
 {
-    struct lost lost = {.size = 0};
+    struct lost lost = {.count = 0};
+    const struct gossip_member *m;
     const struct node_gone *gone;
     size_t next = 0;
 
-    for (size_t i = 0; i < n->gossip.members.count; i++) {
-        if (is_lost(n, n->gossip.members.list[i])) {
-            add_lost_member(n, &lost, n->gossip.members.list[i]);
+    while ((m = node_next_member(n, &next)) != NULL) {
+        if (m->is_dead && !gossip_member_is_unconfirmed(m) && !node_member_has_left(m)) {
+            add_lost_member(n, &lost, m);
         }
     }
+    next = 0;
     while ((gone = node_next_gone(n, &next)) != NULL) {
         char name[NODE_NAME_BYTES + 32];
 
@@ -346,28 +331,23 @@ bool node_find_join_trouble(const struct node *n, struct error *reason)
     return true;
 }
 
-static void explain_alone(const struct node *n, const char *more, struct error *reason)
+static void explain_alone(const struct node *n, struct error *reason)
 {
     struct lost lost = find_lost(n);
     char key[KEYRING_ID_TEXT_BYTES];
-    char key_hint[96] = "";
-    char unnamed[32] = "";
 
-    if (lost.unnamed > 0) {
-        (void)snprintf(unnamed, sizeof(unnamed), " and %zu more", lost.unnamed);
-    }
-    if (n->health.unknown_key_ms != 0 && n->health.unknown_key_ms >= recent_ms(n)) {
-        (void)snprintf(key_hint, sizeof(key_hint),
-                "; other nodes use cluster key %s, which this node does not have",
-                keyring_id_text(n->health.unknown_key, key));
-    }
     if (lost.count > 0) {
-        (void)error_set(
-                reason, 0, "active alone: lost contact with %s%s%s", lost.text, unnamed, more);
-    } else {
-        (void)error_set(reason, 0, "active alone: %s%s%s",
-                node_seeds_never_answered(n) ? "no seed has answered yet" : "no other node is live",
-                key_hint, more);
+        (void)error_set(reason, 0, "active alone: lost contact with %s", lost.text);
+        if (lost.unnamed > 0) {
+            error_append(reason, " and %zu more", lost.unnamed);
+        }
+        return;
+    }
+    (void)error_set(reason, 0, "active alone: %s",
+            node_seeds_never_answered(n) ? "no seed has answered yet" : "no other node is live");
+    if (n->health.unknown_key_ms != 0 && n->health.unknown_key_ms >= recent_ms(n)) {
+        error_append(reason, "; other nodes use cluster key %s, which this node does not have",
+                keyring_id_text(n->health.unknown_key, key));
     }
 }
 
@@ -414,7 +394,6 @@ uint64_t node_find_starved_writer(const struct node *n)
 uint64_t node_describe_slow_disks(const struct node *n, char text[static NODE_SLOW_DISKS_BYTES])
 {
     char ids[IDS_BYTES] = "";
-    size_t size = 0;
     size_t count = 0;
     uint64_t first = 0;
 
@@ -423,8 +402,7 @@ uint64_t node_describe_slow_disks(const struct node *n, char text[static NODE_SL
 
         if (has_slow_disk(entry) && !node_is_starved(n, entry->facts.id) && ++count <= NAMED_MAX) {
             first = first == 0 ? entry->facts.id : first;
-            size += (size_t)snprintf(ids + size, sizeof(ids) - size, "%s%" PRIu64,
-                    size == 0 ? "" : ", ", entry->facts.id);
+            format_append(ids, sizeof(ids), "%s%" PRIu64, count == 1 ? "" : ", ", entry->facts.id);
         }
     }
     (void)snprintf(text, NODE_SLOW_DISKS_BYTES,
@@ -433,48 +411,30 @@ uint64_t node_describe_slow_disks(const struct node *n, char text[static NODE_SL
     return first;
 }
 
-static bool find_slow_sink(const struct node *n, struct shuffle_stage_info *stage)
-{
-    while (shuffle_streams_next_stage(&n->streams, stage)) {
-        if (stage->has_slow_sink) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Appends clauses about slow disks and a slow local sink to the reason of a healthy node, unless a
- * lack of processor time explains them. `reason` may be NULL. */
+ * lack of processor time explains them. */
 static void mention_slow_disks(const struct node *n, struct error *reason)
 {
     struct shuffle_stage_info stage = {.stage = NULL};
     char disks[NODE_SLOW_DISKS_BYTES];
     uint64_t starved = node_find_starved_writer(n);
-    size_t size;
 
-    if (reason == NULL) {
-        return;
-    }
     if (node_is_starved(n, n->options.id)) {
-        size = strlen(reason->text);
-        (void)snprintf(
-                reason->text + size, sizeof(reason->text) - size, "; this node " NODE_STARVED_TEXT);
+        error_append(reason, "; this node " NODE_STARVED_TEXT);
         return;
     }
     if (starved != 0) {
-        size = strlen(reason->text);
-        (void)snprintf(reason->text + size, sizeof(reason->text) - size,
-                "; node %" PRIu64 " " NODE_STARVED_TEXT, starved);
+        error_append(reason, "; node %" PRIu64 " " NODE_STARVED_TEXT, starved);
     }
     if (node_describe_slow_disks(n, disks) != 0) {
-        size = strlen(reason->text);
-        (void)snprintf(reason->text + size, sizeof(reason->text) - size, "; %s", disks);
+        error_append(reason, "; %s", disks);
     }
-    if (find_slow_sink(n, &stage)) {
-        size = strlen(reason->text);
-        (void)snprintf(reason->text + size, sizeof(reason->text) - size,
-                "; the sink of stage %.*s is slow to write to its disk", (int)stage.name.size,
-                (const char *)stage.name.data);
+    while (shuffle_streams_next_stage(&n->streams, &stage)) {
+        if (stage.has_slow_sink) {
+            error_append(reason, "; the sink of stage %s is slow to write to its disk",
+                    stage.stage->name);
+            return;
+        }
     }
 }
 
@@ -486,19 +446,6 @@ static const char *const limit_texts[GOSSIP_LIMIT_COUNT] = {
                 "kv.max_remote is reached, so KV entries and sinks of other nodes may be missing",
         [GOSSIP_LIMIT_OWN] = "kv.max_node_state is reached, so new KV entries are refused",
 };
-
-/* Appends a clause for each limit that is reached. `reason` may be NULL. */
-static void mention_limits(const struct node *n, struct error *reason)
-{
-    for (enum gossip_limit limit = 0; reason != NULL && limit < GOSSIP_LIMIT_COUNT; limit++) {
-        size_t size = strlen(reason->text);
-
-        if (gossip_room_is_full(&n->gossip, limit)) {
-            (void)snprintf(
-                    reason->text + size, sizeof(reason->text) - size, "; %s", limit_texts[limit]);
-        }
-    }
-}
 
 static void log_limits(struct node *n)
 {
@@ -513,27 +460,35 @@ static void log_limits(struct node *n)
 
 /* --- the verdict --- */
 
-/* Appends a clause about a member that is refused. `reason` may be NULL. */
-static void mention_old_member(const struct node *n, struct error *reason)
-{
-    struct error old;
-
-    if (reason != NULL && node_find_old_member(n, &old)) {
-        size_t size = strlen(reason->text);
-
-        (void)snprintf(reason->text + size, sizeof(reason->text) - size, "; %s", old.text);
-    }
-}
-
-static void mention_names(const struct node *n, struct error *reason)
+/* Describes a healthy node, and whatever its operator should know about. */
+static void explain_health(const struct node *n, struct error *reason)
 {
     struct error warning;
 
-    if (reason != NULL && commit_find_name_warning(&n->commit, &warning)) {
-        size_t size = strlen(reason->text);
-
-        (void)snprintf(reason->text + size, sizeof(reason->text) - size, "; %s", warning.text);
+    if (node_is_alone(n)) {
+        explain_alone(n, reason);
+    } else {
+        (void)error_set(reason, 0, "active with %zu live members", node_live_count(n) + 1);
+        if (exceeds_expect(n)) {
+            error_append(reason, ", although checkpoint.expect is %" PRIu32,
+                    n->options.checkpoint.expect);
+        }
     }
+    if (n->keys.count > 0 && n->options.is_insecure) {
+        error_append(reason, "; unencrypted traffic is also accepted (security.insecure)");
+    }
+    if (node_find_old_member(n, &warning)) {
+        error_append(reason, "; %s", warning.text);
+    }
+    if (commit_find_name_warning(&n->commit, &warning)) {
+        error_append(reason, "; %s", warning.text);
+    }
+    for (enum gossip_limit limit = 0; limit < GOSSIP_LIMIT_COUNT; limit++) {
+        if (gossip_room_is_full(&n->gossip, limit)) {
+            error_append(reason, "; %s", limit_texts[limit]);
+        }
+    }
+    mention_slow_disks(n, reason);
 }
 
 static void log_names(struct node *n)
@@ -590,9 +545,6 @@ static bool is_accepted_by_peers(const struct node *n, struct error *reason)
 bool node_is_healthy(const struct node *n, struct error *reason)
 {
     const struct gossip_member *duplicate = node_duplicate(n);
-    const char *more = n->keys.count > 0 && n->options.is_insecure
-                               ? "; unencrypted traffic is also accepted (security.insecure)"
-                               : "";
     char text[ADDR_TEXT_BYTES];
 
     if (!is_active(n, reason)) {
@@ -611,19 +563,9 @@ bool node_is_healthy(const struct node *n, struct error *reason)
     if (!is_accepted_by_peers(n, reason)) {
         return false;
     }
-    if (node_is_alone(n)) {
-        explain_alone(n, more, reason);
-    } else if (exceeds_expect(n)) {
-        (void)error_set(reason, 0,
-                "active with %zu live members, although checkpoint.expect is %" PRIu32 "%s",
-                node_live_count(n) + 1, n->options.checkpoint.expect, more);
-    } else {
-        (void)error_set(reason, 0, "active with %zu live members%s", node_live_count(n) + 1, more);
+    if (reason != NULL) {
+        explain_health(n, reason);
     }
-    mention_old_member(n, reason);
-    mention_names(n, reason);
-    mention_limits(n, reason);
-    mention_slow_disks(n, reason);
     return true;
 }
 
@@ -691,7 +633,7 @@ void node_check_health(struct node *n)
         node_log(n, NODE_WARNING, "%s", reason.text);
     }
     if (had_others && !n->health.has_others && find_lost(n).count > 0) {
-        explain_alone(n, "", &reason);
+        explain_alone(n, &reason);
         node_log(n, NODE_WARNING, "%s", reason.text);
     }
 }

@@ -6,6 +6,7 @@
 
 #include "base/macros.h"
 #include "base/text/build_json.h"
+#include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/pipeline/complete.h"
@@ -268,26 +269,20 @@ static void add_commits(struct json_object *object, const struct node *n)
             object, "trouble", node_find_trouble(n, &why) == COMMIT_TROUBLE_NONE ? "" : why.text);
 }
 
-/* Returns true if answers are missing, and full connections explain all of them. */
-static bool is_network_slow(const struct pipeline_view *view)
+/* Lists the members that have not answered, and says if full connections explain all of them. */
+static void add_unanswered(struct json_object *object, const struct pipeline_view *view)
 {
-    bool is_incomplete = false;
+    struct json_object *ids = json_add_array(object, "unanswered");
+    bool are_congested = true;
 
-    for (size_t i = 0; i < view->members_count; i++) {
-        if (!view->members[i].has_answered && !view->members[i].is_congested) {
-            return false;
-        }
-        is_incomplete |= !view->members[i].has_answered;
-    }
-    return is_incomplete;
-}
-
-static void add_unanswered(struct json_object *ids, const struct pipeline_view *view)
-{
     for (size_t i = 0; i < view->members_count; i++) {
         if (!view->members[i].has_answered) {
             json_append_id(ids, view->members[i].id);
+            are_congested &= view->members[i].is_congested;
         }
+    }
+    if (json_count(ids) > 0 && are_congested) {
+        json_add_flag(object, "is_network_slow", true);
     }
 }
 
@@ -346,10 +341,7 @@ char *pipeline_answer(const struct node *n, const struct pipeline_view *view, st
     json_add_digits(object, "node", n->options.id);
     json_add_number(object, "now_ms", view->began_ms);
     add_commits(object, n);
-    add_unanswered(json_add_array(object, "unanswered"), view);
-    if (is_network_slow(view)) {
-        json_add_flag(object, "is_network_slow", true);
-    }
+    add_unanswered(object, view);
     json_add_flag(object, "is_truncated", view->is_truncated);
     stages = json_add_array(object, "stages");
     faults = json_add_array(object, "faults");

@@ -388,13 +388,12 @@ enum pipeline_state pipeline_list_findings(struct findings *f)
 static void append_cause(void *context, const struct finding *finding)
 {
     struct pipeline_diagnosis *d = context;
-    size_t size = strlen(d->cause);
 
     if (finding->cause[0] == '\0' || strstr(d->cause, finding->cause) != NULL) {
         return;
     }
-    (void)snprintf(d->cause + size, sizeof(d->cause) - size, "%s%.*s", size > 0 ? "; " : "",
-            (int)(sizeof(d->cause) - size - 1), finding->cause);
+    format_append(
+            d->cause, sizeof(d->cause), "%s%s", d->cause[0] != '\0' ? "; " : "", finding->cause);
     if (d->node == 0) {
         d->node = finding->node;
     }

@@ -56,15 +56,14 @@ static uint64_t stage_quiet_ms(const struct pipeline_stage *stage)
 
 static uint64_t waited_ms(const struct pipeline_peer *peer)
 {
-    return peer->wait == SHUFFLE_PEER_WAIT_NONE ? 0 : peer->progress.wait_ms + REPORT_DELAY_MS;
+    return peer->wait == SHUFFLE_PEER_WAIT_NONE ? 0 : peer->wait_ms + REPORT_DELAY_MS;
 }
 
 /* Returns the wait of a peer for another peer of the same stage. */
 static struct link wait_of(const struct pipeline_stage *stage, const struct pipeline_peer *peer)
 {
-    if (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->progress.awaited != peer->node) {
-        return (struct link){
-                stage, pipeline_find_peer(stage, peer->progress.awaited), NEED_BARRIER, 0};
+    if (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->awaited != peer->node) {
+        return (struct link){stage, pipeline_find_peer(stage, peer->awaited), NEED_BARRIER, 0};
     }
     if (peer->receiver != peer->node && peer->wait != SHUFFLE_PEER_WAIT_RESUME) {
         return (struct link){stage, pipeline_find_peer(stage, peer->receiver), NEED_CREDIT, 0};
@@ -129,7 +128,7 @@ static uint64_t idle_ms(struct link link)
     }
     /* A peer that has paused a sender cannot read from it before its own barrier is sent. */
     if (link.need == NEED_CREDIT && (link.peer->wait != SHUFFLE_PEER_WAIT_BARRIER ||
-                                            link.peer->progress.awaited != link.peer->node)) {
+                                            link.peer->awaited != link.peer->node)) {
         return link.peer->read_ms;
     }
     return link.peer->quiet_ms;
@@ -155,8 +154,8 @@ static struct link follow(struct link link)
         if (next.peer == NULL || is_unresponsive(link.peer)) {
             return link;
         }
-        if (link.peer->progress.alignments < fewest) {
-            fewest = link.peer->progress.alignments;
+        if (link.peer->alignments < fewest) {
+            fewest = link.peer->alignments;
             earliest = next;
         }
         link = next;
@@ -173,7 +172,7 @@ static struct link alignment_of(const struct pipeline_stage *stage, struct pipel
     if (peer->wait == SHUFFLE_PEER_WAIT_RESUME) {
         link.peer = peer;
     } else if (peer->wait == SHUFFLE_PEER_WAIT_BARRIER) {
-        link.peer = pipeline_find_peer(stage, peer->progress.awaited);
+        link.peer = pipeline_find_peer(stage, peer->awaited);
     }
     /* A program that keeps reading may well have decided to do without an absent peer. */
     if (link.peer != NULL && !link.peer->is_attached) {
@@ -290,7 +289,7 @@ static void find_standstill(struct pipeline_stage *stage)
                     .duration_ms = duration_ms,
                     .reason.code = SHUFFLE_WAIT_MORE_SINKS};
             (void)snprintf(stage->wait.text, sizeof(stage->wait.text),
-                    "waiting until the stage has %" PRIu64 " peers", peer->progress.awaited);
+                    "waiting until the stage has %" PRIu64 " peers", peer->awaited);
         }
     }
 }
@@ -299,9 +298,8 @@ static void find_standstill(struct pipeline_stage *stage)
 
 static bool is_waiting(const struct pipeline_peer *peer)
 {
-    bool awaits_itself =
-            peer->wait == SHUFFLE_PEER_WAIT_ALIGNED ||
-            (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->progress.awaited == peer->node);
+    bool awaits_itself = peer->wait == SHUFFLE_PEER_WAIT_ALIGNED ||
+                         (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->awaited == peer->node);
 
     if (peer->waiting_percent >= PIPELINE_SLOW_PERCENT) {
         return true;

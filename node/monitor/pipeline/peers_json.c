@@ -185,12 +185,11 @@ static uint64_t read_credit_wait(
 
 static void read_progress(struct pipeline_peer *peer, struct json_object *own)
 {
-    peer->progress =
-            (struct pipeline_progress){.taken_per_minute = json_number(own, "taken_per_minute"),
-                    .wait_ms = json_number(own, "wait_ms"),
-                    .alignments = json_number(own, "alignments"),
-                    .alignment_ms = json_number(own, "alignment_ms")};
-    (void)bytes_to_u64(json_text(own, "awaited"), &peer->progress.awaited);
+    peer->taken_per_minute = json_number(own, "taken_per_minute");
+    peer->wait_ms = json_number(own, "wait_ms");
+    peer->alignments = json_number(own, "alignments");
+    peer->alignment_ms = json_number(own, "alignment_ms");
+    (void)bytes_to_u64(json_text(own, "awaited"), &peer->awaited);
     peer->wait = json_number(own, "wait");
     peer->silent_ms = json_number(own, "silent_ms");
     peer->read_ms = json_number(own, "read_ms");
@@ -310,8 +309,7 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     } else if (peer->state == PEER_WAITING && peer->wait == SHUFFLE_PEER_WAIT_PEERS &&
                !peer->is_wait_a_stall) {
         (void)error_set(note, 0, "has been waiting for %s until the stage has %s peers",
-                format_ms(peer->progress.wait_ms, time),
-                format_count(peer->progress.awaited, count));
+                format_ms(peer->wait_ms, time), format_count(peer->awaited, count));
     } else if (peer->state == PEER_SLOW && peer->awaited_percent >= PIPELINE_SLOW_PERCENT) {
         (void)error_set(note, 0, "is slow, and a peer waits for it %" PRIu64 "%% of the time",
                 peer->awaited_percent);
@@ -347,7 +345,6 @@ static void add_peer(
         struct json_object *row, const struct node *n, const struct pipeline_peer *peer)
 {
     struct bytes name = name_of(n, peer->node);
-    const struct pipeline_progress *p = &peer->progress;
     struct error note;
 
     json_add_digits(row, "node", peer->node);
@@ -359,8 +356,8 @@ static void add_peer(
     json_add_number(row, "wait_percent", peer->awaited_percent);
     json_add_number(row, "lost_messages", peer->lost_messages);
     json_add_number_or_null(row, "lost_ms", peer->lost_messages > 0, peer->lost_ms);
-    json_add_number_or_null(row, "taken_per_minute", peer->is_attached, p->taken_per_minute);
-    json_add_number_or_null(row, "alignment_ms", p->alignments > 0, p->alignment_ms);
+    json_add_number_or_null(row, "taken_per_minute", peer->is_attached, peer->taken_per_minute);
+    json_add_number_or_null(row, "alignment_ms", peer->alignments > 0, peer->alignment_ms);
     json_add_number(row, "crashes", peer->crashes);
     json_add_number_or_null(row, "crashed_ms", peer->crashes > 0, peer->crashed_ms);
     json_add_number_or_null(row, "exit_code", peer->exit_code != 0, peer->exit_code);

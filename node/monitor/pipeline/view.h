@@ -81,15 +81,6 @@ enum pipeline_peer_state {
     PEER_GONE,
 };
 
-/* What follows from the progress reports of a peer's handle. */
-struct pipeline_progress {
-    uint64_t taken_per_minute;
-    uint64_t awaited; /* See enum shuffle_peer_wait. */
-    uint64_t wait_ms;
-    uint64_t alignments;
-    uint64_t alignment_ms;
-};
-
 /* The peer of a stage on one node, as that node and its senders report it. */
 struct pipeline_peer {
     uint64_t node;
@@ -103,6 +94,11 @@ struct pipeline_peer {
     uint64_t silent_ms; /* How long the peer has left its delivered messages unread. */
     uint64_t read_ms; /* How long ago it last read a message of this stage. */
     uint64_t quiet_ms; /* How long ago it last made progress, as peer_states.h defines that. */
+    uint64_t taken_per_minute;
+    uint64_t awaited; /* See enum shuffle_peer_wait. */
+    uint64_t wait_ms;
+    uint64_t alignments;
+    uint64_t alignment_ms;
     uint64_t process; /* The same for the peers of one process. */
     uint64_t receiver; /* The node for whose credit it is waiting, or 0. */
     const struct pipeline_stage *waits_in; /* Another stage in which its process waits, or NULL. */
@@ -112,7 +108,6 @@ struct pipeline_peer {
     uint64_t waiting_percent; /* The largest share of its own time that it waits for another. */
     uint64_t lost_messages;
     uint64_t lost_ms; /* The age of the latest loss. */
-    struct pipeline_progress progress;
 
     /* pipeline_peers_complete sets the remaining fields. */
     enum pipeline_peer_state state;
@@ -193,8 +188,8 @@ struct pipeline_member {
 struct pipeline_group_member {
     uint64_t node;
     uint64_t rank; /* ROW_UNKNOWN while the member is joining. */
-    uint64_t
-            barrier; /* The latest barrier that it has reached. Valid only if has_barrier is set. */
+    /* The latest barrier that it has reached. Valid only if has_barrier is set. */
+    uint64_t barrier;
     bool has_barrier;
     uint8_t activity; /* enum shuffle_group_activity */
 };

@@ -80,8 +80,8 @@ static void write_peers(
         const struct pipeline_peer *peer = &stage->peers[i];
 
         wait_percent = MAX(wait_percent, peer->awaited_percent);
-        alignment_ms = MAX(alignment_ms, peer->progress.alignment_ms);
-        has_aligned |= peer->progress.alignments > 0;
+        alignment_ms = MAX(alignment_ms, peer->alignment_ms);
+        has_aligned |= peer->alignments > 0;
     }
     if (stuck != NULL) {
         json_add_digits(row, "stuck_peer", stuck->node);
