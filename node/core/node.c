@@ -3,7 +3,6 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,7 +17,6 @@
 #include "node/core/cluster/joining.h"
 #include "node/core/cluster/leaving.h"
 #include "node/core/cluster/old_members.h"
-#include "node/core/cluster/session.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/encrypt.h"
 #include "node/core/node_internal.h"

@@ -1,7 +1,6 @@
 #include "node/core/cluster/unknown_senders.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/state/output.h"

@@ -15,7 +15,6 @@
 #include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/pipeline/summary_json.h"
 #include "node/monitor/sampling/sampling.h"
-#include "shuffle/data_path/network.h"
 
 enum {
     ANSWER_MS = 3000,

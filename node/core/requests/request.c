@@ -14,7 +14,6 @@
 #include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/metrics/metrics.h"
-#include "node/monitor/pipeline/gather.h"
 #include "node/monitor/programs/crash_detector_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"

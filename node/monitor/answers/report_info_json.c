@@ -1,7 +1,5 @@
 #include "node/monitor/answers/report_json.h"
 
-#include <stdio.h>
-
 #include <json-c/json.h>
 
 #include "base/text/build_json.h"

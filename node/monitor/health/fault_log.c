@@ -1,7 +1,6 @@
 #include "node/monitor/health/fault_log.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/macros.h"
 #include "base/text/format.h"

@@ -2,8 +2,6 @@
 
 #include <assert.h>
 
-#include "shuffle/link/info.h"
-
 struct counter counters_read(const struct node *n, enum counter_id id)
 {
     const struct gossip_counters *g = &n->gossip.counters;

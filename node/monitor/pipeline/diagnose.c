@@ -1,7 +1,6 @@
 #include "node/monitor/pipeline/diagnose.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/text/format.h"

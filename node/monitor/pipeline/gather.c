@@ -10,7 +10,6 @@
 #include "base/xmalloc.h"
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/summary_json.h"
-#include "shuffle/data_path/network.h"
 
 struct query {
     uint64_t peer;

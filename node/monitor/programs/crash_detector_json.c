@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include <json-c/json.h>
 
@@ -12,7 +11,6 @@
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/crash_rules.h"
 #include "node/monitor/programs/incidents_json.h"

@@ -1,6 +1,5 @@
 #include "node/monitor/programs/incidents_json.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include <json-c/json.h>
@@ -9,7 +8,6 @@
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "node/monitor/programs/rows_json.h"
 
 static struct json_object *write_row(const struct node_incident *row)
