@@ -199,8 +199,6 @@ struct node {
 
     /* node_commit.c */
     struct control_epochs *published_epochs; /* NULL until the node publishes `weft:epochs`. */
-
-    /* node_detours.c */
     uint64_t reviewed_round_ms; /* Identifies the latest round of probes that was reviewed. */
 
     /* node_gossip.c */

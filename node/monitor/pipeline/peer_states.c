@@ -5,10 +5,13 @@
 
 #include "base/array.h"
 #include "base/macros.h"
-#include "node/monitor/pipeline/peer_incidents.h"
+#include "node/core/cluster/member_view.h"
+#include "node/monitor/pipeline/groups_json.h"
+#include "node/monitor/programs/crash_rules.h"
 
 enum {
     REPORT_DELAY_MS = 1000, /* A wait is about this old when it is first reported. */
+    SAME_EVENT_MS = 1500, /* A node records its losses up to a second late. */
     CHAIN_MAX = 16, /* A longer chain of waits counts as a cycle. */
 };
 
@@ -50,6 +53,101 @@ static uint64_t stage_quiet_ms(const struct pipeline_stage *stage)
         }
     }
     return quiet_ms;
+}
+
+/* --- recent crashes and lost messages (incidents.h) --- */
+
+static bool has_caused(const struct node_incident *crash, const struct node_incident *loss)
+{
+    return crash->origin == loss->origin && loss->origin != loss->node &&
+           loss->unix_ms >= crash->unix_ms && loss->unix_ms < crash->unix_ms + SAME_EVENT_MS;
+}
+
+/* Updates the peer's count of lost messages. It already holds the total that the senders' nodes
+ * reported, but a node forgets its losses when it restarts. The incident table survives restarts,
+ * but arrives later through gossip. Either total may be too low, so use the larger. */
+static void add_loss(
+        struct pipeline_peer *peer, const struct node *n, const struct node_incident *loss)
+{
+    uint64_t total = 0;
+
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        const struct node_incident *other = &n->incidents.items[i];
+
+        if (strcmp(other->stage, loss->stage) != 0) {
+            continue;
+        }
+        if (other->kind == NODE_INCIDENT_LOSS && other->node == loss->node) {
+            total += other->count;
+        } else if (other->kind == NODE_INCIDENT_CRASH && has_caused(other, loss)) {
+            peer->crashed_sender = other->origin;
+        }
+    }
+    peer->lost_messages = MAX(peer->lost_messages, total);
+    peer->lost_ms = MIN(peer->lost_ms, node_incident_age_ms(n, loss));
+}
+
+/* Adds a crash or a loss to its peer. A restarted container gets a new node id, so a crash on a
+ * node that is gone is listed under the id of the latest run with the same node name. */
+static void add_incident(
+        struct pipeline_view *view, const struct node *n, const struct node_incident *incident)
+{
+    struct pipeline_stage *stage = pipeline_view_stage(view, bytes_text(incident->stage));
+    uint64_t node = incident->node;
+    struct pipeline_peer *peer;
+
+    if (incident->kind == NODE_INCIDENT_CRASH && !node_is_running(n, node)) {
+        const struct node_incident *latest = node_latest_crash(n, incident);
+
+        node = latest->successor != 0 ? latest->successor : latest->node;
+    }
+    if (stage == NULL || (peer = pipeline_peer_of(view, stage, node)) == NULL) {
+        return;
+    }
+    if (incident->kind == NODE_INCIDENT_LOSS) {
+        add_loss(peer, n, incident);
+        return;
+    }
+    if (peer->crashes == 0) {
+        peer->crashed_ms = node_incident_age_ms(n, incident);
+        peer->exit_code = incident->exit_code;
+        peer->signal = incident->signal;
+        peer->has_crashed_last = !peer->is_attached && incident->successor == 0;
+        peer->has_open_crash = peer->has_crashed_last && node_is_open_crash(n, incident);
+    }
+    peer->crashes += incident->count;
+    peer->is_crash_loop |= node_is_crash_loop(n, incident);
+}
+
+static void add_failed_runs(
+        struct pipeline_view *view, const struct node *n, const struct node_incident *incident)
+{
+    struct pipeline_group *group = pipeline_group_of(view, bytes_text(incident->stage));
+
+    if (group == NULL) {
+        return;
+    }
+    group->crashes = incident->count;
+    group->crashed_ms = node_incident_age_ms(n, incident);
+    if (node_is_crash_loop(n, incident)) {
+        group->cause = "the runs of the group keep failing";
+    } else if (node_is_open_crash(n, incident)) {
+        group->cause = "a run of the group has failed, and no other has started";
+    }
+}
+
+/* Adds each incident to the row of its peer or group, and creates the rows that are missing. */
+static void add_incidents(struct pipeline_view *view, const struct node *n)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        const struct node_incident *incident = &n->incidents.items[i];
+
+        if (incident->kind == NODE_INCIDENT_GROUP) {
+            add_failed_runs(view, n, incident);
+        } else if (incident->count > 0 && incident->stage[0] != '\0') {
+            add_incident(view, n, incident);
+        }
+    }
 }
 
 /* --- chains of waits --- */
@@ -314,9 +412,10 @@ static enum pipeline_peer_state state_of(
         const struct pipeline_view *view, const struct node *n, const struct pipeline_peer *peer)
 {
     const struct pipeline_member *asked = pipeline_view_member(view, peer->node);
+    const struct gossip_member *m = node_member(n, peer->node);
     bool has_answered = peer->node == n->options.id || (asked != NULL && asked->has_answered);
 
-    if (!has_answered && pipeline_is_present(n, peer->node)) {
+    if (!has_answered && m != NULL && !node_member_has_left(m)) {
         return PEER_UNKNOWN;
     }
     if (!peer->is_attached && peer->has_crashed_last) {
@@ -444,7 +543,7 @@ static struct pipeline_verdict judge(const struct pipeline_stage *stage)
 
 void pipeline_peers_complete(struct pipeline_view *view, const struct node *n)
 {
-    pipeline_add_incidents(view, n);
+    add_incidents(view, n);
     for (size_t i = 0; i < view->stages_count; i++) {
         share_real_work(view, view->stages[i]);
     }
