@@ -1,7 +1,6 @@
 #include "node/admission/destinations.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/macros.h"
@@ -84,12 +83,6 @@ static struct node_destination *destination_of(struct node *n, struct bytes stag
         memcpy(d->stage, stage.data, stage.size);
     }
     return d;
-}
-
-void node_destinations_close(struct node *n)
-{
-    free(n->destinations.items);
-    n->destinations = (struct node_destinations){.count = 0};
 }
 
 /* --- local programs --- */

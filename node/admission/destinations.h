@@ -55,5 +55,3 @@ void node_forget_destination(struct node *n, struct bytes stage);
 
 /* Fills the table from this node's persistent KV entries, after they have been restored. */
 void node_restore_destinations(struct node *n);
-
-void node_destinations_close(struct node *n);

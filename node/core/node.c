@@ -20,7 +20,6 @@
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/encrypt.h"
 #include "node/core/node_internal.h"
-#include "node/core/requests/events.h"
 #include "node/core/requests/kv.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
@@ -33,8 +32,6 @@
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/programs/incidents_json.h"
 #include "node/monitor/programs/crash_detector_json.h"
-#include "node/monitor/programs/crash_log.h"
-#include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/sampling.h"
 #include "shuffle/data_path/instream.h"
@@ -275,18 +272,25 @@ int node_init(
     return 0;
 }
 
+/* Frees the tables whose rows own no other memory. */
+static void free_tables(struct node *n)
+{
+    free(n->programs.reports);
+    free(n->programs.stages);
+    free(n->destinations.items);
+    free(n->sources.items);
+    free(n->incidents.items);
+    free(n->runs.remote);
+    free(n->crash_log.items);
+    free(n->events.members);
+}
+
 void node_close(struct node *n)
 {
     local_close(&n->local);
     node_gathering_close(n);
     node_sampling_close(n);
-    node_programs_close(n);
-    node_destinations_close(n);
-    node_sources_close(n);
-    node_incidents_close(n);
-    node_runs_close(n);
-    node_crash_log_close(n);
-    node_events_close(n);
+    free_tables(n);
     node_commit_close(n);
     stage_reasons_clear(&n->fault_log.stalled);
     placement_close(&n->placement);

@@ -103,12 +103,6 @@ void node_check_leader(struct node *n)
     }
 }
 
-void node_events_close(struct node *n)
-{
-    free(n->events.members);
-    n->events = (struct node_events){.members = NULL};
-}
-
 void node_event_kv_entry(struct node *n, const struct report_kv_entry *entry)
 {
     if (has_listener(n)) {

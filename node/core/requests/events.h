@@ -11,8 +11,6 @@ void node_event_member(struct node *n, const struct gossip_member *m);
 /* Reports the leader if it has changed since the previous call. */
 void node_check_leader(struct node *n);
 
-void node_events_close(struct node *n);
-
 struct report_kv_entry;
 void node_event_kv_entry(struct node *n, const struct report_kv_entry *entry);
 

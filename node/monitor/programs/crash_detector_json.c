@@ -1,7 +1,6 @@
 #include "node/monitor/programs/crash_detector_json.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include <json-c/json.h>
 
@@ -425,10 +424,4 @@ void node_check_runs(struct node *n)
     node_update_runs(n);
     remove_finished_stages(n);
     node_publish_incidents(n);
-}
-
-void node_runs_close(struct node *n)
-{
-    free(n->runs.remote);
-    n->runs = (struct node_runs){.remote = NULL};
 }

@@ -40,5 +40,3 @@ bool node_stage_is_finished(const struct node *n, const struct shuffle_stage *st
 /* Call this on every tick. Once a second, it updates the runs and the table of incidents, and
  * removes finished stages. */
 void node_check_runs(struct node *n);
-
-void node_runs_close(struct node *n);

@@ -1,7 +1,6 @@
 #include "node/monitor/programs/crash_log.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
@@ -119,10 +118,4 @@ void node_crash_log_write(struct node *n)
             write_entry(n, &log->items[i]);
         }
     }
-}
-
-void node_crash_log_close(struct node *n)
-{
-    free(n->crash_log.items);
-    n->crash_log = (struct node_crash_log){.count = 0};
 }

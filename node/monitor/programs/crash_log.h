@@ -24,5 +24,3 @@ void node_crash_log_withdraw(struct node *n, const char *program);
 
 /* Logs the warnings that are due. Call this at least once a second. */
 void node_crash_log_write(struct node *n);
-
-void node_crash_log_close(struct node *n);

@@ -1,6 +1,5 @@
 #include "node/monitor/programs/incidents.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
@@ -66,12 +65,6 @@ void node_incidents_init(struct node *n, node_crash_listener *on_crash)
     n->incidents.first_generation = n->options.generation;
     n->incidents.started_ms = n->now_ms;
     n->incidents.clock_offset_ms = n->options.generation - n->now_ms;
-}
-
-void node_incidents_close(struct node *n)
-{
-    free(n->incidents.items);
-    n->incidents = (struct node_incidents){.count = 0};
 }
 
 /* Returns the index of the row, or the length of the table. */

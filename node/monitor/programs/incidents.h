@@ -102,5 +102,3 @@ struct node_incident *node_find_group_incident(struct node *n, struct bytes name
  * itself. A container can return with a new id, but keeps its name. */
 const struct node_incident *node_latest_crash(
         const struct node *n, const struct node_incident *crash);
-
-void node_incidents_close(struct node *n);

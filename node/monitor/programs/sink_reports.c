@@ -1,7 +1,6 @@
 #include "node/monitor/programs/sink_reports.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
@@ -478,13 +477,6 @@ void node_drop_outdated_reports(struct node *n)
             drop(&n->programs, i);
         }
     }
-}
-
-void node_programs_close(struct node *n)
-{
-    free(n->programs.reports);
-    free(n->programs.stages);
-    n->programs = (struct node_programs){.count = 0};
 }
 
 /* --- JSON --- */

@@ -62,8 +62,6 @@ uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_
  *     example because it was refused, and other sinks are doing its work. */
 void node_drop_outdated_reports(struct node *n);
 
-void node_programs_close(struct node *n);
-
 /* Iterates over the reports. Start with `*next` set to 0. Returns NULL after the last report. */
 const struct node_report *node_next_report(const struct node *n, size_t *next);
 

@@ -1,6 +1,5 @@
 #include "node/monitor/programs/source_reports_json.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include <json-c/json.h>
@@ -287,12 +286,6 @@ static void expire(struct node *n)
             source->error[0] = '\0';
         }
     }
-}
-
-void node_sources_close(struct node *n)
-{
-    free(n->sources.items);
-    n->sources = (struct node_sources){.count = 0};
 }
 
 /* --- the request --- */

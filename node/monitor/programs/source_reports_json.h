@@ -54,8 +54,6 @@ void node_note_source_granted(struct node *n, const struct shuffle_name *name);
 /* Returns true if a source of the stage has an error on this node. */
 bool node_has_failing_source(const struct node *n, const char *stage);
 
-void node_sources_close(struct node *n);
-
 struct json_object;
 
 /* Appends a row for each current entry, and for each standby on this node. The format is in
