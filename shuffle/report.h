@@ -51,3 +51,6 @@ struct shuffle_flow shuffle_streams_count_flow(const struct shuffle_streams *st,
  * empty. */
 struct shuffle_sink_id shuffle_streams_find_sink(
         const struct shuffle_streams *st, struct bytes stage, struct shuffle_wire_sinks *in_force);
+
+/* Returns how many sources have ended in the sink's run, apart from those counted by name. */
+uint64_t shuffle_streams_count_ended(const struct shuffle_sink *sink);

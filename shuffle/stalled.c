@@ -14,8 +14,11 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/demand.h"
+#include "shuffle/exactly_once/opening.h"
 #include "shuffle/peers/progress.h"
+#include "shuffle/sources_sinks/claims.h"
 #include "shuffle/sources_sinks/laminar.h"
+#include "shuffle/sources_sinks/named_source.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/source.h"
@@ -181,7 +184,7 @@ static bool find_stuck_connection(const struct shuffle_streams *st,
     if (!find_connection(st, source, SHUFFLE_PATH_STUCK, why)) {
         return false;
     }
-    if (!shuffle_stage_why_waiting(st, source->stage, &known)) {
+    if (!shuffle_claims_why_stage_waits(st, source->stage, &known)) {
         return true;
     }
     if (known.code == SHUFFLE_WAIT_DISCONNECTED) {
@@ -200,8 +203,10 @@ static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle
         return true;
     }
     if (source->mode->is_exactly_once) {
-        return shuffle_stage_why_waiting(st, source->stage, why) ||
-               find_lost_sink(st, source, why) || shuffle_open_send_why_unlisted(st, source, why) ||
+        return shuffle_claims_why_stage_waits(st, source->stage, why) ||
+               find_lost_sink(st, source, why) ||
+               (shuffle_source_is_unlisted(source) &&
+                       shuffle_opening_explain_unlisted(st, source, why)) ||
                find_overdue_commit(st, source, why);
     }
     return find_stall(st, source, why) ||
@@ -225,7 +230,7 @@ static void end_wait(struct shuffle_streams *st, struct shuffle_source *source)
 /* Neither a standby nor a handle that watches for the return of a peer holds up its stage. */
 static bool is_meant_to_wait(const struct shuffle_source *source)
 {
-    return source->name.is_standby ||
+    return shuffle_named_is_standby(source) ||
            (source->is_handle && source->opening.waits_for.code != SHUFFLE_WAIT_OPENING);
 }
 

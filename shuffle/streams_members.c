@@ -12,6 +12,7 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/sources_sinks/laminar.h"
+#include "shuffle/sources_sinks/named_source.h"
 #include "shuffle/sources_sinks/open_accept.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/sink.h"
@@ -30,7 +31,7 @@ void shuffle_streams_recheck(struct shuffle_streams *st)
     shuffle_programs_make_all_due(st);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
         next_source = s->next;
-        if (!shuffle_source_check_nodes(st, s)) {
+        if (!shuffle_named_review(st, s) && !shuffle_source_check_nodes(st, s)) {
             shuffle_open_send_try(st, s);
         }
     }

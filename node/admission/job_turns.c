@@ -65,7 +65,7 @@ static struct bid find_best_bid(const struct node *n, struct bytes name)
     char key[NODE_STAGE_KEY_BYTES];
 
     if (stage != NULL && shuffle_job_wants_turn(&n->streams, stage)) {
-        best = own_bid(n, &stage->job);
+        best = own_bid(n, &stage->commit->job);
     }
     (void)node_stage_key(NODE_JOB_PREFIX, name, key);
     for (size_t i = 0; i < n->streams.members.count; i++) {
@@ -87,13 +87,13 @@ struct bytes node_find_job_title(const void *node, const char *stage)
 
 static void publish_bid(struct node *n, const struct shuffle_stage *stage)
 {
-    const struct bid bid = own_bid(n, &stage->job);
+    const struct bid bid = own_bid(n, &stage->commit->job);
     char key[NODE_STAGE_KEY_BYTES];
     char value[VALUE_BYTES];
 
     (void)node_stage_key(NODE_JOB_PREFIX, bytes_text(stage->name), key);
     (void)snprintf(value, sizeof(value), "%" PRIu64 " %" PRIu64 " %s", bid.epoch, bid.hash,
-            stage->job.title);
+            stage->commit->job.title);
     if (!bytes_equal_text(node_member_value(n->gossip.self, key), value)) {
         node_publish(n, key, value);
     }
@@ -126,8 +126,8 @@ static struct bid find_obstacle(const struct node *n, const struct local_program
     const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, bytes_text(program->stage));
     struct bid bid = {.node = 0};
 
-    if (stage != NULL && stage->sink != NULL && stage->job.listed != NULL) {
-        bid = own_bid(n, &stage->job);
+    if (stage != NULL && stage->sink != NULL && stage->commit->job.listed != NULL) {
+        bid = own_bid(n, &stage->commit->job);
     } else if (!program->job.seems_finished) {
         bid = find_best_bid(n, bytes_text(program->stage));
     }
@@ -191,7 +191,8 @@ bool node_check_job_turns(struct node *n)
             continue;
         }
         publish_bid(n, sink->stage);
-        if (find_best_bid(n, bytes_text(sink->stage->name)).hash != sink->stage->job.list_hash) {
+        if (find_best_bid(n, bytes_text(sink->stage->name)).hash !=
+                sink->stage->commit->job.list_hash) {
             shuffle_streams_enter(&n->streams, n->now_ms);
             shuffle_sink_evict(
                     &n->streams, sink, "was detached, because a job with other sources runs first");

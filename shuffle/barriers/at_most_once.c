@@ -12,6 +12,7 @@
 #include "shuffle/peers/handle.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/source.h"
+#include "shuffle/sources_sinks/spare.h"
 #include "shuffle/sources_sinks/workers.h"
 
 /* ---- the cut ---- */
@@ -36,8 +37,8 @@ static struct shuffle_wire_mark stream_mark(
     return shuffle_cut_make_mark(cut(st), out->records_before_cut);
 }
 
-/* Checkpoints detect missing marks with barriers, so there is nothing to count. */
-static bool before_sink_mark(struct shuffle_streams *st, struct shuffle_sink *sink)
+/* Checkpoints detect missing marks with barriers, and a sink has no other state to review. */
+static bool proceed(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     (void)st;
     (void)sink;
@@ -55,6 +56,12 @@ static bool sink_echoed(
 }
 
 /* ---- sources ---- */
+
+static struct shuffle_wire_grant source_grant(const struct shuffle_source *source)
+{
+    (void)source;
+    return (struct shuffle_wire_grant){.limit = SHUFFLE_GRANT_AT_MOST_ONCE};
+}
 
 static void source_established(struct shuffle_streams *st, struct shuffle_source *source)
 {
@@ -127,6 +134,11 @@ static void first_records(struct shuffle_streams *st, struct shuffle_instream *i
     }
 }
 
+static void source_finished(const struct shuffle_instream *in)
+{
+    in->sink->ended_sources++;
+}
+
 static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
@@ -134,6 +146,9 @@ static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *
 
 static void source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
 {
+    if (in->state == SHUFFLE_IN_OPEN) {
+        in->sink->ended_sources++;
+    }
     if (in->state != SHUFFLE_IN_LOST) {
         shuffle_barriers_on_stream_lost(st, in);
     }
@@ -144,6 +159,44 @@ static bool is_loss_settled(const struct shuffle_instream *in)
 {
     (void)in;
     return true;
+}
+
+static bool reports_loss(struct shuffle_sink *sink, const struct shuffle_instream *in)
+{
+    (void)sink;
+    (void)in;
+    return true;
+}
+
+static bool why_sink_waits(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
+{
+    if (shuffle_spare_why_waiting(st, sink, why)) {
+        return true;
+    }
+    if (!shuffle_sink_has_waited_long(
+                st, sink, sink->state == SHUFFLE_SINK_RUNNING && shuffle_sink_is_late(st, sink))) {
+        return false;
+    }
+    return shuffle_reason_set(why, SHUFFLE_WAIT_EARLIER_SOURCES, 0,
+            "waiting for the next checkpoint (weft barrier), or for the running sources of stage "
+            "%s to finish: they started before this sink",
+            sink->stage->name);
+}
+
+/* The input ends with the last stream, once enough sources have ended or the sink has no keys. */
+static bool is_input_over(const struct shuffle_sink *sink)
+{
+    bool has_enough = sink->want > 0 && sink->ended_sources >= sink->want;
+
+    return (has_enough || sink->placement.is_removed) && !shuffle_sink_has_open_stream(sink);
+}
+
+/* Nothing of a run outlives its sink. */
+static void ignore_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    (void)st;
+    (void)sink;
 }
 
 /* The other workers continue, but a checkpoint that the worker has not confirmed fails. */
@@ -166,9 +219,10 @@ const struct shuffle_mode shuffle_at_most_once = {
         .needs_mark = needs_mark,
         .stream_mark = stream_mark,
         .mark_sink = shuffle_cut_mark_sink,
-        .before_sink_mark = before_sink_mark,
+        .before_sink_mark = proceed,
         .sink_echoed = sink_echoed,
         .stream_opened = shuffle_cut_on_stream_opened,
+        .source_grant = source_grant,
         .source_established = source_established,
         .done_received = done_received,
         .sink_lost = sink_lost,
@@ -179,9 +233,17 @@ const struct shuffle_mode shuffle_at_most_once = {
         .admit = admit,
         .stream_added = shuffle_barriers_on_new_stream,
         .first_records = first_records,
+        .source_finished = source_finished,
         .stream_drained = stream_drained,
         .source_lost = source_lost,
         .is_loss_settled = is_loss_settled,
-        .worker_lost = worker_lost,
+        .reports_loss = reports_loss,
+        .review_sink = proceed,
+        .why_sink_waits = why_sink_waits,
+        .is_input_over = is_input_over,
+        .before_sink_end = ignore_sink,
+        .sink_evicted = ignore_sink,
         .sink_left = shuffle_barriers_on_sink_left,
+        .sink_detached = ignore_sink,
+        .worker_lost = worker_lost,
 };

@@ -6,7 +6,6 @@
 #include "base/hash.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
-#include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/route.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
@@ -171,7 +170,7 @@ static bool is_exactly_once(const struct shuffle_streams *st, struct bytes stage
     for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
 
-        if (shuffle_placements_has_sink(st, stage, &id)) {
+        if (shuffle_sink_is_committing(st, stage, &id)) {
             return true;
         }
     }
@@ -184,7 +183,7 @@ static void check_placement(
 {
     struct shuffle_wire_sinks present;
 
-    /* The sinks of an exactly-once job also publish their placement. */
+    /* Exactly-once sinks with finite input also publish their placement. */
     if (s->count == s->max || is_checked(s, stage, sinks) || is_exactly_once(s->st, stage, sinks)) {
         return;
     }

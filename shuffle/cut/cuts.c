@@ -12,8 +12,8 @@
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
-#include "shuffle/sources_sinks/claims.h"
 #include "shuffle/sources_sinks/laminar.h"
+#include "shuffle/sources_sinks/workers.h"
 #include "shuffle/tables/cut.h"
 #include "shuffle/tables/marks.h"
 #include "shuffle/tables/stage_set.h"
@@ -158,9 +158,9 @@ static void cut_input(struct shuffle_source *source)
 
     cut->is_final = shuffle_source_has_read_all(source) && records == source->input.records;
     cut->has_changes |= cut->is_final || records != cut->records ||
-                        cut->positions != source->name.reported_positions;
+                        cut->positions != source->reported_positions;
     cut->records = records;
-    cut->positions = source->name.reported_positions;
+    cut->positions = source->reported_positions;
 }
 
 /* A quiet source must not cost its node memory or a write for every commit of its stage. */
@@ -366,7 +366,7 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
         if (shuffle_sink_is_handle(sink)) {
             continue;
         }
-        if (sink->state != SHUFFLE_SINK_END_SENT && !shuffle_claims_are_pending(sink) &&
+        if (sink->state != SHUFFLE_SINK_END_SENT && !shuffle_workers_await_partitions(sink) &&
                 shuffle_cut_includes(cut, sink->stage)) {
             sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
             shuffle_programs_wake_sink(st, sink);

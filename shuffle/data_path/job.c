@@ -12,6 +12,9 @@
 #include "shuffle/data_path/job_internal.h"
 #include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/send.h"
+#include "shuffle/sources_sinks/claims.h"
+#include "shuffle/sources_sinks/latest_placement.h"
+#include "shuffle/sources_sinks/sink.h"
 #include "shuffle/tables/unfinished.h"
 #include "shuffle/wire/passed_position.h"
 
@@ -27,17 +30,17 @@ enum {
 /* True if the job must track its unfinished sources. Only a counted job (job.h) does so. */
 static bool tracks_sources(const struct shuffle_sink *sink)
 {
-    return shuffle_sink_has_job(sink) && sink->stage->job.listed == NULL;
+    return shuffle_sink_has_job(sink) && sink->stage->commit->job.listed == NULL;
 }
 
-/* True if `stage` is the sink's stage and `epoch` falls within its job. If the client did not say
- * when the job began, the job starts at the sink's first placement. */
-static bool is_in_job(const struct shuffle_sink *sink, struct bytes stage, uint64_t epoch)
+/* True if the stage has that name and `epoch` falls within its job. If the client did not say when
+ * the job began, the job starts at the sink's first placement. */
+static bool is_in_job(const struct shuffle_stage *stage, struct bytes name, uint64_t epoch)
 {
-    const struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_job *job = &stage->commit->job;
     uint64_t first = job->counts_names ? job->names_since + 1 : job->first_epoch;
 
-    return first != 0 && epoch >= first && bytes_equal_text(stage, sink->stage->name);
+    return first != 0 && epoch >= first && bytes_equal_text(name, stage->name);
 }
 
 static bool has_enough_sources(const struct shuffle_job *job)
@@ -69,7 +72,7 @@ static bool is_incomplete(const struct shuffle_name *name)
 struct shuffle_job_name *shuffle_job_find_listed(
         const struct shuffle_stage *stage, const struct shuffle_name *entry)
 {
-    struct shuffle_job_names *listed = stage->job.listed;
+    struct shuffle_job_names *listed = stage->commit->job.listed;
     size_t at;
 
     if (!bytes_equal_text(entry->stage, stage->name)) {
@@ -94,7 +97,7 @@ static void update_listed(struct shuffle_stage *stage, const struct shuffle_name
     }
     if (item->state != state) {
         item->state = state;
-        stage->job.is_list_reported = false;
+        stage->commit->job.is_list_reported = false;
     }
 }
 
@@ -102,22 +105,24 @@ static void update_listed(struct shuffle_stage *stage, const struct shuffle_name
  * `may_lack_sources` is set, this node's copies may be stale, so they are ignored. */
 static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *stage)
 {
-    for (size_t i = 0; !stage->job.may_lack_sources && i < st->options.names->count; i++) {
+    for (size_t i = 0; !stage->commit->job.may_lack_sources && i < st->options.names->count; i++) {
         update_listed(stage, &st->options.names->items[i]);
     }
-    for (size_t i = 0; !stage->job.may_lack_sources && i < stage->job.listed->count; i++) {
+    for (size_t i = 0; !stage->commit->job.may_lack_sources && i < stage->commit->job.listed->count;
+            i++) {
         const struct shuffle_name missing = {.stage = bytes_text(stage->name),
-                .name = bytes_text(stage->job.listed->items[i].text)};
+                .name = bytes_text(stage->commit->job.listed->items[i].text)};
         struct shuffle_name archived;
 
         if (shuffle_unfinished_has_tombstone(st->options.unfinished, &missing)) {
             update_listed(stage, &missing);
-        } else if (stage->job.listed->items[i].state == SHUFFLE_NAME_MISSING &&
+        } else if (stage->commit->job.listed->items[i].state == SHUFFLE_NAME_MISSING &&
                    find_archived(st, &missing, &archived)) {
             update_listed(stage, &archived);
         }
     }
-    stage->job.missing_count = shuffle_job_names_count(stage->job.listed, SHUFFLE_NAME_MISSING);
+    stage->commit->job.missing_count =
+            shuffle_job_names_count(stage->commit->job.listed, SHUFFLE_NAME_MISSING);
 }
 
 static void parse_listed(struct shuffle_job_names *names, const struct shuffle_wire_attach *attach)
@@ -163,7 +168,7 @@ static bool restore_earlier_ends(const struct shuffle_streams *st,
 static void send_listed(struct shuffle_streams *st, const struct shuffle_stage *stage,
         uint32_t client, bool is_joining)
 {
-    const struct shuffle_job *job = &stage->job;
+    const struct shuffle_job *job = &stage->commit->job;
     struct shuffle_job_names first = *job->listed;
 
     if (is_joining && job->missing_count < job->listed->count) {
@@ -176,17 +181,6 @@ static void send_listed(struct shuffle_streams *st, const struct shuffle_stage *
 }
 
 /* ---- jobs that compete for a stage ---- */
-
-bool shuffle_job_runs_elsewhere(const struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    for (size_t i = 0; i < st->members.count; i++) {
-        if (shuffle_members_find_placement(&st->members.items[i], bytes_text(stage->name)) !=
-                NULL) {
-            return true;
-        }
-    }
-    return false;
-}
 
 uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names)
 {
@@ -208,7 +202,7 @@ bool shuffle_job_is_held_by(
 enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_source_id *source)
 {
-    if (sink->stage->job.listed == NULL || !shuffle_source_has_name(source)) {
+    if (sink->stage->commit->job.listed == NULL || !shuffle_source_has_name(source)) {
         return SHUFFLE_OPENED_OK;
     }
     for (size_t i = 0; i < st->options.names->count; i++) {
@@ -249,7 +243,7 @@ bool shuffle_job_seems_finished(
 
 bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    const struct shuffle_job *job = &stage->job;
+    const struct shuffle_job *job = &stage->commit->job;
 
     if (job->listed == NULL) {
         return false;
@@ -263,10 +257,11 @@ bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuff
     return job->missing_count > 0;
 }
 
-void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink *sink)
+/* The node reviews the turns of listed jobs in its ticks. */
+static void request_turn_review(struct shuffle_streams *st, const struct shuffle_job *job)
 {
-    if (shuffle_job_wants_turn(st, sink->stage)) {
-        sink->stage->job.turn_until_ms = st->now_ms + KEEP_TURN_MS;
+    if (job->listed != NULL) {
+        shuffle_streams_arm(st, st->now_ms);
     }
 }
 
@@ -275,7 +270,7 @@ void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink
 static void identify_listed(const struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_job *before)
 {
-    struct shuffle_job *job = &stage->job;
+    struct shuffle_job *job = &stage->commit->job;
     struct shuffle_job_names all = *job->listed;
 
     shuffle_job_names_clear_states(&all);
@@ -297,7 +292,7 @@ static uint64_t dropped_epoch(const struct shuffle_names *table, const struct sh
 /* Begins or resumes the watch, when a sink gets its first placement. */
 static void resume_watch(const struct shuffle_streams *st, struct shuffle_stage *stage)
 {
-    struct shuffle_job_watch *watch = &stage->job.watch;
+    struct shuffle_job_watch *watch = &stage->commit->job.watch;
 
     if (watch->placement_epoch == 0) {
         watch->unseen_epoch = dropped_epoch(st->options.unfinished, stage);
@@ -314,7 +309,7 @@ static void resume_watch(const struct shuffle_streams *st, struct shuffle_stage 
 /* Remembers the running sources of a sink that leaves. */
 static void suspend_watch(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    struct shuffle_job_watch *watch = &sink->stage->job.watch;
+    struct shuffle_job_watch *watch = &sink->stage->commit->job.watch;
 
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         char text[SHUFFLE_NOTE_NAME_BYTES];
@@ -340,15 +335,15 @@ static bool has_run_elsewhere(const struct shuffle_streams *st, const struct shu
     const struct shuffle_stored_placement *placement =
             shuffle_placements_find(st, bytes_text(stage->name));
 
-    return placement != NULL && placement->sinks.epoch != stage->job.watch.placement_epoch;
+    return placement != NULL && placement->sinks.epoch != stage->commit->job.watch.placement_epoch;
 }
 
 /* True if a source of the job may be missing from all tables. */
 static bool may_have_overlooked_source(const struct shuffle_sink *sink)
 {
-    const struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_job *job = &sink->stage->commit->job;
 
-    return is_in_job(sink, bytes_text(sink->stage->name),
+    return is_in_job(sink->stage, bytes_text(sink->stage->name),
             MAX(job->watch.unseen_epoch, dropped_epoch(&job->lost_sources, sink->stage)));
 }
 
@@ -373,7 +368,7 @@ void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffl
             note.ended = in->mark.epoch;
             shuffle_names_set(list, &note);
         } else if (!in->mark.is_final &&
-                   (entry == NULL || !is_in_job(sink, entry->stage, entry->began))) {
+                   (entry == NULL || !is_in_job(sink->stage, entry->stage, entry->began))) {
             shuffle_names_set(list, &note);
             room--;
         }
@@ -394,7 +389,7 @@ bool shuffle_job_has_unrecorded_name(
         }
         note = shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
         entry = shuffle_unfinished_find(st->options.unfinished, st->options.names, &note);
-        if (entry == NULL || !is_in_job(sink, entry->stage, entry->began)) {
+        if (entry == NULL || !is_in_job(sink->stage, entry->stage, entry->began)) {
             return true;
         }
     }
@@ -403,7 +398,7 @@ bool shuffle_job_has_unrecorded_name(
 
 void shuffle_job_on_source_finished(const struct shuffle_instream *in)
 {
-    struct shuffle_job *job = &in->sink->stage->job;
+    struct shuffle_job *job = &in->sink->stage->commit->job;
     char text[SHUFFLE_NOTE_NAME_BYTES];
     const struct shuffle_name note =
             shuffle_unfinished_note(bytes_text(in->sink->stage->name), &in->source, text);
@@ -431,8 +426,8 @@ static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_
     const struct shuffle_name *entry = find(st->options.unfinished, note);
 
     return tracks_sources(in->sink) && in->commits_count <= 1 && entry != NULL &&
-           is_in_job(in->sink, entry->stage, entry->began) &&
-           entry->began < in->sink->stage->job.first_epoch;
+           is_in_job(in->sink->stage, entry->stage, entry->began) &&
+           entry->began < in->sink->stage->commit->job.first_epoch;
 }
 
 /* A named source can be resumed, so its loss does not count as its end. */
@@ -447,30 +442,30 @@ void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle
         return;
     }
     if (!shuffle_source_has_name(&in->source) && !is_left_over(st, in, &note)) {
-        stage->job.ended_count++;
+        stage->commit->job.ended_count++;
     }
     if (tracks_sources(in->sink)) {
-        shuffle_unfinished_apply(
-                &stage->job.lost_sources, st->options.names, &note, in->sink->placement.epoch);
+        shuffle_unfinished_apply(&stage->commit->job.lost_sources, st->options.names, &note,
+                in->sink->placement.epoch);
         wake(st, in->sink);
     }
 }
 
 /* Updates the job from the table of names. The number of ended names is never lowered here, even if
  * a source that had ended is run again. */
-static void read_names(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+static void read_names(const struct shuffle_streams *st, struct shuffle_stage *stage)
 {
-    struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job *job = &stage->commit->job;
     uint64_t count = 0;
 
     if (job->listed != NULL) {
-        read_listed(st, sink->stage);
+        read_listed(st, stage);
         return;
     }
     for (size_t i = 0; job->counts_names && i < st->options.names->count; i++) {
         const struct shuffle_name *name = &st->options.names->items[i];
 
-        if (is_in_job(sink, name->stage, name->ended)) {
+        if (is_in_job(stage, name->stage, name->ended)) {
             count++;
         }
     }
@@ -481,7 +476,7 @@ void shuffle_job_on_epoch(struct shuffle_streams *st)
 {
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
         if (shuffle_sink_has_job(sink)) {
-            read_names(st, sink);
+            read_names(st, sink->stage);
             wake(st, sink);
         }
     }
@@ -494,16 +489,17 @@ void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffl
     if (stage == NULL || name->ended == 0) {
         return;
     }
-    if (stage->job.listed != NULL) {
+    if (stage->commit->job.listed != NULL) {
         update_listed(stage, name);
     }
-    shuffle_unfinished_remove(&stage->job.lost_sources, name);
-    shuffle_unfinished_remove(&stage->job.watch.interrupted, name);
-    if (stage->sink != NULL && stage->job.named_count > 0 && name->ended > stage->job.names_since) {
-        stage->job.named_count--;
+    shuffle_unfinished_remove(&stage->commit->job.lost_sources, name);
+    shuffle_unfinished_remove(&stage->commit->job.watch.interrupted, name);
+    if (stage->sink != NULL && stage->commit->job.named_count > 0 &&
+            name->ended > stage->commit->job.names_since) {
+        stage->commit->job.named_count--;
         if (shuffle_sink_is_ending(stage->sink) ||
                 !shuffle_unfinished_has_tombstone(st->options.unfinished, name)) {
-            stage->job.ended_count++;
+            stage->commit->job.ended_count++;
         }
     }
     shuffle_job_on_epoch(st);
@@ -519,7 +515,7 @@ static bool may_have_running_source(
         const struct shuffle_name *entry = &st->options.unfinished->items[i];
 
         if (entry->node != 0 && bytes_equal_text(entry->stage, stage->name) &&
-                find(&stage->job.lost_sources, entry) == NULL) {
+                find(&stage->commit->job.lost_sources, entry) == NULL) {
             return true;
         }
     }
@@ -527,37 +523,35 @@ static bool may_have_running_source(
 }
 
 void shuffle_job_count_names_since(
-        const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t epoch)
+        const struct shuffle_streams *st, struct shuffle_stage *stage, uint64_t epoch)
 {
-    struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job *job = &stage->commit->job;
 
     if (job->listed == NULL && (!job->counts_names || epoch < job->names_since)) {
         job->counts_names = true;
         job->names_since = epoch;
-        read_names(st, sink);
+        read_names(st, stage);
     }
 }
 
 /* For a fixed partition, the options `ended` and `since` are not applied here. They are applied
  * when the worker is granted its partition. */
-void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
+void shuffle_job_begin(struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_wire_attach *attach)
 {
-    struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job *job = &stage->commit->job;
     const struct shuffle_job before = *job;
-    bool is_reattaching = sink->mode->is_exactly_once && before.evicted.is_running &&
-                          attach->want == before.want &&
+    bool commits = shuffle_role_commits(attach->role);
+    bool is_reattaching = commits && before.evicted.is_running && attach->want == before.want &&
                           st->now_ms < before.evicted.started_ms + SHUFFLE_REATTACH_MS;
 
-    *job = (struct shuffle_job){.want = attach->want,
-            .may_lack_sources = sink->mode->is_exactly_once,
+    *job = (struct shuffle_job){.want = commits ? attach->want : 0,
+            .may_lack_sources = commits,
             .had_running_source = before.had_running_source,
-            .had_records = before.had_records && shuffle_job_is_resumed_by(attach),
-            .was_spare = before.was_spare && shuffle_job_is_resumed_by(attach),
             .lost_sources = before.lost_sources,
             .watch = before.watch,
             .suspended_runs = before.suspended_runs};
-    if (!is_reattaching && has_run_elsewhere(st, sink->stage)) {
+    if (!is_reattaching && has_run_elsewhere(st, stage)) {
         job->watch.placement_epoch = 0;
     }
     free(before.listed);
@@ -565,9 +559,10 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
         job->listed = xmalloc(sizeof(*job->listed));
         parse_listed(job->listed, attach);
         job->want = (uint32_t)job->listed->count;
-        identify_listed(st, sink->stage, &before);
-        job->is_joining = !job->seemed_finished && shuffle_job_runs_elsewhere(st, sink->stage);
-        read_listed(st, sink->stage);
+        identify_listed(st, stage, &before);
+        job->is_joining = !job->seemed_finished && shuffle_latest_placement_is_published(st, stage);
+        read_listed(st, stage);
+        request_turn_review(st, job);
         return;
     }
     if (attach->role == SHUFFLE_ROLE_PARTITION) {
@@ -578,36 +573,36 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
         job->first_epoch = before.first_epoch;
         job->ended_count = MAX(job->ended_count, before.ended_count);
         job->may_lack_sources = job->had_running_source || !has_enough_sources(job) ||
-                                may_have_running_source(st, sink->stage);
+                                may_have_running_source(st, stage);
     }
     if (attach->options.has_since) {
-        shuffle_job_count_names_since(st, sink, attach->options.since);
+        shuffle_job_count_names_since(st, stage, attach->options.since);
     }
 }
 
 bool shuffle_job_matches(const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
 {
-    const struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_job *job = &sink->stage->commit->job;
     struct shuffle_job_names names;
 
     if (job->listed == NULL || !attach->options.has_sources) {
-        return job->listed == NULL && !attach->options.has_sources && attach->want == job->want;
+        return job->listed == NULL && !attach->options.has_sources && attach->want == sink->want;
     }
     parse_listed(&names, attach);
     return shuffle_job_names_match(job->listed, &names);
 }
 
-void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_sink *sink,
+void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_wire_attach *attach)
 {
-    struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job *job = &stage->commit->job;
     struct shuffle_job_names remembered;
 
     job->has_reported_loss = false;
     if (job->listed != NULL) {
         parse_listed(&remembered, attach);
         shuffle_job_names_merge(job->listed, &remembered);
-        read_listed(st, sink->stage);
+        read_listed(st, stage);
         job->is_list_reported = false;
     }
 }
@@ -615,7 +610,7 @@ void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuff
 void shuffle_job_on_placed(
         const struct shuffle_streams *st, struct shuffle_sink *sink, bool is_first)
 {
-    struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job *job = &sink->stage->commit->job;
 
     if (job->first_epoch == 0) {
         job->first_epoch = sink->placement.epoch;
@@ -630,46 +625,59 @@ void shuffle_job_on_placed(
     job->watch.placement_epoch = sink->placement.epoch;
 }
 
-void shuffle_job_confirm(struct shuffle_sink *sink)
-{
-    sink->stage->job.may_lack_sources = false;
-}
-
 void shuffle_job_on_commit(
         const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes)
 {
-    bool may_be_resumed = sink->stage->job.had_running_source || !sink->status.had_source;
+    bool may_be_resumed = sink->stage->commit->job.had_running_source || !sink->status.had_source;
 
     if (has_all_nodes || !may_be_resumed ||
             st->now_ms >= sink->attached_ms + shuffle_streams_reconnect_ms(st)) {
-        shuffle_job_confirm(sink);
+        sink->stage->commit->job.may_lack_sources = false;
     }
 }
 
-void shuffle_job_on_loss_reported(struct shuffle_sink *sink, bool is_told_to_all)
+bool shuffle_job_reports_loss(struct shuffle_sink *sink, const struct shuffle_instream *in)
 {
+    struct shuffle_job *job = &sink->stage->commit->job;
+
+    if (in->exactly_once.has_stopped_with_node && shuffle_sink_is_service(sink) &&
+            in->received_records == in->committed_records) {
+        return false; /* Nothing is missing, and a service does not wait for the end of a source. */
+    }
+    /* A named source can be resumed, and a listed job has no unnamed source. */
+    if (shuffle_source_has_name(&in->source) || job->listed != NULL) {
+        return false;
+    }
     /* The job has failed. Let it end without a commit, which the cluster may be unable to make. */
-    shuffle_job_confirm(sink);
-    sink->stage->job.has_reported_loss = is_told_to_all;
+    job->may_lack_sources = false;
+    job->has_reported_loss = shuffle_workers_all_hear_of_losses(sink);
+    return true;
 }
 
-void shuffle_job_on_evicted(const struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_job_on_evicted(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->stage->job.listed == NULL) {
-        stopwatch_start(&sink->stage->job.evicted, st->now_ms);
+    struct shuffle_job *job = &sink->stage->commit->job;
+
+    /* A client that was sent the end of its run does not attach again. The next sink begins a new
+     * run, which would end at once if it inherited the count of ended sources. */
+    if (job->listed == NULL && !shuffle_sink_has_partitions(sink) &&
+            sink->state != SHUFFLE_SINK_END_SENT) {
+        stopwatch_start(&job->evicted, st->now_ms);
+    }
+    if (shuffle_job_wants_turn(st, sink->stage)) {
+        job->turn_until_ms = st->now_ms + KEEP_TURN_MS;
     }
 }
 
-void shuffle_job_on_sink_left(const struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_job_on_sink_left(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job *job = &sink->stage->commit->job;
 
     job->had_running_source = job->may_lack_sources || shuffle_sink_has_open_stream(sink);
-    job->had_records = shuffle_sink_uses_keys(sink);
-    job->was_spare = (sink->number & SHUFFLE_SINK_SPARE) != 0 && !job->had_records;
     if (tracks_sources(sink)) {
         suspend_watch(st, sink);
     }
+    request_turn_review(st, job);
 }
 
 void shuffle_job_close(struct shuffle_job *job)
@@ -731,13 +739,13 @@ static void add_to_survey(const struct shuffle_streams *st, const struct shuffle
 
 static bool is_in_job_of(const struct shuffle_sink *sink, const struct shuffle_name *entry)
 {
-    return entry != NULL && is_in_job(sink, entry->stage, entry->began);
+    return entry != NULL && is_in_job(sink->stage, entry->stage, entry->began);
 }
 
 struct shuffle_job_survey shuffle_job_survey(
         const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    const struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_job *job = &sink->stage->commit->job;
     const struct shuffle_names *tables[] = {
             st->options.unfinished, &job->lost_sources, &job->watch.interrupted};
     size_t tables_count = COUNT_OF(tables);
@@ -747,7 +755,8 @@ struct shuffle_job_survey shuffle_job_survey(
         return survey;
     }
     /* An interrupted source may have finished elsewhere, so prefer a table that is complete. */
-    if (!is_in_job(sink, bytes_text(sink->stage->name), dropped_epoch(tables[0], sink->stage))) {
+    if (!is_in_job(sink->stage, bytes_text(sink->stage->name),
+                dropped_epoch(tables[0], sink->stage))) {
         tables_count--;
     }
     for (size_t t = 0; t < tables_count; t++) {
@@ -766,10 +775,10 @@ struct shuffle_job_survey shuffle_job_survey(
     return survey;
 }
 
-void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
+static void update_from_tables(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_job_survey survey = shuffle_job_survey(st, sink);
-    struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job *job = &sink->stage->commit->job;
 
     if (job->listed != NULL && job->may_lack_sources && !job->seemed_finished) {
         job->is_joining |= (sink->number & SHUFFLE_SINK_SPARE) != 0;
@@ -797,10 +806,10 @@ void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
 
 static enum shuffle_job_obstacle find_listed_obstacle(const struct shuffle_sink *sink)
 {
-    if (sink->stage->job.may_lack_sources) {
+    if (sink->stage->commit->job.may_lack_sources) {
         return SHUFFLE_JOB_UNCONFIRMED;
     }
-    if (sink->stage->job.missing_count > 0) {
+    if (sink->stage->commit->job.missing_count > 0) {
         return SHUFFLE_JOB_MISSING_NAMES;
     }
     if (shuffle_sink_has_open_stream(sink)) {
@@ -811,7 +820,7 @@ static enum shuffle_job_obstacle find_listed_obstacle(const struct shuffle_sink 
 
 enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *sink)
 {
-    const struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_job *job = &sink->stage->commit->job;
 
     if (job->is_left_unfinished) {
         return SHUFFLE_JOB_LEFT_UNFINISHED;
@@ -845,18 +854,63 @@ enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *s
  * complete. */
 void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    bool must_finish = tracks_sources(sink) || sink->stage->job.listed != NULL;
+    bool must_finish = tracks_sources(sink) || sink->stage->commit->job.listed != NULL;
 
     if (must_finish && !sink->placement.is_removed && !shuffle_sink_is_ending(sink)) {
-        read_names(st, sink);
-        shuffle_job_review(st, sink);
-        sink->stage->job.is_left_unfinished = !shuffle_job_is_over(sink);
+        read_names(st, sink->stage);
+        update_from_tables(st, sink);
+        sink->stage->commit->job.is_left_unfinished = !shuffle_job_is_over(sink);
     }
+}
+
+/* True if the sink's job may end without a commit (shuffle_job_on_commit). A listed job needs only
+ * the epoch that gave the sink its keys. A stage without a placement has no running source, and if
+ * it lacks a partition, it is not cut either. */
+static bool needs_no_commit(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    bool is_listed = sink->stage->commit->job.listed != NULL;
+
+    if (!shuffle_sink_has_partitions(sink)) {
+        return is_listed && sink->placement.packed != NULL;
+    }
+    return !shuffle_workers_await_partitions(sink) &&
+           (is_listed || shuffle_placements_find(st, bytes_text(sink->stage->name)) == NULL);
+}
+
+/* Ends the open streams of a sink whose listed job is complete. Their sources resend the uncommitted
+ * records to the next sink. A sink that has received such records must first roll back, and then
+ * ends as soon as it has attached again. Returns false if the sink was freed. */
+static bool leave_other_sources(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_instream *next;
+
+    if (!shuffle_sink_is_fully_committed(sink)) {
+        shuffle_sink_evict(st, sink,
+                "rolled back the records of other sources, because its listed sources have ended");
+        return false;
+    }
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
+        next = in->next;
+        if (in->state == SHUFFLE_IN_OPEN) {
+            shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
+        }
+    }
+    return true;
+}
+
+bool shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->stage->commit->job.may_lack_sources && needs_no_commit(st, sink)) {
+        sink->stage->commit->job.may_lack_sources = false;
+    }
+    update_from_tables(st, sink);
+    return shuffle_job_find_obstacle(sink) != SHUFFLE_JOB_OTHER_SOURCES ||
+           leave_other_sources(st, sink);
 }
 
 bool shuffle_job_awaits_commit(const struct shuffle_sink *sink)
 {
-    const struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_job *job = &sink->stage->commit->job;
 
     return !shuffle_sink_is_fully_committed(sink) ||
            (job->may_lack_sources && (has_enough_sources(job) || job->has_recent_loss));
@@ -867,7 +921,7 @@ static bool has_incomplete_source(const struct shuffle_streams *st, const struct
     for (size_t i = 0; tracks_sources(sink) && i < st->options.names->count; i++) {
         const struct shuffle_name *name = &st->options.names->items[i];
 
-        if (is_in_job(sink, name->stage, name->ended) && is_incomplete(name)) {
+        if (is_in_job(sink->stage, name->stage, name->ended) && is_incomplete(name)) {
             return true;
         }
     }
@@ -878,7 +932,7 @@ static bool has_incomplete_source(const struct shuffle_streams *st, const struct
 static int find_failure(
         const struct shuffle_streams *st, const struct shuffle_sink *sink, struct error *why)
 {
-    const struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_job *job = &sink->stage->commit->job;
     const struct shuffle_job_survey survey = shuffle_job_survey(st, sink);
     char names[SHUFFLE_JOB_NAMES_TEXT_BYTES / 2];
 
@@ -930,17 +984,19 @@ void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle
     send_failure(st, sink, sink->program.client);
 }
 
-void shuffle_job_repeat_status(
-        struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client)
+void shuffle_job_repeat_status(struct shuffle_streams *st, const struct shuffle_worker *worker)
 {
-    const struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_sink *sink = worker->sink;
+    uint32_t client = worker->program.client;
+    const struct shuffle_job *job = &sink->stage->commit->job;
 
     if (job->listed == NULL || job->may_lack_sources) {
         return;
     }
     send_listed(st, sink->stage, client,
             job->missing_count > 0 &&
-                    (shuffle_sink_uses_keys(sink) || shuffle_job_runs_elsewhere(st, sink->stage)));
+                    (shuffle_sink_uses_keys(sink) ||
+                            shuffle_latest_placement_is_published(st, sink->stage)));
     if (sink->state == SHUFFLE_SINK_END_SENT) {
         send_failure(st, sink, client);
     }

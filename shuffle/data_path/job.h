@@ -30,6 +30,7 @@
  * Any job fails if one of its sources reports incomplete input (SHUFFLE_INCOMPLETE_POSITION). */
 #pragma once
 
+#include "shuffle/data_path/job_state.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/tables/name_list.h"
 
@@ -52,6 +53,17 @@ enum shuffle_job_obstacle {
     SHUFFLE_JOB_UNCONFIRMED, /* The sink may not know all sources yet. */
 };
 
+/* A *job* is an exactly-once sink with finite input. If the input is endless, it is a *service*. */
+static inline bool shuffle_sink_has_job(const struct shuffle_sink *sink)
+{
+    return sink->stage->commit->job.want > 0;
+}
+
+static inline bool shuffle_sink_is_service(const struct shuffle_sink *sink)
+{
+    return sink->mode->is_exactly_once && !shuffle_sink_has_job(sink);
+}
+
 /* --- the decision --- */
 
 /* Returns the reason why the sink's input cannot end yet, or SHUFFLE_JOB_NO_OBSTACLE. */
@@ -70,9 +82,10 @@ bool shuffle_job_awaits_commit(const struct shuffle_sink *sink);
 bool shuffle_job_has_unrecorded_name(
         const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* Updates the job from the tables of unfinished and lost sources. Call this before
+/* Updates the job from the tables of unfinished and lost sources, and ends the streams that a
+ * complete listed job does not need. Returns false if that has freed the sink. Call this before
  * shuffle_job_find_obstacle(). */
-void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink);
+bool shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Describes in `why` the sources that the job still needs. Returns false if `why` was not set. */
 bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why);
@@ -88,8 +101,7 @@ void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle
 
 /* Sends the states of the listed sources to a worker that has just joined the sink. If the other
  * workers have been told that the job failed, tells the new worker as well. */
-void shuffle_job_repeat_status(
-        struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client);
+void shuffle_job_repeat_status(struct shuffle_streams *st, const struct shuffle_worker *worker);
 
 /* --- jobs that compete for a stage (node/admission/job_turns.h) --- */
 
@@ -111,36 +123,23 @@ bool shuffle_job_seems_finished(const struct shuffle_streams *st, struct bytes s
 /* True if a listed job on this node needs exclusive use of the stage. */
 bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* Called when a sink is evicted. Reserves the stage for the sink's job for a few seconds, so that
- * the sink's programs can reattach before another job takes the stage. */
-void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink *sink);
-
-/* True if another node publishes a placement of the stage, as it does while its sink uses keys. */
-bool shuffle_job_runs_elsewhere(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage);
-
 /* --- events of the sink --- */
 
-/* A worker asks for a number if it attaches again, or resumes the run of its directory. */
-static inline bool shuffle_job_is_resumed_by(const struct shuffle_wire_attach *attach)
-{
-    return attach->options.number != 0;
-}
-
 /* Starts the job of a new sink, whose list of sources must be valid. If the sink is reattaching
- * after an eviction, the sources that ended earlier still count as ended. */
-void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
+ * after an eviction, the sources that ended earlier still count as ended. An at-most-once sink has
+ * no job, and only ends the previous one. Call this before the sink is created. */
+void shuffle_job_begin(struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_wire_attach *attach);
 
 /* Makes the job count every named source that ends after `epoch`, even a source that had no stream
  * to this sink. If this is called more than once, the earliest epoch is used. */
 void shuffle_job_count_names_since(
-        const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t epoch);
+        const struct shuffle_streams *st, struct shuffle_stage *stage, uint64_t epoch);
 
 /* True if the attaching worker expects the same sources as the sink. */
 bool shuffle_job_matches(const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach);
 
-void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_sink *sink,
+void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_wire_attach *attach);
 
 /* `is_first` is true if the sink has had no placement since it attached. */
@@ -159,19 +158,16 @@ void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *si
 void shuffle_job_on_commit(
         const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes);
 
-/* Lets the job end without another commit. This is safe if the sink knows all running sources. It
- * is also safe for a listed job whose sink has been assigned keys. */
-void shuffle_job_confirm(struct shuffle_sink *sink);
+/* Returns true if the sink must be told of the stream's lost source, and then fails its job. */
+bool shuffle_job_reports_loss(struct shuffle_sink *sink, const struct shuffle_instream *in);
 
-/* Notes that a lost source was reported to the sink. `is_told_to_all` is false if some of its
- * workers missed the report. */
-void shuffle_job_on_loss_reported(struct shuffle_sink *sink, bool is_told_to_all);
-
-/* Records the eviction, so that a sink that attaches within SHUFFLE_REATTACH_MS resumes the job. */
-void shuffle_job_on_evicted(const struct shuffle_streams *st, struct shuffle_sink *sink);
+/* Records the eviction, so that a sink that attaches within SHUFFLE_REATTACH_MS resumes the job. A
+ * listed job keeps the stage for a few seconds, so that its programs can attach again before another
+ * job takes it. */
+void shuffle_job_on_evicted(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called when a sink leaves, before its streams are ended. */
-void shuffle_job_on_sink_left(const struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_job_on_sink_left(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 void shuffle_job_close(struct shuffle_job *job);
 

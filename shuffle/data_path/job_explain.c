@@ -8,7 +8,7 @@
 
 bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why)
 {
-    const struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_job *job = &sink->stage->commit->job;
     uint64_t ended = job->ended_count + job->named_count;
     char names[SHUFFLE_JOB_NAMES_TEXT_BYTES];
 

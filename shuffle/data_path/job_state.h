@@ -1,7 +1,5 @@
 /* The state of a stage's job on this node (see job.h). It is stored in the stage, because parts of
- * it outlive the sink.
- *
- * An at-most-once sink has no job, but uses the same counters to detect the end of its input. */
+ * it outlive the sink. */
 #pragma once
 
 #include "base/stopwatch.h"
@@ -66,9 +64,6 @@ struct shuffle_job {
     /* All programs of the sink have been told of a lost source. */
     bool has_reported_loss;
 
-    /* These describe the previous sink, if the present one resumes its part in the job. */
-    bool had_records;
-    bool was_spare;
     /* Other sinks were running the listed job before this sink knew the states of its sources. */
     bool is_joining;
 
@@ -88,4 +83,9 @@ struct shuffle_job {
     struct stopwatch evicted; /* Measures the time since the latest sink was evicted. */
     /* NULL, or an array with an entry for each fixed partition. */
     struct shuffle_suspended_run *suspended_runs;
+};
+
+/* What the exactly-once layer keeps for each stage. */
+struct shuffle_stage_commit {
+    struct shuffle_job job;
 };

@@ -2,7 +2,8 @@
  *
  * Each source and sink points to one of two constant tables, which at_most_once.c and
  * exactly_once.c define. The code that moves records reads the table's properties, and reports
- * events through its callbacks. The mode decides when a cut begins and what its outcome means.
+ * events through its callbacks. The mode decides when a cut begins, what its outcome means, and
+ * when the input of a sink is over.
  *
  * None of the callbacks runs per record or per DATA frame. */
 #pragma once
@@ -12,6 +13,7 @@
 struct shuffle_cut;
 struct shuffle_instream;
 struct shuffle_outstream;
+struct shuffle_reason;
 struct shuffle_sink;
 struct shuffle_source;
 struct shuffle_stage;
@@ -52,6 +54,17 @@ struct shuffle_mode {
      * lost. */
     enum shuffle_fail_code lost_source_code;
 
+    /* --- stages: these callbacks are used only in the exactly-once table --- */
+
+    /* Create and free the stage's `commit`. */
+    void (*stage_added)(struct shuffle_stage *stage);
+    void (*stage_removed)(struct shuffle_stage *stage);
+    /* True if the cluster has given the stage to exactly-once sinks. */
+    bool (*owns_stage)(const struct shuffle_streams *st, struct bytes stage);
+    /* Opens a waiting source, or tells it why it must wait. Returns false if the source may use
+     * at-most-once sinks instead. */
+    bool (*open_source)(struct shuffle_streams *st, struct shuffle_source *source);
+
     /* --- the cut --- */
 
     /* Returns the local state of this mode's current cut. */
@@ -85,6 +98,14 @@ struct shuffle_mode {
     /* Returns true if the stream must not send its OPEN yet. May be NULL. */
     bool (*withholds_open)(struct shuffle_streams *st, struct shuffle_outstream *out);
 
+    /* A sink has refused the stream, because it does not list the source. These two callbacks are
+     * NULL in the at-most-once mode, whose sinks have no lists. */
+    void (*stream_unlisted)(struct shuffle_streams *st, struct shuffle_outstream *out);
+    /* Describes the wait of a source that a sink does not list. Always returns true. */
+    bool (*explain_unlisted)(const struct shuffle_streams *st, const struct shuffle_source *source,
+            struct shuffle_reason *why);
+    /* Returns the mode's part of the GRANT that is sent to the source's program. */
+    struct shuffle_wire_grant (*source_grant)(const struct shuffle_source *source);
     /* All sinks have accepted the source. */
     void (*source_established)(struct shuffle_streams *st, struct shuffle_source *source);
 
@@ -126,6 +147,8 @@ struct shuffle_mode {
     /* The first records of a stream are about to be stored. */
     void (*first_records)(struct shuffle_streams *st, struct shuffle_instream *in);
 
+    /* The last record of the stream has arrived. */
+    void (*source_finished)(const struct shuffle_instream *in);
     /* The client has acknowledged the last record of a drained stream. */
     void (*stream_drained)(struct shuffle_streams *st, struct shuffle_instream *in);
 
@@ -136,9 +159,37 @@ struct shuffle_mode {
      * still change which of its records the sink keeps. */
     bool (*is_loss_settled)(const struct shuffle_instream *in);
 
-    /* A worker has exited. Returns false if the sink cannot continue without it. */
-    bool (*worker_lost)(struct shuffle_streams *st, const struct shuffle_worker *worker);
+    /* True if the sink's client must be told that the stream's source is lost. */
+    bool (*reports_loss)(struct shuffle_sink *sink, const struct shuffle_instream *in);
 
+    /* --- the run of a sink --- */
+
+    /* Called at the start of the sink's turn. Returns false if that has freed the sink. */
+    bool (*review_sink)(struct shuffle_streams *st, struct shuffle_sink *sink);
+    /* If the sink's client should be told that it is waiting, fills in `why` and returns true. */
+    bool (*why_sink_waits)(
+            struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why);
+    /* True if the sink will receive no more records. */
+    bool (*is_input_over)(const struct shuffle_sink *sink);
+    /* Called just before the client is sent MARK DRAIN. */
+    void (*before_sink_end)(struct shuffle_streams *st, struct shuffle_sink *sink);
+    /* The node is about to detach the sink, and expects its program to attach again. */
+    void (*sink_evicted)(struct shuffle_streams *st, struct shuffle_sink *sink);
     /* The sink is leaving before the end of its run. */
     void (*sink_left)(struct shuffle_streams *st, const struct shuffle_sink *sink);
+    /* The sink's streams are about to be ended, because it has finished or is leaving. */
+    void (*sink_detached)(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+    /* --- workers --- */
+
+    /* A worker has exited. Returns false if the sink cannot continue without it. */
+    bool (*worker_lost)(struct shuffle_streams *st, const struct shuffle_worker *worker);
+    /* Sends a new worker what the mode has already told the others. May be NULL. */
+    void (*greet_worker)(struct shuffle_streams *st, const struct shuffle_worker *worker);
+    /* A worker with a fixed partition has attached, or has finished (`is_done`) or exited. Removing
+     * the worker may free the sink. Only the exactly-once mode has fixed partitions. */
+    void (*add_partition_worker)(struct shuffle_streams *st, struct shuffle_worker *worker,
+            const struct shuffle_wire_attach *attach);
+    void (*remove_partition_worker)(
+            struct shuffle_streams *st, struct shuffle_worker *worker, bool is_done);
 };

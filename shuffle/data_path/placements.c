@@ -41,28 +41,6 @@ void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut
     *at = placement;
 }
 
-bool shuffle_placements_has_sink(
-        const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id)
-{
-    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id->node);
-    const struct shuffle_stage *stage = shuffle_stage_find(st, name);
-
-    if (id->node == st->options.id) {
-        return stage != NULL && stage->sink != NULL && stage->sink->mode->is_exactly_once &&
-               id->generation == st->options.generation && id->number == stage->sink->number;
-    }
-    for (size_t i = 0; entry != NULL && entry->facts.live &&
-                       id->generation == entry->facts.generation && i < entry->facts.sinks_count;
-            i++) {
-        const struct shuffle_member_sink *sink = &entry->facts.sinks[i];
-
-        if (sink->commits && sink->number == id->number && bytes_equal(sink->stage, name)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 const struct shuffle_stored_placement *shuffle_placements_find(
         const struct shuffle_streams *st, struct bytes stage)
 {
@@ -91,7 +69,7 @@ const struct shuffle_wire_sinks *shuffle_placements_in_force(
     for (size_t i = 0; i < shuffle_wire_sinks_count(&placement->sinks); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(&placement->sinks, i);
 
-        if (shuffle_placements_has_sink(st, stage, &id)) {
+        if (shuffle_sink_is_committing(st, stage, &id)) {
             return &placement->sinks;
         }
     }

@@ -19,11 +19,6 @@ void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut
 const struct shuffle_stored_placement *shuffle_placements_find(
         const struct shuffle_streams *st, struct bytes stage);
 
-/* True if the stage has the exactly-once sink `id`. A remote sink counts only if its node is alive
- * and announces the sink through gossip. */
-bool shuffle_placements_has_sink(
-        const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id);
-
 /* Returns the sinks of the stage's placement if at least one of them still exists. Otherwise
  * returns NULL, and the stage may be used with at-most-once sinks.
  *

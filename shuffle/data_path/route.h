@@ -36,6 +36,9 @@ bool shuffle_route_header(
  * socket, or ends the streams if the input has ended. */
 void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *source);
 
+/* Reads the client's socket before the source has sinks, in case its input is empty. */
+void shuffle_route_expect_early_end(struct shuffle_streams *st, struct shuffle_source *source);
+
 bool shuffle_route_is_spilled(const struct shuffle_source *source);
 size_t shuffle_route_spilled_bytes(const struct shuffle_source *source);
 

@@ -119,20 +119,14 @@ static uint32_t separators_of_sinks(const struct shuffle_source *source)
     return separators;
 }
 
-/* Sends a GRANT that tells the client the size limit for records, the stage's delivery mode, and
- * how many records are already committed under the source's name. The frame also signals that this
- * node accepts HEADER. */
+/* Sends a GRANT that tells the client the size limit for records and the stage's delivery mode. The
+ * frame also signals that this node accepts HEADER. */
 static void notify_record_max(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    struct shuffle_wire_grant grant = {
-            .taken = source->name.base_records,
-            .limit = source->mode->is_exactly_once ? SHUFFLE_GRANT_EXACTLY_ONCE
-                                                   : SHUFFLE_GRANT_AT_MOST_ONCE,
-            .record_max = st->record_max,
-            .flags = source->mode->is_exactly_once ? SHUFFLE_GRANT_OWN_MARKS | SHUFFLE_GRANT_HURRY
-                                                   : 0,
-    };
+    struct shuffle_wire_grant grant = source->mode->source_grant(source);
     uint32_t earlier_separators = source->separators;
+
+    grant.record_max = st->record_max;
 
     for (size_t i = 0; i < source->placement.sinks_count; i++) {
         grant.record_max = MIN(grant.record_max, source->streams[i]->record_max);

@@ -29,3 +29,25 @@ bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink)
     }
     return false;
 }
+
+bool shuffle_sink_is_committing(
+        const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id->node);
+    const struct shuffle_stage *stage = shuffle_stage_find(st, name);
+
+    if (id->node == st->options.id) {
+        return stage != NULL && stage->sink != NULL && stage->sink->mode->is_exactly_once &&
+               id->generation == st->options.generation && id->number == stage->sink->number;
+    }
+    for (size_t i = 0; entry != NULL && entry->facts.live &&
+                       id->generation == entry->facts.generation && i < entry->facts.sinks_count;
+            i++) {
+        const struct shuffle_member_sink *sink = &entry->facts.sinks[i];
+
+        if (sink->commits && sink->number == id->number && bytes_equal(sink->stage, name)) {
+            return true;
+        }
+    }
+    return false;
+}

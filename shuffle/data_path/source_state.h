@@ -23,7 +23,6 @@
 #include "shuffle/data_path/stage.h"
 #include "shuffle/tables/key_owners.h"
 #include "shuffle/tables/marks.h"
-#include "shuffle/tables/positions.h"
 #include "shuffle/wire/reason.h"
 
 enum shuffle_source_state {
@@ -46,6 +45,7 @@ struct shuffle_source_input {
     uint64_t records; /* the number of records read so far */
     bool is_reading; /* reading from the client's socket is enabled */
     bool is_paused; /* a slow sink has asked the source to pause */
+    bool may_end_unopened; /* The client may end its input before the source has sinks. */
     bool has_more; /* the latest frame was full, so more records probably follow */
     size_t announced_bytes; /* The size of the large record that a peer is sending, or 0. */
     uint8_t *header; /* the CSV header, or NULL */
@@ -73,8 +73,8 @@ struct shuffle_source_opening {
     size_t unanswered; /* how many sinks have not accepted their stream yet */
     uint64_t retry_ms; /* the earliest time of the next attempt */
     unsigned quick_retries; /* How many retries have used a shortened back-off. */
-    /* If a sink has refused this source because the sink's job does not list it, this is the sink's
-     * node. Otherwise 0. An established source waits for that job to end (open_send.h). */
+    /* If a sink has refused this source because it does not list it, this is the sink's node.
+     * Otherwise 0. An established source waits until that sink has exited. */
     uint64_t unlisted_at;
     struct stopwatch asked; /* Times the wait for this node to choose a placement. */
     uint8_t *hint; /* the buffer that `hint_sinks` points into */
@@ -84,32 +84,6 @@ struct shuffle_source_opening {
     uint64_t connecting; /* The node to which the source is waiting to connect, or 0. */
     struct shuffle_reason waits_for; /* the latest reason for waiting; its text may be empty */
     uint64_t next_status_ms; /* when `waits_for` is next sent to the client */
-};
-
-/* A *rerun* is a source that reuses the name of a finished source (named_source.h). In OFFERED, the
- * node has offered to mark the name as unfinished again. In REPORTED, the client has accepted that
- * offer, and has promised to report when it finishes. */
-enum shuffle_rerun {
-    SHUFFLE_RERUN_NONE,
-    SHUFFLE_RERUN_OFFERED,
-    SHUFFLE_RERUN_REPORTED,
-};
-
-/* The name under which a source resumes after a restart. */
-struct shuffle_source_name {
-    char text[SHUFFLE_STAGE_MAX + 1]; /* empty if the source has no name */
-    bool is_granted; /* the nodes have agreed that this source holds the name */
-    bool is_standby; /* the source is waiting because another source holds the name */
-    uint64_t base_records; /* the records that earlier sources committed under this name */
-    uint64_t base_ended; /* The epoch in which an earlier source finished under this name, or 0. */
-    enum shuffle_rerun rerun;
-    bool has_requested_end; /* The latest request was to finish the name, not to reopen it. */
-    /* The input positions at which the client can resume. The record count of each position
-     * excludes `base_records`. */
-    struct shuffle_positions positions;
-    uint64_t reported_positions; /* how many positions the client has reported in total */
-    uint64_t request_ms; /* when the request for the name is next sent */
-    struct stopwatch waiting; /* Starts when the name is first requested. */
 };
 
 /* Which marks a source has sent for the latest cut. To save frames, one idle source per stage sends
@@ -209,7 +183,8 @@ struct shuffle_source {
     struct shuffle_outstream *unsent; /* the list of streams that have records to send */
 
     /* Written by named_source.c. */
-    struct shuffle_source_name name;
+    struct shuffle_source_name *name; /* Private to the exactly-once layer. NULL without a name. */
+    uint64_t reported_positions; /* How many positions the client has reported in total. */
 
     /* Written by leave.c. */
     struct shuffle_source_leave leave;
@@ -237,7 +212,7 @@ static inline bool shuffle_source_is_established(const struct shuffle_source *so
     return source->state == SHUFFLE_SOURCE_RUNNING || source->state == SHUFFLE_SOURCE_DRAINING;
 }
 
-/* True if the stage is used by a job that does not list this source, so the source must wait. */
+/* True if the stage has a sink that does not list this source, so the source must wait. */
 static inline bool shuffle_source_is_unlisted(const struct shuffle_source *source)
 {
     return source->opening.unlisted_at != 0;
@@ -300,5 +275,5 @@ void shuffle_source_enter(struct shuffle_source *source, enum shuffle_source_sta
 static inline bool shuffle_source_has_changes(const struct shuffle_source *source)
 {
     return source->cut.has_changes || source->cut.records != source->input.records ||
-           source->cut.positions != source->name.reported_positions;
+           source->cut.positions != source->reported_positions;
 }

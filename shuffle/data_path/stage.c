@@ -11,7 +11,6 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
-#include "shuffle/data_path/job.h"
 #include "shuffle/tables/stage_reasons.h"
 #include "shuffle/data_path/network.h"
 
@@ -36,6 +35,7 @@ void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage)
 
     stage->next_in_bucket = st->stage_buckets[at];
     st->stage_buckets[at] = stage;
+    st->exactly_once->stage_added(stage);
 }
 
 static bool is_unused(const struct shuffle_stage *stage)
@@ -49,7 +49,7 @@ void shuffle_stage_remove(struct shuffle_streams *st, struct shuffle_stage *stag
     LIST_UNLINK(shuffle_stage, &st->stages, stage, next);
     LIST_UNLINK(shuffle_stage, &st->stage_buckets[stage_bucket(bytes_text(stage->name))], stage,
             next_in_bucket);
-    shuffle_job_close(&stage->job);
+    st->exactly_once->stage_removed(stage);
     shuffle_pairs_close(&stage->pairs);
     free(stage);
 }
@@ -111,10 +111,11 @@ void shuffle_stage_close_all(struct shuffle_streams *st)
         struct shuffle_stage *stage = st->stages;
 
         st->stages = stage->next;
-        shuffle_job_close(&stage->job);
+        st->exactly_once->stage_removed(stage);
         shuffle_pairs_close(&stage->pairs);
         free(stage);
     }
+    st->exactly_once->stage_removed(st->stages);
 }
 
 /* ---- waiting ---- */
@@ -133,27 +134,6 @@ bool shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
     return shuffle_reason_set(why, reason->code, reason->node, "%.*s (stage %s)",
             (int)reason->text.size < room ? (int)reason->text.size : room,
             (const char *)reason->text.data, stage->name);
-}
-
-bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct shuffle_stage *stage,
-        struct shuffle_reason *why)
-{
-    const struct shuffle_partition *all =
-            shuffle_partitions_of(&st->partitions, bytes_text(stage->name));
-    char holder[sizeof(", last held by node 18446744073709551615")] = "";
-
-    for (uint32_t i = 0; all != NULL && i < all->count; i++) {
-        if (all[i].holder.number != 0) {
-            continue;
-        }
-        if (all[i].holder.node != 0) {
-            (void)snprintf(holder, sizeof(holder), ", last held by node %llu",
-                    (unsigned long long)all[i].holder.node);
-        }
-        return shuffle_reason_set(why, SHUFFLE_WAIT_PARTITION_MISSING, all[i].holder.node,
-                "waiting for partition %u/%u of stage %s%s", i, all->count, stage->name, holder);
-    }
-    return shuffle_stage_why_no_epochs(st, stage, why);
 }
 
 const struct stage_reason *shuffle_stage_storage_fault(

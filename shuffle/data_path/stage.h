@@ -7,7 +7,6 @@
 #pragma once
 
 #include "base/stopwatch.h"
-#include "shuffle/data_path/job_state.h"
 #include "shuffle/tables/member_table.h"
 #include "shuffle/tables/pairs.h"
 #include "shuffle/tables/stage_reasons.h"
@@ -93,7 +92,10 @@ struct shuffle_stage {
     /* How often the stage's local sinks have been slow to sync their records. A quick commit resets
      * the count. Written by pace.c. */
     uint64_t slow_marks;
-    struct shuffle_job job;
+    /* The previous sink, which the present one may resume. Written by spare.c. */
+    bool had_records; /* That sink had received records by key. */
+    bool was_spare;
+    struct shuffle_stage_commit *commit; /* The private state of the exactly-once layer. */
     struct shuffle_pairs pairs;
     uint64_t peer_sent_ms; /* When the local peer last sent a message. */
     struct shuffle_peer_run peer_run;
@@ -125,10 +127,6 @@ void shuffle_stage_close_all(struct shuffle_streams *st);
 /* If the exactly-once stage cannot commit at present, fills in `why` and returns true. */
 bool shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
         const struct shuffle_stage *stage, struct shuffle_reason *why);
-
-/* Like shuffle_stage_why_no_epochs, but also reports a fixed partition that has no worker. */
-bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct shuffle_stage *stage,
-        struct shuffle_reason *why);
 
 /* Returns the disk or database error that keeps a sink of the stage from storing its records, or
  * NULL. */

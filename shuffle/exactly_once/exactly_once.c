@@ -1,21 +1,48 @@
 /* The exactly-once delivery mode. A record is confirmed when its epoch is committed (commit_cut.h).
  * A source survives the loss of a sink, and a sink rolls back after the loss of a source. */
+#include <stdlib.h>
+
+#include "base/xmalloc.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/job.h"
 #include "shuffle/data_path/mode.h"
 #include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/commit_cut.h"
+#include "shuffle/exactly_once/opening.h"
 #include "shuffle/exactly_once/own_mark.h"
 #include "shuffle/exactly_once/pace.h"
 #include "shuffle/exactly_once/severed.h"
+#include "shuffle/sources_sinks/claims.h"
+#include "shuffle/sources_sinks/named_source.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/source.h"
+#include "shuffle/sources_sinks/spare.h"
 #include "shuffle/sources_sinks/workers.h"
+
+/* ---- stages ---- */
+
+static void stage_added(struct shuffle_stage *stage)
+{
+    stage->commit = xcalloc(1, sizeof(*stage->commit));
+}
+
+static void stage_removed(struct shuffle_stage *stage)
+{
+    shuffle_job_close(&stage->commit->job);
+    free(stage->commit);
+}
+
+static bool owns_stage(const struct shuffle_streams *st, struct bytes stage)
+{
+    return shuffle_placements_in_force(st, stage) != NULL ||
+           shuffle_partitions_of(&st->partitions, stage) != NULL;
+}
 
 /* ---- the cut ---- */
 
@@ -62,6 +89,15 @@ static bool sink_echoed(
 }
 
 /* ---- sources ---- */
+
+/* Tells the program how many records are already committed under the source's name. */
+static struct shuffle_wire_grant source_grant(const struct shuffle_source *source)
+{
+    return (struct shuffle_wire_grant){
+            .taken = source->name != NULL ? source->name->base_records : 0,
+            .limit = SHUFFLE_GRANT_EXACTLY_ONCE,
+            .flags = SHUFFLE_GRANT_OWN_MARKS | SHUFFLE_GRANT_HURRY};
+}
 
 /* The sink's node may learn of the final commit first. The stream then ends with our outcome. */
 static bool done_received(struct shuffle_streams *st, struct shuffle_outstream *out,
@@ -155,6 +191,36 @@ static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *
     }
 }
 
+/* An interrupted source comes first, because only the user can end that wait. Sources that have not
+ * begun come later, because they may be waiting for the stage themselves. */
+static bool why_sink_waits(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
+{
+    bool is_job_waiting =
+            shuffle_sink_has_waited_long(st, sink, shuffle_job_why_waiting(st, sink, why));
+
+    if (is_job_waiting && why->code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
+        return true;
+    }
+    if ((!sink->status.had_source || shuffle_stage_is_long_stalled(st, sink->stage)) &&
+            shuffle_claims_why_stage_waits(st, sink->stage, why)) {
+        return true;
+    }
+    return is_job_waiting || shuffle_spare_why_waiting(st, sink, why);
+}
+
+static void before_sink_end(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    shuffle_claims_defer_unfinished(st, sink);
+    shuffle_job_report_failure(st, sink);
+}
+
+static void sink_detached(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    shuffle_job_on_sink_left(st, sink);
+    shuffle_claims_suspend(st, sink);
+}
+
 /* The other workers cannot continue if uncommitted records may have been lost with this worker. */
 static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker *worker)
 {
@@ -174,6 +240,10 @@ const struct shuffle_mode shuffle_exactly_once = {
         /* The sink keeps what is committed, so the source must not send it to another sink. */
         .lost_source_code = SHUFFLE_FAIL_SOURCE_LOST,
 
+        .stage_added = stage_added,
+        .stage_removed = stage_removed,
+        .owns_stage = owns_stage,
+        .open_source = shuffle_opening_try,
         .cut = cut,
         .marks_node = marks_node,
         .needs_mark = shuffle_commit_needs_mark,
@@ -183,6 +253,9 @@ const struct shuffle_mode shuffle_exactly_once = {
         .sink_echoed = sink_echoed,
         .withholds_open = shuffle_severed_withholds_open,
         .stream_opened = stream_opened,
+        .stream_unlisted = shuffle_opening_on_unlisted,
+        .explain_unlisted = shuffle_opening_explain_unlisted,
+        .source_grant = source_grant,
         .source_established = shuffle_cut_hold_new_source,
         .done_received = done_received,
         .sink_lost = shuffle_commit_on_sink_lost,
@@ -193,9 +266,20 @@ const struct shuffle_mode shuffle_exactly_once = {
         .admit = admit,
         .stream_added = stream_added,
         .first_records = ignore_stream,
+        .source_finished = shuffle_job_on_source_finished,
         .stream_drained = stream_drained,
         .source_lost = shuffle_commit_on_source_lost,
         .is_loss_settled = shuffle_commit_is_source_settled,
-        .worker_lost = worker_lost,
+        .reports_loss = shuffle_job_reports_loss,
+        .review_sink = shuffle_job_review,
+        .why_sink_waits = why_sink_waits,
+        .is_input_over = shuffle_job_is_over,
+        .before_sink_end = before_sink_end,
+        .sink_evicted = shuffle_job_on_evicted,
         .sink_left = shuffle_commit_on_sink_left,
+        .sink_detached = sink_detached,
+        .worker_lost = worker_lost,
+        .greet_worker = shuffle_job_repeat_status,
+        .add_partition_worker = shuffle_claims_add,
+        .remove_partition_worker = shuffle_claims_remove,
 };

@@ -67,7 +67,7 @@ static uint32_t find_interval_ms(const struct shuffle_sink *sink)
     for (const struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
         uint32_t wanted_ms = w->interval_ms != 0 ? w->interval_ms : SHUFFLE_DEFAULT_INTERVAL_MS;
 
-        if (!w->is_active && sink->workers->claims != NULL) {
+        if (!w->is_active && sink->workers->partitions != 0) {
             continue;
         }
         longest_ms = MAX(wanted_ms, longest_ms);

@@ -25,20 +25,29 @@
 
 #include "shuffle/sources_sinks/workers.h"
 #include "shuffle/tables/partition_list.h"
-#include "shuffle/wire/record.h"
 
 enum {
     SHUFFLE_CLAIMS_MAX = 1024, /* the most partitions that one node claims, over all stages */
-    SHUFFLE_ROUTES_MAX = SHUFFLE_DATA_FRAME_MAX / SHUFFLE_WHOLE_HEAD_BYTES,
+};
+
+/* The state of a worker with a fixed partition. */
+struct shuffle_worker_claim {
+    uint64_t attached_ms;
+    /* What the worker reported about its run in ATTACH; see struct shuffle_sink_options. */
+    bool has_since;
+    uint64_t since;
+    uint64_t ended; /* once the worker is active, this includes its suspended run */
+    uint64_t reason_hash; /* identifies the reason for waiting that the worker was last sent */
+    uint64_t next_status_ms; /* when that reason is repeated */
+    uint64_t cut_records; /* delivered before the latest cut */
+    uint64_t committed_records;
 };
 
 /* The partitions of one sink. The active worker of partition I is in slot I of the workers. */
 struct shuffle_claims {
-    uint32_t partitions; /* N */
     uint32_t first; /* the partition that the sink claimed first */
     /* A partition stays held until the sink ends, even if its worker has finished earlier. */
     bool is_held[SHUFFLE_PARTITIONS_MAX];
-    uint8_t routes[SHUFFLE_ROUTES_MAX]; /* the partitions of the records that are being delivered */
 };
 
 /* --- for the node --- */
@@ -67,16 +76,14 @@ static inline struct shuffle_claims *shuffle_claims_of(const struct shuffle_sink
     return sink->workers == NULL ? NULL : sink->workers->claims;
 }
 
-/* True if all workers of the sink are waiting for their partitions. */
-static inline bool shuffle_claims_are_pending(const struct shuffle_sink *sink)
-{
-    return shuffle_claims_of(sink) != NULL && sink->workers->active_count == 0;
-}
-
 /* If a sink's client conflicts with the partitions of its stage, fills in `why` and returns
  * true. */
 bool shuffle_claims_why_refused(const struct shuffle_streams *st,
         const struct shuffle_wire_attach *attach, struct shuffle_reason *why);
+
+/* Like shuffle_stage_why_no_epochs, but also reports a fixed partition that has no worker. */
+bool shuffle_claims_why_stage_waits(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, struct shuffle_reason *why);
 
 /* Claims the partition of a worker that has just joined its sink. */
 void shuffle_claims_add(struct shuffle_streams *st, struct shuffle_worker *worker,
@@ -90,22 +97,13 @@ void shuffle_claims_defer_unfinished(struct shuffle_streams *st, struct shuffle_
 /* Removes a worker that has finished its run (`is_done`) or has exited. This may free the sink. */
 void shuffle_claims_remove(struct shuffle_streams *st, struct shuffle_worker *worker, bool is_done);
 
-/* Frees the claims of a sink that is closing. Its active workers may continue their run if they
- * attach again soon. */
-void shuffle_claims_close(struct shuffle_streams *st, struct shuffle_sink *sink);
+/* Called when a sink leaves. Its active workers may continue their run if they attach again soon. */
+void shuffle_claims_suspend(const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* True if the sink can receive records under a placement that includes it: both have the same
  * number of partitions or none, and the sink holds the partitions that are sent to it. */
 bool shuffle_claims_match(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks);
-
-/* True if the stream's first waiting block belongs to the first active worker as a whole. */
-bool shuffle_claims_is_undivided(const struct shuffle_instream *in);
-
-/* Finds the partitions of the stream's next records, within both limits, and stores them in
- * `routes`. Returns how many records may be delivered. */
-uint64_t shuffle_claims_route(
-        const struct shuffle_instream *in, uint64_t records_max, uint64_t bytes_max);
 
 /* Notes that the workers are being sent the mark of a cut, and appends the partitions that have
  * uncommitted records before the mark to `written`. */

@@ -43,7 +43,6 @@ void shuffle_laminar_close(struct shuffle_streams *st)
     }
     block_list_free(&laminar->waiting);
     block_list_free(&laminar->after_cut);
-    memset(laminar, 0, sizeof(*laminar));
 }
 
 struct shuffle_laminar_source *shuffle_laminar_find(

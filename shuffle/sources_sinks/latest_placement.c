@@ -49,3 +49,15 @@ void shuffle_latest_placement_find(const struct shuffle_streams *st,
         }
     }
 }
+
+bool shuffle_latest_placement_is_published(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    for (size_t i = 0; i < st->members.count; i++) {
+        if (shuffle_members_find_placement(&st->members.items[i], bytes_text(stage->name)) !=
+                NULL) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -19,3 +19,7 @@ void shuffle_latest_placement_find_local(const struct shuffle_stage *stage,
 void shuffle_latest_placement_find(const struct shuffle_streams *st,
         const struct shuffle_stage *stage, const struct shuffle_wire_sinks *present,
         struct shuffle_wire_sinks *sinks);
+
+/* True if another node publishes a placement of the stage, as it does while its sink uses keys. */
+bool shuffle_latest_placement_is_published(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage);

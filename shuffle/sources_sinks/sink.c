@@ -11,8 +11,6 @@
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
-#include "shuffle/data_path/job.h"
-#include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/programs.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/sink_state.h"
@@ -24,7 +22,6 @@
 #include "shuffle/peers/leave.h"
 #include "shuffle/peers/progress.h"
 #include "shuffle/sources_sinks/ack_page.h"
-#include "shuffle/sources_sinks/claims.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/spare.h"
@@ -33,7 +30,7 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    /* Delay before the client is told that sources are running without the sink, or that its job
+    /* Delay before the client is told that sources are running without the sink, or that it
      * lacks a source. Usually a checkpoint or a reconnection ends the wait sooner. */
     LATE_NOTIFY_MS = 2000,
 };
@@ -45,14 +42,6 @@ static void publish_sinks(struct shuffle_streams *st, const struct shuffle_sink 
 
     if (sink->format != SHUFFLE_FORMAT_LAMINAR) {
         shuffle_streams_emit(st, &action);
-    }
-}
-
-/* The node reviews the turns of listed jobs in its ticks. */
-static void note_job_changed(struct shuffle_streams *st, const struct shuffle_sink *sink)
-{
-    if (sink->stage->job.listed != NULL) {
-        shuffle_streams_arm(st, st->now_ms);
     }
 }
 
@@ -86,27 +75,20 @@ static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *s
  * run. */
 void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (!shuffle_job_is_over(sink)) {
+    if (!sink->mode->is_input_over(sink)) {
         publish_sinks(st, sink);
         sink->state = SHUFFLE_SINK_GATHERING;
         shuffle_sink_clear_placement(sink);
     }
 }
 
-/* Adds the client as a worker to the stage's existing sink, or refuses it. */
+/* Adds the client as a worker to the stage's existing sink. */
 static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
         const struct shuffle_wire_attach *attach)
 {
-    struct shuffle_reason why;
-
-    if (shuffle_workers_why_refused(st, sink, attach, &why)) {
-        shuffle_notify_refused(st, client, &why);
-        return;
-    }
     if (sink->workers == NULL) {
         shuffle_workers_share(st, sink);
     }
-    shuffle_job_on_worker_joined(st, sink, attach);
     shuffle_workers_add(st, sink, client, attach);
     start_if_gathered(st, sink);
     shuffle_sink_repeat_reason(st, sink);
@@ -124,13 +106,6 @@ void shuffle_sink_attach(
         join_sink(st, sink, client, attach);
         return;
     }
-    if (commits && !st->options.can_commit) {
-        shuffle_notify_refused(st, client,
-                &(struct shuffle_reason){.code = SHUFFLE_REFUSED_NO_DATA_DIR,
-                        .text = "exactly-once delivery needs a data directory, and this node has "
-                                "none; set node.data_dir"});
-        return;
-    }
     sink = xcalloc(1, sizeof(*sink));
     sink->stage = stage;
 
@@ -141,9 +116,8 @@ void shuffle_sink_attach(
     sink->format = attach->format;
     sink->mode = commits ? st->exactly_once : st->at_most_once;
     sink->attached_ms = st->now_ms;
-    shuffle_job_begin(st, sink, attach);
+    sink->want = attach->want;
     sink->number |= shuffle_spare_begin(st, sink, attach);
-    note_job_changed(st, sink);
     shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
     sink->next = st->sinks;
     st->sinks = sink;
@@ -156,9 +130,13 @@ void shuffle_sink_attach(
     shuffle_sink_update(st, sink);
 }
 
-/* True once the sink has been waiting for LATE_NOTIFY_MS. */
-static bool has_waited_long(struct shuffle_streams *st, struct shuffle_sink *sink)
+bool shuffle_sink_has_waited_long(
+        struct shuffle_streams *st, struct shuffle_sink *sink, bool is_waiting)
 {
+    if (!is_waiting) {
+        sink->status.late_ms = 0;
+        return false;
+    }
     if (sink->status.late_ms == 0) {
         sink->status.late_ms = st->now_ms;
     }
@@ -167,56 +145,6 @@ static bool has_waited_long(struct shuffle_streams *st, struct shuffle_sink *sin
     }
     shuffle_streams_arm(st, sink->status.late_ms + LATE_NOTIFY_MS);
     return false;
-}
-
-/* An interrupted source comes first, because only the user can end that wait. Sources that have not
- * begun come last, because they may be waiting for the stage themselves. */
-static bool why_committing_sink_waits(
-        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
-{
-    bool is_job_waiting = shuffle_job_why_waiting(st, sink, why);
-
-    if (!is_job_waiting) {
-        sink->status.late_ms = 0;
-    }
-    is_job_waiting = is_job_waiting && has_waited_long(st, sink);
-    if (is_job_waiting && why->code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
-        return true;
-    }
-    if ((!sink->status.had_source || shuffle_stage_is_long_stalled(st, sink->stage)) &&
-            shuffle_stage_why_waiting(st, sink->stage, why)) {
-        return true;
-    }
-    return is_job_waiting;
-}
-
-/* If the sink is waiting, fills in `why` and returns true. */
-static bool why_sink_waits(
-        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
-{
-    if (sink->mode->is_placed_by_epochs && why_committing_sink_waits(st, sink, why)) {
-        return true;
-    }
-    if (shuffle_workers_why_waiting(st, sink, why)) {
-        return true;
-    }
-    if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_spare_lacks_keys(st, sink)) {
-        return shuffle_spare_explain(sink, why);
-    }
-    if (sink->mode->is_placed_by_epochs) {
-        return false;
-    }
-    if (sink->state != SHUFFLE_SINK_RUNNING || !shuffle_sink_is_late(st, sink)) {
-        sink->status.late_ms = 0;
-        return false;
-    }
-    if (!has_waited_long(st, sink)) {
-        return false;
-    }
-    return shuffle_reason_set(why, SHUFFLE_WAIT_EARLIER_SOURCES, 0,
-            "waiting for the next checkpoint (weft barrier), or for the running sources of stage "
-            "%s to finish: they started before this sink",
-            sink->stage->name);
 }
 
 static void review_spare(struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -233,7 +161,8 @@ void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
     bool is_waiting;
 
     review_spare(st, sink);
-    is_waiting = why_sink_waits(st, sink, &why);
+    is_waiting = shuffle_workers_why_waiting(st, sink, &why) ||
+                 sink->mode->why_sink_waits(st, sink, &why);
     if (shuffle_sink_is_handle(sink)) {
         shuffle_handle_update_peers(st, sink);
     }
@@ -289,11 +218,10 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
     bool has_published = sink->keys.published_id != 0;
 
     assert(sink->streams == NULL);
-    if (sink->state == SHUFFLE_SINK_RUNNING || shuffle_claims_of(sink) != NULL) {
+    if (sink->state == SHUFFLE_SINK_RUNNING || shuffle_sink_has_partitions(sink)) {
         publish_sinks(st, sink);
     }
     st->must_recheck = true;
-    note_job_changed(st, sink);
     shuffle_sink_close(st, sink);
     if (has_published) {
         shuffle_open_send_publish(st, stage);
@@ -305,7 +233,8 @@ static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
         enum shuffle_instream_state state, enum shuffle_fail_code code)
 {
     shuffle_ack_page_read(st, sink);
-    shuffle_job_on_sink_left(st, sink);
+    shuffle_spare_end(sink);
+    sink->mode->sink_detached(st, sink);
     while (sink->streams != NULL) {
         if (sink->streams->state == SHUFFLE_IN_LOST) {
             shuffle_instream_free(st, sink->streams);
@@ -409,13 +338,7 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
 
     (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", sink->stage->name,
             (unsigned long long)st->options.id, why);
-    /* A client that was sent the end of its run does not attach again. The next sink begins a new
-     * run, which would end at once if it inherited the count of ended sources. */
-    if (sink->mode->retains_records && shuffle_claims_of(sink) == NULL &&
-            sink->state != SHUFFLE_SINK_END_SENT) {
-        shuffle_job_on_evicted(st, sink);
-    }
-    shuffle_job_keep_turn(st, sink);
+    sink->mode->sink_evicted(st, sink);
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
@@ -452,7 +375,7 @@ void shuffle_sink_declared_dead(
  * for its streams to end. It stays only for local sources, and for the outcome of a cut. */
 static bool may_release_partitions(const struct shuffle_sink *sink)
 {
-    return shuffle_claims_of(sink) != NULL && !shuffle_job_is_over(sink) &&
+    return shuffle_sink_has_partitions(sink) && !sink->mode->is_input_over(sink) &&
            sink->stage->sources_count == 0 && sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
            sink->cut.outcomes.count == 0;
 }
@@ -500,6 +423,9 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
     char count[FORMAT_TEXT_BYTES];
     char text[SHUFFLE_MESSAGE_BYTES];
 
+    if (!sink->mode->reports_loss(sink, in)) {
+        return;
+    }
     if (shuffle_sink_is_handle(sink)) {
         shuffle_pairs_touch(&sink->stage->pairs, in->source.node, st->now_ms)->gaps++;
         (void)snprintf(text, sizeof(text),
@@ -512,15 +438,7 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
                 format_count(in->received_records, count),
                 shuffle_records_word(in->received_records), why);
     }
-    if (in->exactly_once.has_stopped_with_node && shuffle_sink_is_service(sink) &&
-            in->received_records == in->committed_records) {
-        return; /* Nothing is missing, and a service does not wait for the end of a source. */
-    }
-    /* A named source can be resumed, and a listed job has no unnamed source. */
-    if (!shuffle_source_has_name(&in->source) && sink->stage->job.listed == NULL) {
-        shuffle_job_on_loss_reported(sink, shuffle_workers_all_hear_of_losses(sink));
-        shuffle_sink_notify_gap(st, sink, in, text);
-    }
+    shuffle_sink_notify_gap(st, sink, in, text);
 }
 
 void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -602,7 +520,7 @@ bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink)
  * others. */
 static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_job_is_over(sink) &&
+    if (sink->state == SHUFFLE_SINK_RUNNING && sink->mode->is_input_over(sink) &&
             shuffle_sink_is_fully_committed(sink)) {
         begin_end(st, sink);
     }
@@ -616,61 +534,20 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
         begin_end(st, sink);
     }
     if (sink->state == SHUFFLE_SINK_ENDING && sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
-            (shuffle_claims_of(sink) == NULL || sink->cut.echoes.count == 0) &&
+            (!shuffle_sink_has_partitions(sink) || sink->cut.echoes.count == 0) &&
             shuffle_sink_has_delivered_all(sink)) {
         sink->state = SHUFFLE_SINK_END_SENT;
-        shuffle_claims_defer_unfinished(st, sink);
-        shuffle_job_report_failure(st, sink);
+        sink->mode->before_sink_end(st, sink);
         shuffle_notify(st, sink->program.client, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.records_before = sink->output.delivered_records,
                         .flags = SHUFFLE_FLAG_DRAIN});
     }
 }
 
-/* True if the sink's job may end without a commit (shuffle_job_on_commit). A listed job needs only
- * the epoch that gave the sink its keys. A stage without a placement has no running source, and if
- * it lacks a partition, it is not cut either. */
-static bool needs_no_commit(const struct shuffle_streams *st, const struct shuffle_sink *sink)
-{
-    bool is_listed = sink->stage->job.listed != NULL;
-
-    if (shuffle_claims_of(sink) == NULL) {
-        return is_listed && sink->placement.packed != NULL;
-    }
-    return !shuffle_claims_are_pending(sink) &&
-           (is_listed || shuffle_placements_find(st, bytes_text(sink->stage->name)) == NULL);
-}
-
-/* Ends the open streams of a sink whose listed job is complete. Their sources resend the uncommitted
- * records to the next sink. A sink that has received such records must first roll back, and then
- * ends as soon as it has attached again. Returns false if the sink was freed. */
-static bool leave_other_sources(struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    struct shuffle_instream *next;
-
-    if (!shuffle_sink_is_fully_committed(sink)) {
-        shuffle_sink_evict(st, sink,
-                "rolled back the records of other sources, because its listed sources have ended");
-        return false;
-    }
-    for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
-        next = in->next;
-        if (in->state == SHUFFLE_IN_OPEN) {
-            shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
-        }
-    }
-    return true;
-}
-
 void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->stage->job.may_lack_sources && needs_no_commit(st, sink)) {
-        shuffle_job_confirm(sink);
-    }
     review_spare(st, sink);
-    shuffle_job_review(st, sink);
-    if (shuffle_job_find_obstacle(sink) == SHUFFLE_JOB_OTHER_SOURCES &&
-            !leave_other_sources(st, sink)) {
+    if (!sink->mode->review_sink(st, sink)) {
         return;
     }
     if (sink->departure == SHUFFLE_DEPARTURE_LEAVE) {

@@ -16,7 +16,8 @@
 
 #include "shuffle/data_path/sink_state.h"
 
-/* Creates a sink for the client, or adds the client as a worker to the stage's existing sink. */
+/* Creates a sink for the client, or adds the client as a worker to the stage's existing sink. The
+ * caller must have checked that the client may attach. */
 void shuffle_sink_attach(
         struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach);
 
@@ -124,6 +125,10 @@ void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink);
 /* Tells the client whether and why the sink is waiting. Call it when the members have changed or
  * time has passed. */
 void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Times a wait that is too common to be reported at once. Returns true once it should be. */
+bool shuffle_sink_has_waited_long(
+        struct shuffle_streams *st, struct shuffle_sink *sink, bool is_waiting);
 
 /* Like shuffle_sink_update, but repeats the reason at once, for a worker that has not heard it. */
 void shuffle_sink_repeat_reason(struct shuffle_streams *st, struct shuffle_sink *sink);

@@ -10,11 +10,11 @@
 #include "shuffle/data_path/window.h"
 #include "shuffle/peers/credit.h"
 #include "shuffle/peers/envelopes.h"
-#include "shuffle/sources_sinks/claims.h"
 #include "shuffle/sources_sinks/csv_headers.h"
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/sink.h"
+#include "shuffle/sources_sinks/workers.h"
 #include "shuffle/wire/record.h"
 
 /* ---- delivery ---- */
@@ -170,8 +170,8 @@ static bool deliver(
     if (is_large(block) && sink->output.acked_records == sink->output.delivered_records) {
         credit = block->size;
     }
-    if (shuffle_claims_of(sink) != NULL) {
-        records_max = shuffle_claims_route(in, records_max, credit);
+    if (shuffle_sink_has_partitions(sink)) {
+        records_max = shuffle_shares_route(in, records_max, credit);
     }
     if (must_unwrap(in)) {
         records_max = shuffle_envelopes_count_to_gap(block);

@@ -15,8 +15,8 @@
 
 #include "shuffle/data_path/source_state.h"
 
-/* Creates a source for the client, and starts its OPEN handshake. */
-void shuffle_source_attach(
+/* Creates a source for the client. The caller must start its OPEN handshake (open_send.h). */
+struct shuffle_source *shuffle_source_attach(
         struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach);
 
 /* Handles the loss of the client's connection. */

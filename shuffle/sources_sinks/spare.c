@@ -1,7 +1,7 @@
 #include "shuffle/sources_sinks/spare.h"
 
 #include "shuffle/data_path/context.h"
-#include "shuffle/data_path/job.h"
+#include "shuffle/sources_sinks/latest_placement.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/tables/key_owners.h"
@@ -21,7 +21,9 @@ static bool is_placed(const struct shuffle_streams *st, const struct shuffle_sin
 uint64_t shuffle_spare_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach)
 {
-    uint64_t bits = sink->stage->job.listed == NULL ? SHUFFLE_SINK_COUNTS_SOURCES : 0;
+    uint64_t bits = attach->options.has_sources ? 0 : SHUFFLE_SINK_COUNTS_SOURCES;
+
+    sink->stage->had_records &= shuffle_spare_is_resumed_by(attach);
 
     sink->keys.are_kept = attach->want > 0 && !shuffle_sink_is_handle(sink) &&
                           sink->format != SHUFFLE_FORMAT_LAMINAR &&
@@ -32,10 +34,16 @@ uint64_t shuffle_spare_begin(const struct shuffle_streams *st, struct shuffle_si
     if (attach->role == SHUFFLE_ROLE_PARTITION) {
         return bits;
     }
-    if (!shuffle_job_is_resumed_by(attach)) {
+    if (!shuffle_spare_is_resumed_by(attach)) {
         return bits | SHUFFLE_SINK_NEW;
     }
-    return sink->stage->job.was_spare ? bits | SHUFFLE_SINK_SPARE : bits;
+    return sink->stage->was_spare ? bits | SHUFFLE_SINK_SPARE : bits;
+}
+
+void shuffle_spare_end(const struct shuffle_sink *sink)
+{
+    sink->stage->had_records = shuffle_sink_uses_keys(sink);
+    sink->stage->was_spare = is_spare(sink) && !sink->stage->had_records;
 }
 
 void shuffle_spare_publish(struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -61,7 +69,7 @@ bool shuffle_spare_is_required(const struct shuffle_streams *st, struct shuffle_
     }
     if (sink->mode->is_exactly_once && (sink->number & SHUFFLE_SINK_NEW) != 0 &&
             !is_placed(st, sink)) {
-        return shuffle_job_runs_elsewhere(st, sink->stage);
+        return shuffle_latest_placement_is_published(st, sink->stage);
     }
     if (!sink->mode->is_exactly_once && !(is_spare(sink) && is_placed(st, sink))) {
         return shuffle_sink_is_late(st, sink);
@@ -95,6 +103,13 @@ bool shuffle_spare_lacks_keys(const struct shuffle_streams *st, const struct shu
     const struct shuffle_wire_sinks sinks = shuffle_sink_placement(sink);
 
     return is_spare(sink) && is_placed(st, sink) && !shuffle_placement_has_only_spares(&sinks);
+}
+
+bool shuffle_spare_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_reason *why)
+{
+    return sink->state == SHUFFLE_SINK_RUNNING && shuffle_spare_lacks_keys(st, sink) &&
+           shuffle_spare_explain(sink, why);
 }
 
 bool shuffle_spare_explain(const struct shuffle_sink *sink, struct shuffle_reason *why)

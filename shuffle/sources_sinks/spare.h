@@ -21,9 +21,18 @@
 
 #include "shuffle/data_path/sink_state.h"
 
-/* Returns the bits that the number of a new sink gets. Call this after shuffle_job_begin. */
+/* A worker asks for a number if it attaches again, or resumes the run of its directory. */
+static inline bool shuffle_spare_is_resumed_by(const struct shuffle_wire_attach *attach)
+{
+    return attach->options.number != 0;
+}
+
+/* Returns the bits that the number of a new sink gets. */
 uint64_t shuffle_spare_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach);
+
+/* Notes how a sink that leaves has used its keys, in case its successor resumes it. */
+void shuffle_spare_end(const struct shuffle_sink *sink);
 
 /* Publishes the sink's placement while its keys are in use, and withdraws it afterwards. */
 void shuffle_spare_publish(struct shuffle_streams *st, struct shuffle_sink *sink);
@@ -40,6 +49,10 @@ bool shuffle_spare_adds_new_sink(
 
 /* True if the sink is in a placement but has no keys. */
 bool shuffle_spare_lacks_keys(const struct shuffle_streams *st, const struct shuffle_sink *sink);
+
+/* If a running sink has no keys, fills in `why` and returns true. */
+bool shuffle_spare_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_reason *why);
 
 /* Describes the wait of a sink or worker that has no keys. Returns true. */
 bool shuffle_spare_explain(const struct shuffle_sink *sink, struct shuffle_reason *why);

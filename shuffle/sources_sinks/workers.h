@@ -20,11 +20,13 @@
  * running. The sink then accepts records only while all of them are attached. It refuses
  * additional workers, and fails its open streams when one leaves.
  *
- * Workers with fixed partitions never take over each other's keys. claims.h has their rules. */
+ * Workers with fixed partitions never take over each other's keys. The mode decides when they
+ * become active (shuffle/exactly_once/claims.h). */
 #pragma once
 
 #include "shuffle/data_path/send.h"
 #include "shuffle/sources_sinks/sink.h"
+#include "shuffle/wire/record.h"
 
 enum {
     SHUFFLE_WORKERS_MAX = 256, /* the most workers that can share one sink */
@@ -32,20 +34,7 @@ enum {
     SHUFFLE_WORKER_SLOTS = 1 << SHUFFLE_WORKER_SLOT_BITS,
     /* The most unacknowledged spans. At this limit, the last span grows instead. */
     SHUFFLE_WORKER_SPANS = 64,
-};
-
-/* The state of a worker with a fixed partition. */
-struct shuffle_worker_claim {
-    uint32_t index; /* of the partition */
-    uint64_t attached_ms;
-    /* What the worker reported about its run in ATTACH; see struct shuffle_sink_options. */
-    bool has_since;
-    uint64_t since;
-    uint64_t ended; /* once the worker is active, this includes its suspended run */
-    uint64_t reason_hash; /* identifies the reason for waiting that the worker was last sent */
-    uint64_t next_status_ms; /* when that reason is repeated */
-    uint64_t cut_records; /* delivered before the latest cut */
-    uint64_t committed_records;
+    SHUFFLE_ROUTES_MAX = SHUFFLE_DATA_FRAME_MAX / SHUFFLE_WHOLE_HEAD_BYTES,
 };
 
 struct shuffle_worker {
@@ -55,7 +44,9 @@ struct shuffle_worker {
     uint32_t number; /* unique among the sink's active workers, starting at 1 */
     bool is_active; /* it has a share of the keys */
     bool has_had_mark; /* it has been sent a MARK, and so expects outcomes */
-    struct shuffle_worker_claim claim; /* valid only if the sink has fixed partitions */
+    /* These two fields are used only with fixed partitions. `claim` is private to the mode. */
+    uint32_t partition;
+    struct shuffle_worker_claim *claim;
     size_t slots_count;
     uint64_t delivered_records;
     uint64_t delivered_bytes;
@@ -83,7 +74,9 @@ struct shuffle_workers {
     struct shuffle_worker *first;
     size_t count;
     size_t expected; /* the fixed number of workers, or 1 if any number may attach */
-    struct shuffle_claims *claims; /* NULL unless the workers have fixed partitions */
+    uint32_t partitions; /* The number of the stage's fixed partitions, or 0. */
+    struct shuffle_claims *claims; /* The mode's private state for fixed partitions, or NULL. */
+    uint8_t *routes; /* The fixed partitions of the records that are being delivered. */
     /* The workers that have a share of the keys. Without fixed partitions, they are the first ones
      * in the list. */
     struct shuffle_worker *active[SHUFFLE_WORKERS_MAX];
@@ -100,6 +93,17 @@ struct shuffle_workers {
     size_t spans_count;
 };
 
+static inline bool shuffle_sink_has_partitions(const struct shuffle_sink *sink)
+{
+    return sink->workers != NULL && sink->workers->partitions != 0;
+}
+
+/* True if all workers of the sink are waiting for their partitions. */
+static inline bool shuffle_workers_await_partitions(const struct shuffle_sink *sink)
+{
+    return shuffle_sink_has_partitions(sink) && sink->workers->active_count == 0;
+}
+
 /* Prepares a new sink to be shared by workers. Returns the client number that addresses all of
  * them. */
 uint32_t shuffle_workers_open(struct shuffle_sink *sink);
@@ -114,7 +118,7 @@ bool shuffle_workers_why_refused(const struct shuffle_streams *st, const struct 
         const struct shuffle_wire_attach *attach, struct shuffle_reason *why);
 
 /* Adds a worker, under its previous number if that is free. The first worker is active at once,
- * unless it must claim a partition. */
+ * unless it has a fixed partition. */
 void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
         const struct shuffle_wire_attach *attach);
 

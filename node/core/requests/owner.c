@@ -60,7 +60,7 @@ static bool find_owner(const struct node *n, struct bytes stage, uint64_t hash, 
     if (placed != NULL && shuffle_placements_in_force(&n->streams, stage) != NULL) {
         struct shuffle_sink_id sink = sink_of_hash(n, placed, hash);
 
-        owner->node = shuffle_placements_has_sink(&n->streams, stage, &sink) ? sink.node : 0;
+        owner->node = shuffle_sink_is_committing(&n->streams, stage, &sink) ? sink.node : 0;
         return true;
     }
     sinks = at_most_once_sinks(n, stage);

@@ -110,7 +110,7 @@ char *report_ended_sources(const struct node *n, struct bytes stage)
     const struct shuffle_sink *sink = found == NULL ? NULL : found->sink;
     struct json_object *object = json_object_new_object();
 
-    json_add_digits(object, "ended", sink == NULL ? 0 : found->job.ended_count);
+    json_add_digits(object, "ended", sink == NULL ? 0 : shuffle_streams_count_ended(sink));
     return json_finish(object);
 }
 

@@ -16,6 +16,7 @@
 #include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/data_path/source_state.h"
+#include "shuffle/sources_sinks/named_source.h"
 
 enum {
     CHECK_MS = 1000,
@@ -399,9 +400,9 @@ void node_add_source_rows(struct json_object *rows, const struct node *n)
         }
     }
     for (const struct shuffle_source *s = n->streams.sources; s != NULL; s = s->next) {
-        if (s->name.is_standby) {
+        if (shuffle_named_is_standby(s)) {
             struct source_row row = {.stage = bytes_text(s->stage->name),
-                    .name = bytes_text(s->name.text),
+                    .name = bytes_text(s->name->text),
                     .node = n->options.id,
                     .state = bytes_text(node_source_state_name(NODE_SOURCE_STANDBY)),
                     .error_ms = ROW_UNKNOWN};
