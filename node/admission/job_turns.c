@@ -5,7 +5,7 @@
 
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
-#include "shuffle/data_path/job.h"
+#include "shuffle/exactly_once/job.h"
 #include "shuffle/sources_sinks/sink.h"
 
 /* The epoch in the bid of a sink that has not been placed. Any other bid is earlier. */

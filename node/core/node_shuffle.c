@@ -16,8 +16,8 @@
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/programs/crash_detector_json.h"
+#include "shuffle/exactly_once/named_source.h"
 #include "shuffle/link/info.h"
-#include "shuffle/sources_sinks/named_source.h"
 
 /* --- from the pool --- */
 

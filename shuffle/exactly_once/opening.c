@@ -1,9 +1,9 @@
 #include "shuffle/exactly_once/opening.h"
 
-#include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/send.h"
-#include "shuffle/sources_sinks/claims.h"
-#include "shuffle/sources_sinks/named_source.h"
+#include "shuffle/exactly_once/claims.h"
+#include "shuffle/exactly_once/named_source.h"
+#include "shuffle/exactly_once/placements.h"
 #include "shuffle/sources_sinks/open_send.h"
 
 enum {

@@ -2,7 +2,7 @@
  * partitions that have records in a cut.
  *
  * A key belongs to the partition XXH3-64(key) mod N. Each partition is held by at most one sink,
- * which delivers its records to the worker that has claimed it (shuffle/sources_sinks/claims.h). */
+ * which delivers its records to the worker that has claimed it (shuffle/exactly_once/claims.h). */
 #pragma once
 
 #include "shuffle/wire/wire.h"

@@ -10,18 +10,18 @@
  * commit_changes, to which learner/learner.h reacts. The one exception is the keeper, which a node
  * without a roster also learns from gossip, and which the journal therefore stores separately.
  *
- * Source names (shuffle/sources_sinks/named_source.h). An epoch without a cut grants names to
+ * Source names (shuffle/exactly_once/named_source.h). An epoch without a cut grants names to
  * sources, records the start and the end of reruns, and removes names (policy/name_plan.h). An
  * epoch with a cut updates the record count and the position of each name whose source took part in
  * the cut. */
 #pragma once
 
-#include "base/actions.h"
-#include "base/array.h"
 #include "agreement/commit/tables/archive.h"
 #include "agreement/commit/tables/log.h"
 #include "agreement/commit/tables/partition_table.h"
 #include "agreement/commit/tables/roster.h"
+#include "base/actions.h"
+#include "base/array.h"
 
 enum {
     COMMIT_STAGES_MAX = CONTROL_STAGES_MAX,

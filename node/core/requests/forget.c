@@ -11,7 +11,7 @@
 #include "node/monitor/health/dead_members.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/programs/crash_rules.h"
-#include "shuffle/sources_sinks/named_source.h"
+#include "shuffle/exactly_once/named_source.h"
 
 enum {
     FORGET_REPEAT_MS = 100, /* The interval at which a request to the leader is repeated. */

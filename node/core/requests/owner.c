@@ -4,8 +4,8 @@
 
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/answers/report_json.h"
-#include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/stage.h"
+#include "shuffle/exactly_once/placements.h"
 #include "shuffle/sources_sinks/latest_placement.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/tables/key_owners.h"

@@ -14,7 +14,7 @@
 #include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/pipeline/peers_json.h"
 #include "node/monitor/programs/crash_rules.h"
-#include "shuffle/data_path/placements.h"
+#include "shuffle/exactly_once/placements.h"
 #include "shuffle/sources_sinks/open_send.h"
 
 static void add_identity(struct json_object *row, const struct node *n, uint64_t id)

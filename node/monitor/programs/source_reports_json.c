@@ -16,7 +16,7 @@
 #include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/data_path/source_state.h"
-#include "shuffle/sources_sinks/named_source.h"
+#include "shuffle/exactly_once/named_source.h"
 
 enum {
     CHECK_MS = 1000,

@@ -1,4 +1,4 @@
-#include "shuffle/data_path/job.h"
+#include "shuffle/exactly_once/job.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -9,10 +9,10 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
-#include "shuffle/data_path/job_internal.h"
-#include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/send.h"
-#include "shuffle/sources_sinks/claims.h"
+#include "shuffle/exactly_once/claims.h"
+#include "shuffle/exactly_once/job_internal.h"
+#include "shuffle/exactly_once/placements.h"
 #include "shuffle/sources_sinks/latest_placement.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/tables/unfinished.h"

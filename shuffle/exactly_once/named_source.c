@@ -1,5 +1,5 @@
 /* Requests names for sources, and tracks what is committed under each name. */
-#include "shuffle/sources_sinks/named_source.h"
+#include "shuffle/exactly_once/named_source.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -9,10 +9,10 @@
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
-#include "shuffle/data_path/job.h"
 #include "shuffle/data_path/route.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/source_state.h"
+#include "shuffle/exactly_once/job.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/source.h"
 #include "shuffle/tables/actions.h"

@@ -1,4 +1,4 @@
-#include "shuffle/data_path/placements.h"
+#include "shuffle/exactly_once/placements.h"
 
 #include <stdlib.h>
 #include <string.h>

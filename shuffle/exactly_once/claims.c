@@ -1,5 +1,5 @@
 /* Attaches, activates and removes the workers of fixed partitions. See claims.h. */
-#include "shuffle/sources_sinks/claims.h"
+#include "shuffle/exactly_once/claims.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -9,8 +9,8 @@
 #include "base/hash.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
-#include "shuffle/data_path/job.h"
 #include "shuffle/data_path/stage.h"
+#include "shuffle/exactly_once/job.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/tables/actions.h"

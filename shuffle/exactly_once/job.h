@@ -30,8 +30,8 @@
  * Any job fails if one of its sources reports incomplete input (SHUFFLE_INCOMPLETE_POSITION). */
 #pragma once
 
-#include "shuffle/data_path/job_state.h"
 #include "shuffle/data_path/sink_state.h"
+#include "shuffle/exactly_once/job_state.h"
 #include "shuffle/tables/name_list.h"
 
 enum {

@@ -1,7 +1,7 @@
 /* What job.c, which decides how a job ends, shares with job_explain.c. */
 #pragma once
 
-#include "shuffle/data_path/job.h"
+#include "shuffle/exactly_once/job.h"
 
 enum {
     SHUFFLE_JOB_NAMES_TEXT_BYTES = 400,

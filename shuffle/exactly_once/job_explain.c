@@ -1,5 +1,5 @@
 /* The sentences that say what a job is waiting for (job.h). They decide nothing. */
-#include "shuffle/data_path/job_internal.h"
+#include "shuffle/exactly_once/job_internal.h"
 
 #include <inttypes.h>
 
