@@ -22,7 +22,6 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/commit_cut.h"
-#include "shuffle/exactly_once/placements.h"
 #include "shuffle/peers/leave.h"
 #include "shuffle/sources_sinks/ack_page.h"
 #include "shuffle/sources_sinks/laminar.h"
@@ -53,8 +52,6 @@ static_assert(SCRATCH_BYTES >= SHUFFLE_SINKS_MAX * sizeof(struct shuffle_summary
 
 struct shuffle_streams_options shuffle_streams_defaults(void)
 {
-    static const struct shuffle_names empty;
-
     return (struct shuffle_streams_options){
             .vnodes = 256,
             .max_frame_bytes = 64 << 20,
@@ -62,8 +59,6 @@ struct shuffle_streams_options shuffle_streams_defaults(void)
             .peer_timeout_ms = 30000,
             .align_timeout_ms = 8000,
             .streams_max = 4096,
-            .names = &empty,
-            .unfinished = &empty,
     };
 }
 
@@ -110,7 +105,7 @@ void shuffle_streams_init(
             .commit = xcalloc(1, sizeof(*st->commit))};
     st->owner_tables->vnodes = options->vnodes;
     st->barriers->cut.mode = &shuffle_at_most_once;
-    st->commit->cut.mode = &shuffle_exactly_once;
+    shuffle_commit_init(st->commit);
     strcpy(st->laminar->stage.name, "laminar");
     st->stages = &st->laminar->stage;
     shuffle_stage_add(st, &st->laminar->stage);
@@ -138,12 +133,10 @@ void shuffle_streams_close(struct shuffle_streams *st)
     shuffle_open_accept_close(&st->deferred);
     shuffle_barriers_close(st->barriers);
     shuffle_commit_close(st->commit);
-    shuffle_placements_close(st);
     stage_reasons_clear(&st->waits);
     stage_reasons_clear(&st->congested);
     stage_reasons_clear(&st->without_epochs);
     stage_reasons_clear(&st->sink_faults);
-    shuffle_partitions_clear(&st->partitions);
     shuffle_actions_close(&st->actions);
     shuffle_members_close(&st->members);
     shuffle_stage_close_all(st);

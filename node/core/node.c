@@ -204,16 +204,16 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     streams.budget = &n->budget;
     streams.seed = n->options.seed + NODE_SEED_OFFSET_STREAMS;
     streams.can_commit = n->options.checkpoint.has_disk;
-    streams.names = &n->commit.decided.named_sources;
-    streams.unfinished = &n->commit.decided.unfinished;
-    streams.find_job_title = node_find_job_title;
-    streams.find_archived_name = find_archived_name;
     streams.has_backlog = has_backlog;
     streams.map_ack_page = map_ack_page;
     streams.unmap_ack_page = unmap_ack_page;
     streams.owner = n;
     streams.conditions = (struct shuffle_conditions){find_condition, n};
     shuffle_streams_init(&n->streams, &streams, now_ms);
+    n->streams.commit->names = &n->commit.decided.named_sources;
+    n->streams.commit->unfinished = &n->commit.decided.unfinished;
+    n->streams.commit->find_job_title = node_find_job_title;
+    n->streams.commit->find_archived_name = find_archived_name;
     shuffle_groups_init(&n->groups, &n->streams, n->options.seed + NODE_SEED_OFFSET_GROUPS);
 }
 

@@ -13,8 +13,6 @@
 #include "shuffle/data_path/window_limit.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/tables/member_table.h"
-#include "shuffle/tables/name_list.h"
-#include "shuffle/tables/partition_list.h"
 #include "shuffle/tables/stage_reasons.h"
 #include "shuffle/wire/condition.h"
 
@@ -43,12 +41,6 @@ struct shuffle_streams_options {
     uint64_t align_timeout_ms;
     uint32_t streams_max; /* the limit on incoming streams */
     bool can_commit; /* the node takes part in commits */
-    /* Returns the title of the job that runs at a stage, or an empty string if there is none. This
-     * callback may be NULL. */
-    struct bytes (*find_job_title)(const void *owner, const char *stage);
-    /* Sets `entry` and returns true if the cluster has archived that name. May be NULL. */
-    bool (*find_archived_name)(
-            const void *owner, const struct shuffle_name *name, struct shuffle_name *entry);
     /* Returns true if the client has not read all frames that were sent to it. May be NULL. */
     bool (*has_backlog)(const void *owner, uint32_t client);
     /* Creates shared memory, which the next write passes to the client, or returns NULL. Both
@@ -57,10 +49,6 @@ struct shuffle_streams_options {
     void (*unmap_ack_page)(const void *owner, struct shuffle_ack_page *page);
     const void *owner;
     struct shuffle_conditions conditions;
-    /* The node's copies of the cluster's tables of source names and of unfinished sources. Both
-     * must outlive the streams. */
-    const struct shuffle_names *names;
-    const struct shuffle_names *unfinished;
     struct block_pool *blocks; /* supplies the frames of sources; must outlive the streams */
     struct budget *budget; /* the node's shared budget; must outlive the streams */
     uint64_t seed;
@@ -118,7 +106,6 @@ struct shuffle_streams {
     struct stage_reasons congested; /* stages that wait for a full connection, which is no stall */
     struct stage_reasons without_epochs; /* exactly-once stages that cannot commit at present */
     struct stage_reasons sink_faults; /* stages in which a sink on any node cannot write */
-    struct shuffle_partitions partitions; /* the cluster's table of fixed partitions */
     struct shuffle_owner_tables *owner_tables; /* A cache of the tables of key owners. */
 
     /* Streams. */
@@ -162,7 +149,6 @@ struct shuffle_streams {
     size_t scratch_capacity; /* the size of `scratch`, and also of `inner` */
 
     /* The state of the higher layers. */
-    struct shuffle_stored_placement *placements;
     struct shuffle_laminar *laminar;
     struct shuffle_barriers *barriers;
     struct shuffle_commit *commit;

@@ -6,7 +6,6 @@
  * client. The node removes a finished stage of peers sooner (crash_detector_json.h). */
 #pragma once
 
-#include "base/stopwatch.h"
 #include "shuffle/tables/member_table.h"
 #include "shuffle/tables/pairs.h"
 #include "shuffle/tables/stage_reasons.h"
@@ -21,20 +20,6 @@ enum {
 struct shuffle_sink;
 struct shuffle_source;
 struct shuffle_streams;
-
-/* Timers that decide when this node requests a commit of the stage. Written by demand.c. */
-struct shuffle_stage_demand {
-    uint64_t cut_ms; /* when the stage's latest committed cut began */
-    uint64_t committed_bytes; /* The stage's `bytes_in` at the latest commit. */
-    uint64_t committed_ms; /* When the latest commit was decided. */
-    /* The delay before the next commit. It grows with the bytes in the previous commit. */
-    uint64_t load_pause_ms;
-    struct stopwatch pending; /* Starts when the first records after the latest commit arrive. */
-    uint64_t requested_ms; /* when a commit of this stage was last requested */
-    uint64_t repeat_ms; /* The delay before the request is repeated, or 0 if none is pending. */
-    uint64_t announce_ms; /* when the leader is next told that records are waiting */
-    uint64_t overlapped_cut; /* The latest cut during which the next cut was already requested. */
-};
 
 /* The latest run of the stage's local peer. Written by the crash detector of node/monitor.
  *
@@ -82,16 +67,12 @@ struct shuffle_stage {
     /* The epoch and time of the latest commit of this node's records, or 0. */
     uint64_t last_commit_epoch;
     uint64_t last_commit_ms;
-    struct shuffle_stage_demand demand;
     /* The latest cut in which one idle source sent marks on behalf of all idle sources. */
     uint64_t shared_cut_id;
     /* While the node drains, the stage's clients fail at this time or at the node's deadline,
      * whichever is earlier. Only last records postpone this time (network.h). */
     uint64_t drain_until_ms;
     uint64_t source_failed_ms; /* when a local source last failed */
-    /* How often the stage's local sinks have been slow to sync their records. A quick commit resets
-     * the count. Written by pace.c. */
-    uint64_t slow_marks;
     /* The previous sink, which the present one may resume. Written by spare.c. */
     bool had_records; /* That sink had received records by key. */
     bool was_spare;

@@ -10,6 +10,7 @@
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/stage.h"
+#include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/job.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/sink.h"
@@ -115,7 +116,8 @@ static bool find_local_conflict(const struct shuffle_streams *st, const struct s
 bool shuffle_claims_why_refused(const struct shuffle_streams *st,
         const struct shuffle_wire_attach *attach, struct shuffle_reason *why)
 {
-    const struct shuffle_partition *all = shuffle_partitions_of(&st->partitions, attach->stage);
+    const struct shuffle_partition *all =
+            shuffle_partitions_of(&st->commit->partitions, attach->stage);
     const struct shuffle_stage *stage = shuffle_stage_find(st, attach->stage);
     uint32_t wanted = attach->options.partitions;
 
@@ -138,7 +140,7 @@ bool shuffle_claims_why_stage_waits(const struct shuffle_streams *st,
         const struct shuffle_stage *stage, struct shuffle_reason *why)
 {
     const struct shuffle_partition *all =
-            shuffle_partitions_of(&st->partitions, bytes_text(stage->name));
+            shuffle_partitions_of(&st->commit->partitions, bytes_text(stage->name));
     char holder[sizeof(", last held by node 18446744073709551615")] = "";
 
     for (uint32_t i = 0; all != NULL && i < all->count; i++) {
@@ -357,7 +359,7 @@ static const char *find_conflict(const struct shuffle_streams *st, const struct 
 static void apply_table(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_partition *all =
-            shuffle_partitions_of(&st->partitions, bytes_text(sink->stage->name));
+            shuffle_partitions_of(&st->commit->partitions, bytes_text(sink->stage->name));
     const struct shuffle_claims *claims = shuffle_claims_of(sink);
     const char *conflict = find_conflict(st, sink, all);
 
@@ -381,7 +383,7 @@ void shuffle_streams_set_partitions(
     struct shuffle_sink *next;
 
     shuffle_streams_enter(st, now_ms);
-    shuffle_partitions_copy(&st->partitions, table);
+    shuffle_partitions_copy(&st->commit->partitions, table);
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
         apply_table(st, sink);

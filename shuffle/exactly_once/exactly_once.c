@@ -41,7 +41,7 @@ static void stage_removed(struct shuffle_stage *stage)
 static bool owns_stage(const struct shuffle_streams *st, struct bytes stage)
 {
     return shuffle_placements_in_force(st, stage) != NULL ||
-           shuffle_partitions_of(&st->partitions, stage) != NULL;
+           shuffle_partitions_of(&st->commit->partitions, stage) != NULL;
 }
 
 /* ---- the cut ---- */

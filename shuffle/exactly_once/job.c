@@ -11,6 +11,7 @@
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/exactly_once/claims.h"
+#include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/job_internal.h"
 #include "shuffle/exactly_once/placements.h"
 #include "shuffle/sources_sinks/latest_placement.h"
@@ -57,8 +58,8 @@ static const struct shuffle_name *find(
 static bool find_archived(const struct shuffle_streams *st, const struct shuffle_name *name,
         struct shuffle_name *entry)
 {
-    return st->options.find_archived_name != NULL &&
-           st->options.find_archived_name(st->options.owner, name, entry);
+    return st->commit->find_archived_name != NULL &&
+           st->commit->find_archived_name(st->options.owner, name, entry);
 }
 
 static bool is_incomplete(const struct shuffle_name *name)
@@ -105,8 +106,8 @@ static void update_listed(struct shuffle_stage *stage, const struct shuffle_name
  * `may_lack_sources` is set, this node's copies may be stale, so they are ignored. */
 static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *stage)
 {
-    for (size_t i = 0; !stage->commit->job.may_lack_sources && i < st->options.names->count; i++) {
-        update_listed(stage, &st->options.names->items[i]);
+    for (size_t i = 0; !stage->commit->job.may_lack_sources && i < st->commit->names->count; i++) {
+        update_listed(stage, &st->commit->names->items[i]);
     }
     for (size_t i = 0; !stage->commit->job.may_lack_sources && i < stage->commit->job.listed->count;
             i++) {
@@ -114,7 +115,7 @@ static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *
                 .name = bytes_text(stage->commit->job.listed->items[i].text)};
         struct shuffle_name archived;
 
-        if (shuffle_unfinished_has_tombstone(st->options.unfinished, &missing)) {
+        if (shuffle_unfinished_has_tombstone(st->commit->unfinished, &missing)) {
             update_listed(stage, &missing);
         } else if (stage->commit->job.listed->items[i].state == SHUFFLE_NAME_MISSING &&
                    find_archived(st, &missing, &archived)) {
@@ -152,7 +153,7 @@ static bool restore_earlier_ends(const struct shuffle_streams *st,
 
     for (size_t i = 0; i < names->count; i++) {
         const struct shuffle_name *entry = shuffle_names_find(
-                st->options.names, bytes_text(stage->name), bytes_text(names->items[i].text));
+                st->commit->names, bytes_text(stage->name), bytes_text(names->items[i].text));
 
         if (entry != NULL && entry->is_reopened && entry->records > 0) {
             names->items[i].state = SHUFFLE_NAME_FINISHED;
@@ -205,8 +206,8 @@ enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
     if (sink->stage->commit->job.listed == NULL || !shuffle_source_has_name(source)) {
         return SHUFFLE_OPENED_OK;
     }
-    for (size_t i = 0; i < st->options.names->count; i++) {
-        const struct shuffle_name *entry = &st->options.names->items[i];
+    for (size_t i = 0; i < st->commit->names->count; i++) {
+        const struct shuffle_name *entry = &st->commit->names->items[i];
 
         if (!shuffle_job_is_held_by(entry, source)) {
             continue;
@@ -225,13 +226,13 @@ bool shuffle_job_seems_finished(
 {
     for (size_t i = 0; i < names->count; i++) {
         const struct shuffle_name name = {.stage = stage, .name = bytes_text(names->items[i].text)};
-        const struct shuffle_name *entry = find(st->options.names, &name);
+        const struct shuffle_name *entry = find(st->commit->names, &name);
         struct shuffle_name archived;
 
         if (find_archived(st, &name, &archived)) {
             continue;
         }
-        if (shuffle_unfinished_has_tombstone(st->options.unfinished, &name)) {
+        if (shuffle_unfinished_has_tombstone(st->commit->unfinished, &name)) {
             return false;
         }
         if (entry != NULL ? entry->ended == 0 : names->items[i].state == SHUFFLE_NAME_MISSING) {
@@ -295,10 +296,10 @@ static void resume_watch(const struct shuffle_streams *st, struct shuffle_stage 
     struct shuffle_job_watch *watch = &stage->commit->job.watch;
 
     if (watch->placement_epoch == 0) {
-        watch->unseen_epoch = dropped_epoch(st->options.unfinished, stage);
+        watch->unseen_epoch = dropped_epoch(st->commit->unfinished, stage);
     }
-    for (size_t i = 0; i < st->options.unfinished->count; i++) {
-        const struct shuffle_name *entry = &st->options.unfinished->items[i];
+    for (size_t i = 0; i < st->commit->unfinished->count; i++) {
+        const struct shuffle_name *entry = &st->commit->unfinished->items[i];
 
         if (bytes_equal_text(entry->stage, stage->name)) {
             shuffle_names_set(&watch->interrupted, entry);
@@ -315,7 +316,7 @@ static void suspend_watch(const struct shuffle_streams *st, const struct shuffle
         char text[SHUFFLE_NOTE_NAME_BYTES];
         const struct shuffle_name note =
                 shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
-        struct shuffle_name entry = shuffle_unfinished_entry(st->options.names, &note);
+        struct shuffle_name entry = shuffle_unfinished_entry(st->commit->names, &note);
 
         entry.began = sink->placement.epoch;
         if (!shuffle_instream_is_delivered(in) && entry.name.size > 0) {
@@ -363,7 +364,7 @@ void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffl
             continue;
         }
         note = shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
-        entry = shuffle_unfinished_find(st->options.unfinished, st->options.names, &note);
+        entry = shuffle_unfinished_find(st->commit->unfinished, st->commit->names, &note);
         if (in->mark.is_final && entry != NULL && entry->node != 0) {
             note.ended = in->mark.epoch;
             shuffle_names_set(list, &note);
@@ -388,7 +389,7 @@ bool shuffle_job_has_unrecorded_name(
             continue;
         }
         note = shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
-        entry = shuffle_unfinished_find(st->options.unfinished, st->options.names, &note);
+        entry = shuffle_unfinished_find(st->commit->unfinished, st->commit->names, &note);
         if (entry == NULL || !is_in_job(sink->stage, entry->stage, entry->began)) {
             return true;
         }
@@ -423,7 +424,7 @@ static void wake(struct shuffle_streams *st, struct shuffle_sink *sink)
 static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_instream *in,
         const struct shuffle_name *note)
 {
-    const struct shuffle_name *entry = find(st->options.unfinished, note);
+    const struct shuffle_name *entry = find(st->commit->unfinished, note);
 
     return tracks_sources(in->sink) && in->commits_count <= 1 && entry != NULL &&
            is_in_job(in->sink->stage, entry->stage, entry->began) &&
@@ -445,7 +446,7 @@ void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle
         stage->commit->job.ended_count++;
     }
     if (tracks_sources(in->sink)) {
-        shuffle_unfinished_apply(&stage->commit->job.lost_sources, st->options.names, &note,
+        shuffle_unfinished_apply(&stage->commit->job.lost_sources, st->commit->names, &note,
                 in->sink->placement.epoch);
         wake(st, in->sink);
     }
@@ -462,8 +463,8 @@ static void read_names(const struct shuffle_streams *st, struct shuffle_stage *s
         read_listed(st, stage);
         return;
     }
-    for (size_t i = 0; job->counts_names && i < st->options.names->count; i++) {
-        const struct shuffle_name *name = &st->options.names->items[i];
+    for (size_t i = 0; job->counts_names && i < st->commit->names->count; i++) {
+        const struct shuffle_name *name = &st->commit->names->items[i];
 
         if (is_in_job(stage, name->stage, name->ended)) {
             count++;
@@ -498,7 +499,7 @@ void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffl
             name->ended > stage->commit->job.names_since) {
         stage->commit->job.named_count--;
         if (shuffle_sink_is_ending(stage->sink) ||
-                !shuffle_unfinished_has_tombstone(st->options.unfinished, name)) {
+                !shuffle_unfinished_has_tombstone(st->commit->unfinished, name)) {
             stage->commit->job.ended_count++;
         }
     }
@@ -511,8 +512,8 @@ void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffl
 static bool may_have_running_source(
         const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    for (size_t i = 0; i < st->options.unfinished->count; i++) {
-        const struct shuffle_name *entry = &st->options.unfinished->items[i];
+    for (size_t i = 0; i < st->commit->unfinished->count; i++) {
+        const struct shuffle_name *entry = &st->commit->unfinished->items[i];
 
         if (entry->node != 0 && bytes_equal_text(entry->stage, stage->name) &&
                 find(&stage->commit->job.lost_sources, entry) == NULL) {
@@ -723,7 +724,7 @@ uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_
 static void add_to_survey(const struct shuffle_streams *st, const struct shuffle_job *job,
         const struct shuffle_name *entry, struct shuffle_job_survey *survey)
 {
-    const struct shuffle_name *name = find(st->options.names, entry);
+    const struct shuffle_name *name = find(st->commit->names, entry);
 
     if (entry->node != 0) {
         survey->unnamed = entry;
@@ -747,7 +748,7 @@ struct shuffle_job_survey shuffle_job_survey(
 {
     const struct shuffle_job *job = &sink->stage->commit->job;
     const struct shuffle_names *tables[] = {
-            st->options.unfinished, &job->lost_sources, &job->watch.interrupted};
+            st->commit->unfinished, &job->lost_sources, &job->watch.interrupted};
     size_t tables_count = COUNT_OF(tables);
     struct shuffle_job_survey survey = {.awaited = NULL};
 
@@ -918,8 +919,8 @@ bool shuffle_job_awaits_commit(const struct shuffle_sink *sink)
 
 static bool has_incomplete_source(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    for (size_t i = 0; tracks_sources(sink) && i < st->options.names->count; i++) {
-        const struct shuffle_name *name = &st->options.names->items[i];
+    for (size_t i = 0; tracks_sources(sink) && i < st->commit->names->count; i++) {
+        const struct shuffle_name *name = &st->commit->names->items[i];
 
         if (is_in_job(sink->stage, name->stage, name->ended) && is_incomplete(name)) {
             return true;

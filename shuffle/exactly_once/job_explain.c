@@ -1,4 +1,5 @@
 /* The sentences that say what a job is waiting for (job.h). They decide nothing. */
+#include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/job_internal.h"
 
 #include <inttypes.h>
@@ -47,8 +48,8 @@ static bool explain_missing_names(const struct shuffle_streams *st, const struct
 {
     bool has_running_source = false;
 
-    for (size_t i = 0; i < st->options.names->count; i++) {
-        const struct shuffle_name *entry = &st->options.names->items[i];
+    for (size_t i = 0; i < st->commit->names->count; i++) {
+        const struct shuffle_name *entry = &st->commit->names->items[i];
         const struct shuffle_job_name *item = shuffle_job_find_listed(sink->stage, entry);
 
         if (item == NULL || entry->ended != 0) {

@@ -1,5 +1,5 @@
-/* The state of a stage's job on this node (see job.h). It is stored in the stage, because parts of
- * it outlive the sink. */
+/* The state of an exactly-once stage on this node. Its job (job.h) is stored here and not in the
+ * sink, because parts of it outlive the sink. */
 #pragma once
 
 #include "base/stopwatch.h"
@@ -85,7 +85,25 @@ struct shuffle_job {
     struct shuffle_suspended_run *suspended_runs;
 };
 
+/* Timers that decide when this node requests a commit of the stage. Written by demand.c. */
+struct shuffle_stage_demand {
+    uint64_t cut_ms; /* when the stage's latest committed cut began */
+    uint64_t committed_bytes; /* The stage's `bytes_in` at the latest commit. */
+    uint64_t committed_ms; /* When the latest commit was decided. */
+    /* The delay before the next commit. It grows with the bytes in the previous commit. */
+    uint64_t load_pause_ms;
+    struct stopwatch pending; /* Starts when the first records after the latest commit arrive. */
+    uint64_t requested_ms; /* when a commit of this stage was last requested */
+    uint64_t repeat_ms; /* The delay before the request is repeated, or 0 if none is pending. */
+    uint64_t announce_ms; /* when the leader is next told that records are waiting */
+    uint64_t overlapped_cut; /* The latest cut during which the next cut was already requested. */
+};
+
 /* What the exactly-once layer keeps for each stage. */
 struct shuffle_stage_commit {
     struct shuffle_job job;
+    struct shuffle_stage_demand demand;
+    /* How often the stage's local sinks have been slow to sync their records. A quick commit resets
+     * the count. Written by pace.c. */
+    uint64_t slow_marks;
 };

@@ -12,6 +12,7 @@
 #include "shuffle/data_path/route.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/source_state.h"
+#include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/job.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/source.h"
@@ -100,7 +101,7 @@ bool shuffle_named_review(struct shuffle_streams *st, struct shuffle_source *sou
         return false;
     }
     entry = shuffle_names_find(
-            st->options.names, bytes_text(source->stage->name), bytes_text(source->name->text));
+            st->commit->names, bytes_text(source->stage->name), bytes_text(source->name->text));
     if (entry == NULL) {
         return false;
     }

@@ -2,6 +2,7 @@
 
 #include "shuffle/data_path/send.h"
 #include "shuffle/exactly_once/claims.h"
+#include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/named_source.h"
 #include "shuffle/exactly_once/placements.h"
 #include "shuffle/sources_sinks/open_send.h"
@@ -109,7 +110,7 @@ bool shuffle_opening_try(struct shuffle_streams *st, struct shuffle_source *sour
     shuffle_open_send_set_mode(source, placed != NULL ? st->exactly_once : st->at_most_once);
     if (placed != NULL && st->is_aside) {
         wait_for_return(st, source);
-    } else if (shuffle_partitions_of(&st->partitions, stage) != NULL) {
+    } else if (shuffle_partitions_of(&st->commit->partitions, stage) != NULL) {
         open_partitions(st, source, placed);
     } else if (has_enough) {
         shuffle_open_send_begin(st, source, placed);
@@ -173,8 +174,8 @@ bool shuffle_opening_explain_unlisted(const struct shuffle_streams *st,
 {
     struct bytes title = bytes_of(NULL, 0);
 
-    if (st->options.find_job_title != NULL) {
-        title = st->options.find_job_title(st->options.owner, source->stage->name);
+    if (st->commit->find_job_title != NULL) {
+        title = st->commit->find_job_title(st->options.owner, source->stage->name);
     }
     if (title.size == 0) {
         title = bytes_text("other sources");

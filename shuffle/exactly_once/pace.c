@@ -9,6 +9,7 @@
 #include "shuffle/data_path/sink_streams.h"
 #include "shuffle/exactly_once/blocked.h"
 #include "shuffle/exactly_once/commit_cut.h"
+#include "shuffle/exactly_once/job_state.h"
 #include "shuffle/exactly_once/own_mark.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/workers.h"
@@ -99,7 +100,7 @@ static bool is_empty(const struct shuffle_sink *sink)
 uint64_t shuffle_pace_patience_ms(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     uint64_t normal_ms = shuffle_commit_wait_max_ms(st);
-    bool is_slow = sink->stage->slow_marks > 0 || st->has_slow_disk;
+    bool is_slow = sink->stage->commit->slow_marks > 0 || st->has_slow_disk;
 
     return is_slow && normal_ms < PATIENCE_MS ? PATIENCE_MS : normal_ms;
 }
@@ -152,10 +153,10 @@ void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *s
         sink->pace.since_ms = st->now_ms; /* The time spent on the mark is not filling time. */
     }
     if (took_ms >= SLOW_MS) {
-        sink->stage->slow_marks++;
+        sink->stage->commit->slow_marks++;
     } else if (took_ms < FAST_MS && sink->commit.cut_records > sink->commit.committed_records &&
                sink->pace.state == SHUFFLE_SINK_PROMPT) {
-        sink->stage->slow_marks = 0;
+        sink->stage->commit->slow_marks = 0;
     }
 }
 
@@ -166,7 +167,7 @@ void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_si
     if (sink->pace.state != SHUFFLE_SINK_SYNCING) {
         return;
     }
-    sink->stage->slow_marks += wrote_ms >= SLOW_MS ? 1 : 0;
+    sink->stage->commit->slow_marks += wrote_ms >= SLOW_MS ? 1 : 0;
     if (wrote_ms < QUICK_MS || shuffle_sink_is_fully_committed(sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
     } else {
@@ -177,8 +178,8 @@ void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_si
 void shuffle_pace_on_any_echo(const struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     /* One delay can hold up the echoes of several aborted cuts, and must count only once. */
-    if (sink->stage->slow_marks == 0 && st->now_ms >= sink->cut.awaited_ms + SLOW_MS) {
-        sink->stage->slow_marks = 1;
+    if (sink->stage->commit->slow_marks == 0 && st->now_ms >= sink->cut.awaited_ms + SLOW_MS) {
+        sink->stage->commit->slow_marks = 1;
     }
 }
 
@@ -219,7 +220,7 @@ static void evict_if_stuck(struct shuffle_streams *st, struct shuffle_sink *sink
     uint64_t last_ms = sink->pace.since_ms + shuffle_pace_patience_ms(st, sink);
 
     if (st->now_ms >= last_ms) {
-        sink->stage->slow_marks++;
+        sink->stage->commit->slow_marks++;
         shuffle_sink_evict(st, sink,
                 "was detached, because it did not write its records to disk in time for a commit");
     } else {

@@ -6,21 +6,12 @@
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/stage.h"
+#include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/tables/member_table.h"
-
-void shuffle_placements_close(struct shuffle_streams *st)
-{
-    while (st->placements != NULL) {
-        struct shuffle_stored_placement *placement = st->placements;
-
-        st->placements = placement->next;
-        free(placement);
-    }
-}
 
 void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
 {
-    struct shuffle_stored_placement **at = &st->placements;
+    struct shuffle_stored_placement **at = &st->commit->placements;
     size_t size = p->sinks.packed.size;
     struct bytes owners = p->sinks.owners;
     struct shuffle_stored_placement *placement =
@@ -44,7 +35,7 @@ void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut
 const struct shuffle_stored_placement *shuffle_placements_find(
         const struct shuffle_streams *st, struct bytes stage)
 {
-    const struct shuffle_stored_placement *placement = st->placements;
+    const struct shuffle_stored_placement *placement = st->commit->placements;
 
     while (placement != NULL && !bytes_equal_text(stage, placement->stage)) {
         placement = placement->next;
@@ -56,7 +47,7 @@ const struct shuffle_wire_sinks *shuffle_placements_in_force(
         const struct shuffle_streams *st, struct bytes stage)
 {
     const struct shuffle_stored_placement *placement = shuffle_placements_find(st, stage);
-    const struct shuffle_partition *all = shuffle_partitions_of(&st->partitions, stage);
+    const struct shuffle_partition *all = shuffle_partitions_of(&st->commit->partitions, stage);
 
     if (placement == NULL) {
         return NULL;

@@ -10,8 +10,6 @@ struct shuffle_stored_placement {
     struct shuffle_wire_sinks sinks; /* its bytes follow this struct in the same allocation */
 };
 
-void shuffle_placements_close(struct shuffle_streams *st);
-
 /* Stores a copy of the placement, which replaces the stage's previous one. */
 void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut_placement *p);
 

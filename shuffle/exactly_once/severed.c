@@ -17,7 +17,7 @@ static bool is_severed(
         const struct shuffle_streams *st, const struct shuffle_stage *stage, uint64_t node)
 {
     return st->commit->is_severed != NULL &&
-           st->commit->is_severed(st->commit->links, bytes_text(stage->name), node);
+           st->commit->is_severed(st->options.owner, bytes_text(stage->name), node);
 }
 
 static bool is_unopened(const struct shuffle_outstream *out)

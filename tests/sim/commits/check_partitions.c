@@ -140,8 +140,8 @@ static bool is_undecidable(struct world *w, const struct world_recv *r, const ch
     const struct node *n = world_node(w, r->node);
 
     return strstr(reason, "already has a") != NULL &&
-           (n == NULL ||
-                   shuffle_partitions_of(&n->streams.partitions, bytes_text(r->stage)) == NULL);
+           (n == NULL || shuffle_partitions_of(
+                                 &n->streams.commit->partitions, bytes_text(r->stage)) == NULL);
 }
 
 void world_check_refusal(struct world *w, const struct world_recv *r, const char *reason)

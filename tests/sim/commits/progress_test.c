@@ -659,13 +659,14 @@ FIXTURE_TEST(quiet_source_requests_an_epoch_while_a_cut_that_moves_its_stage_is_
     world_run(c->w, 10000);
     (void)world_recv(c->w, 4, orders);
     for (int ms = 0; ms < 20000 && !is_source_held(c->w, 3); ms++) {
-        requested_ms = world_node(c->w, 3)->streams.sources->stage->demand.requested_ms;
+        requested_ms = world_node(c->w, 3)->streams.sources->stage->commit->demand.requested_ms;
         world_run(c->w, 1);
     }
     world_apply(c->w, LEADER, WORLD_PAUSE);
     world_run(c->w, 1200);
     assert_true(is_source_held(c->w, 3));
-    assert_true(world_node(c->w, 3)->streams.sources->stage->demand.requested_ms > requested_ms);
+    assert_true(world_node(c->w, 3)->streams.sources->stage->commit->demand.requested_ms >
+                requested_ms);
 }
 
 /* No epoch is decided after the start of the node, and tells it of the sinks. */

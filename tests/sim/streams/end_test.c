@@ -107,7 +107,7 @@ CLUSTER_TEST(a_new_source_of_a_newer_generation_ends_older_ones, 2)
 
 /* Any process that can connect can send OPEN with a member's id and any
  * generation. */
-CLUSTER_TEST(a_claimed_generation_counts_while_its_link_is_up, 2)
+CLUSTER_TEST(a_opened_generation_counts_while_its_link_is_up, 2)
 {
     struct shuffle_streams *st = cluster_streams(2);
     const uint32_t link = 1000;

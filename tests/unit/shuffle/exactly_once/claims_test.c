@@ -394,8 +394,8 @@ static int set_up(void **state)
 
     options.vnodes = VNODES;
     options.can_commit = true;
-    options.names = &f->names;
     shuffle_streams_init(&f->st, &options, 0);
+    f->st.commit->names = &f->names;
     for (uint32_t i = 0; i < N; i++) {
         f->table[i] = (struct shuffle_partition){.stage = "orders", .index = i, .count = N};
     }
