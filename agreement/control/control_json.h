@@ -47,10 +47,10 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "shuffle/exactly_once/tables/name_list.h"
+#include "shuffle/exactly_once/tables/partition_list.h"
 #include "shuffle/tables/cut.h"
 #include "shuffle/tables/member_table.h"
-#include "shuffle/tables/name_list.h"
-#include "shuffle/tables/partition_list.h"
 #include "shuffle/tables/stage_reasons.h"
 
 enum {

@@ -23,8 +23,8 @@
  *      so before any source can send a record for it, all streams keep their keys. */
 #pragma once
 
+#include "shuffle/exactly_once/tables/partition_list.h"
 #include "shuffle/sources_sinks/workers.h"
-#include "shuffle/tables/partition_list.h"
 
 enum {
     SHUFFLE_CLAIMS_MAX = 1024, /* the most partitions that one node claims, over all stages */

@@ -14,9 +14,9 @@
 #include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/job_internal.h"
 #include "shuffle/exactly_once/placements.h"
+#include "shuffle/exactly_once/tables/unfinished.h"
 #include "shuffle/sources_sinks/latest_placement.h"
 #include "shuffle/sources_sinks/sink.h"
-#include "shuffle/tables/unfinished.h"
 #include "shuffle/wire/passed_position.h"
 
 enum {

@@ -13,7 +13,7 @@
  * In a *counted* job, the sink states only how many sources must end. The job succeeds only if
  * every source that began during the job has finished. A source has begun once it has a stream to
  * one of the job's sinks, or is granted its name during the job. The grant, or else the next cut,
- * adds the source to the cluster's table of unfinished sources (shuffle/tables/unfinished.h). A
+ * adds the source to the cluster's table of unfinished sources (tables/unfinished.h). A
  * source may be lost before that cut, so each node also keeps its own table of lost sources. Once
  * the sink has no open stream, it checks both tables:
  *
@@ -31,8 +31,8 @@
 #pragma once
 
 #include "shuffle/data_path/sink_state.h"
-#include "shuffle/exactly_once/job_state.h"
-#include "shuffle/tables/name_list.h"
+#include "shuffle/exactly_once/stage_state.h"
+#include "shuffle/exactly_once/tables/name_list.h"
 
 enum {
     /* An evicted sink resumes its job if it attaches again within this time. */

@@ -14,11 +14,11 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/job.h"
+#include "shuffle/exactly_once/tables/name_list.h"
+#include "shuffle/exactly_once/tables/positions.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/source.h"
 #include "shuffle/tables/actions.h"
-#include "shuffle/tables/name_list.h"
-#include "shuffle/tables/positions.h"
 
 enum {
     REPEAT_MS = 500, /* the interval between two requests for a name */

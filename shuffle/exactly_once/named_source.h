@@ -17,9 +17,9 @@
  * finish it in this way. */
 #pragma once
 
+#include "shuffle/exactly_once/tables/name_list.h"
+#include "shuffle/exactly_once/tables/positions.h"
 #include "shuffle/sources_sinks/source.h"
-#include "shuffle/tables/name_list.h"
-#include "shuffle/tables/positions.h"
 
 /* A *rerun* is a source that reuses the name of a finished source. In OFFERED, the
  * node has offered to mark the name as unfinished again. In REPORTED, the client has accepted that

@@ -9,8 +9,8 @@
 #include "shuffle/data_path/sink_streams.h"
 #include "shuffle/exactly_once/blocked.h"
 #include "shuffle/exactly_once/commit_cut.h"
-#include "shuffle/exactly_once/job_state.h"
 #include "shuffle/exactly_once/own_mark.h"
+#include "shuffle/exactly_once/stage_state.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/workers.h"
 

@@ -107,7 +107,7 @@ enum {
     SHUFFLE_ATTACH_MAX = 6 + 1 + 255 + SHUFFLE_SINK_OPTIONS_BYTES,
 };
 
-/* The last digits of a generated source name (shuffle/tables/name_list.h). */
+/* The last digits of a generated source name (shuffle/exactly_once/tables/name_list.h). */
 #define SHUFFLE_DISPOSABLE_SUFFIX "3ef7d15b"
 
 /* Returns the largest payload allowed for a tag, or 0 for an unknown tag that must not be

@@ -22,7 +22,7 @@ FOLDERS = ["shuffle/data_path", "shuffle/peers", "shuffle/sources_sinks", "shuff
 STRUCTS = {
     "shuffle/data_path/source_state.h": "shuffle_source",
     "shuffle/data_path/sink_state.h": "shuffle_sink",
-    "shuffle/exactly_once/job_state.h": "shuffle_job",
+    "shuffle/exactly_once/stage_state.h": "shuffle_job",
 }
 
 OWNER = re.compile(r"/\* Written by (\w+\.c)\. \*/")

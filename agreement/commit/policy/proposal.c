@@ -11,7 +11,7 @@
 #include "agreement/commit/policy/schedule.h"
 #include "agreement/commit/policy/voters.h"
 #include "agreement/commit/state/state.h"
-#include "shuffle/tables/unfinished.h"
+#include "shuffle/exactly_once/tables/unfinished.h"
 
 /* --- reasons for an epoch --- */
 

@@ -16,7 +16,7 @@
 #pragma once
 
 #include "base/writer.h"
-#include "shuffle/tables/name_list.h"
+#include "shuffle/exactly_once/tables/name_list.h"
 
 enum {
     /* When the archive has this many names, the leader archives no more (policy/name_plan.h). */

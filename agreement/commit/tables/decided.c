@@ -7,7 +7,7 @@
 #include "base/array.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "shuffle/tables/unfinished.h"
+#include "shuffle/exactly_once/tables/unfinished.h"
 
 /* --- placements --- */
 

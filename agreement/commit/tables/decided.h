@@ -52,7 +52,8 @@ struct commit_decided {
     uint64_t removal_epoch;
     /* The evicted names. No name is both here and in the table. */
     struct commit_archive archive;
-    /* The unfinished sources of jobs (shuffle/tables/unfinished.h), and the latest epoch that
+    /* The unfinished sources of jobs (shuffle/exactly_once/tables/unfinished.h), and the latest
+     * epoch that
      * emptied their table. */
     struct shuffle_names unfinished;
     uint64_t all_finished_epoch;

@@ -1,6 +1,6 @@
 /* Counted jobs never overlook a failed source, even if the cluster's table of unfinished sources
- * overflows (shuffle/tables/unfinished.h). */
-#include "shuffle/tables/unfinished.h"
+ * overflows (shuffle/exactly_once/tables/unfinished.h). */
+#include "shuffle/exactly_once/tables/unfinished.h"
 #include "tests/sim/commits/cluster.h"
 
 enum {

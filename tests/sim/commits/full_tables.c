@@ -1,7 +1,7 @@
 #include "tests/sim/commits/full_tables.h"
 
 #include "agreement/commit/acceptor/messenger.h"
-#include "shuffle/tables/unfinished.h"
+#include "shuffle/exactly_once/tables/unfinished.h"
 
 enum {
     LIMIT_MS = 120000,

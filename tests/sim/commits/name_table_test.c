@@ -1,5 +1,5 @@
 /* The table of source names at its limit: eviction, waiting, and `weft forget source`. */
-#include "shuffle/tables/unfinished.h"
+#include "shuffle/exactly_once/tables/unfinished.h"
 #include "tests/sim/commits/cluster.h"
 
 enum {

@@ -8,7 +8,7 @@
 #include "agreement/commit/policy/placement_plan.h"
 #include "agreement/commit/state/lost_sinks.h"
 #include "agreement/commit/state/stages.h"
-#include "shuffle/tables/unfinished.h"
+#include "shuffle/exactly_once/tables/unfinished.h"
 #include "tests/cmocka.h"
 
 struct leader {

@@ -1,4 +1,4 @@
-#include "shuffle/tables/partition_list.h"
+#include "shuffle/exactly_once/tables/partition_list.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "shuffle/tables/unfinished.h"
+#include "shuffle/exactly_once/tables/unfinished.h"
 
 #include <assert.h>
 #include <inttypes.h>

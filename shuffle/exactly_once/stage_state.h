@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/stopwatch.h"
-#include "shuffle/tables/name_list.h"
+#include "shuffle/exactly_once/tables/name_list.h"
 #include "shuffle/wire/job_names.h"
 
 enum {
@@ -76,7 +76,7 @@ struct shuffle_job {
     bool has_forgotten_name;
     bool has_recent_loss; /* An unnamed source that began after `first_epoch` was lost. */
     /* The sources that this node knows to be lost. The entries have the same format as in the table
-     * of unfinished sources (shuffle/tables/unfinished.h). */
+     * of unfinished sources (shuffle/exactly_once/tables/unfinished.h). */
     struct shuffle_names lost_sources;
     struct shuffle_job_watch watch;
 

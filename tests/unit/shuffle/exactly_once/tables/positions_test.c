@@ -1,5 +1,5 @@
 /* Which position a cut commits. */
-#include "shuffle/tables/positions.h"
+#include "shuffle/exactly_once/tables/positions.h"
 #include "tests/cmocka.h"
 
 static bool add(struct shuffle_positions *positions, uint64_t records, uint64_t routed)

@@ -1,4 +1,4 @@
-#include "shuffle/tables/name_list.h"
+#include "shuffle/exactly_once/tables/name_list.h"
 
 #include <stdlib.h>
 

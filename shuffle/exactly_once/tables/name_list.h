@@ -16,11 +16,11 @@ struct shuffle_name {
     uint64_t records;
     /* The epoch in which the source reached the end of its input; 0 if it has not. */
     uint64_t ended;
-    /* The last committed position (shuffle/tables/positions.h), which may be empty. */
+    /* The last committed position (shuffle/exactly_once/tables/positions.h), which may be empty. */
     struct bytes position;
     /* The number of records before the position. It never exceeds `records`. */
     uint64_t position_at;
-    /* Used only in a table of unfinished sources (shuffle/tables/unfinished.h). */
+    /* Used only in a table of unfinished sources (shuffle/exactly_once/tables/unfinished.h). */
     uint64_t began;
     /* In a request or an epoch: the name is to be removed from the table. */
     bool is_removed;

@@ -20,7 +20,7 @@
  * removal of a name that does not exist. */
 #pragma once
 
-#include "shuffle/tables/name_list.h"
+#include "shuffle/exactly_once/tables/name_list.h"
 #include "shuffle/wire/wire.h"
 
 enum {

@@ -1,4 +1,4 @@
-#include "shuffle/tables/positions.h"
+#include "shuffle/exactly_once/tables/positions.h"
 
 #include <assert.h>
 #include <string.h>
