@@ -15,6 +15,7 @@ import graphlib
 import pathlib
 import re
 import sys
+from collections.abc import Iterator
 
 # An arrow means "may include", and includes what its end may include.
 ARROWS = {
@@ -139,10 +140,16 @@ SECOND_HOMES["clients/python/native/binding_posix.h"] = ("clients/python/native/
 # The installed headers lie side by side, so they cannot name each other from the root.
 INSTALLED_INCLUDES = {("clients/c/weft.h", "weft_extra.h")}
 
+# These folders reach the rules of exactly-once stages only through struct shuffle_mode. Their
+# code may not name the state of those rules either, which a declaration without an include allows.
+WITHOUT_EXACTLY_ONCE = {"shuffle/data_path", "shuffle/group", "shuffle/link", "shuffle/peers"}
+EXACTLY_ONCE_NAME = re.compile(r"(?<![a-z])(job|claim)s?(?![a-z])", re.IGNORECASE)
+
 ADAPTOR = re.compile(r".*[/_](uv|ini|posix)\.[ch]")
 SYSTEM_ADAPTOR = re.compile(r".*_(uv|ini|sodium|posix)\.h")
 INCLUDE = re.compile(r"\s*#\s*include\b\s*(.*)")
 COMMENT = re.compile(r"/\*.*?\*/", re.DOTALL)
+COMMENT_OR_STRING = re.compile(rf'{COMMENT.pattern}|"(\\.|[^"\\\n])*"', re.DOTALL)
 FUNCTION = re.compile(
     r"^(?!static|typedef)[a-z][\w *]*?(\w+)\([^;{}]*?(;|\n\{)", re.MULTILINE)
 
@@ -213,6 +220,16 @@ def check_includes(path, text, root):
             yield f"{path}:{number}: {wrong}"
 
 
+def check_names(path: str, text: str) -> Iterator[str]:
+    """Identifiers of jobs and claims in the folders that must not know them."""
+    if folder_of(path) not in WITHOUT_EXACTLY_ONCE:
+        return
+    code = COMMENT_OR_STRING.sub(lambda found: "\n" * found.group().count("\n"), text)
+    for number, line in enumerate(code.splitlines(), start=1):
+        if found := EXACTLY_ONCE_NAME.search(line):
+            yield f"{path}:{number}: a {found.group(1).lower()} belongs to shuffle/exactly_once"
+
+
 def functions(text, end):
     """The names that a header declares (`end` is ";") or a source file defines."""
     for found in FUNCTION.finditer(COMMENT.sub("", text)):
@@ -239,6 +256,7 @@ def violations(root):
              for file in files}
     for path, text in texts.items():
         yield from check_includes(path, text, root)
+        yield from check_names(path, text)
     yield from check_homes(texts)
 
 

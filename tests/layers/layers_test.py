@@ -132,9 +132,18 @@ class Layers(unittest.TestCase):
         self.assertNotIn("shuffle/barriers", layers.ALLOWED["shuffle/exactly_once"])
 
     def test_no_other_subfolder_of_the_shuffle_can_include_exactly_once(self):
-        users = [folder for folder, allowed in layers.ALLOWED.items()
-                 if folder.startswith("shuffle/") and "shuffle/exactly_once" in allowed]
-        self.assertEqual(users, ["shuffle/exactly_once"])
+        own = {"shuffle/exactly_once", "shuffle/exactly_once/tables"}
+        users = {folder for folder, allowed in layers.ALLOWED.items()
+                 if folder.startswith(("shuffle/", "gossip")) and own & allowed}
+        self.assertEqual(users, own)
+
+    def test_a_job_or_a_claim_in_the_data_path_is_found(self) -> None:
+        tree = self.tree({"shuffle/data_path/x.h": '/* A job\n * may "claim". */\n'
+                                                   "struct shuffle_job *j;\nint reclaims;",
+                          "shuffle/peers/x.c": "int claims_count;"})
+        self.assertEqual(list(layers.violations(tree)),
+                         ["shuffle/data_path/x.h:3: a job belongs to shuffle/exactly_once",
+                          "shuffle/peers/x.c:1: a claim belongs to shuffle/exactly_once"])
 
     def test_peers_and_groups_of_the_library_cannot_include_exactly_once(self):
         for folder in "clients/c/peers", "clients/c/peers/posix", "clients/c/groups":
