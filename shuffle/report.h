@@ -38,13 +38,13 @@ struct shuffle_stage_info {
  * with `info->stage` set to NULL. Returns false after the last stage. */
 bool shuffle_streams_next_stage(const struct shuffle_streams *st, struct shuffle_stage_info *info);
 
-/* Counts of the records that the current local sources have sent to one peer. */
+/* Counts of the records that the current local sources have sent to one node. */
 struct shuffle_flow {
     uint64_t acked_records;
     uint64_t unacked_records;
 };
 
-struct shuffle_flow shuffle_streams_count_flow(const struct shuffle_streams *st, uint64_t peer);
+struct shuffle_flow shuffle_streams_count_flow(const struct shuffle_streams *st, uint64_t node);
 
 /* Returns the id of the stage's local at-most-once sink. Its number is 0 if there is no such sink
  * or it accepts no new streams. Sets `in_force` to the placement in force at the sink, which may be

@@ -390,8 +390,8 @@ static void update_laminar(struct shuffle_streams *st, struct stage_reasons *fou
         bool is_offering = source->offered_bytes > 0;
 
         if ((is_offering || source->is_drained) && is_stalled_since(st, source->progress_ms)) {
-            add_wait(st, found, &laminar->stage, SHUFFLE_WAIT_PEER_NOT_ACCEPTING,
-                    is_offering ? source->offered_peer : source->peer);
+            add_wait(st, found, &laminar->stage, SHUFFLE_WAIT_NODE_NOT_ACCEPTING,
+                    is_offering ? source->offered_node : source->node);
         }
     }
 }
@@ -449,10 +449,10 @@ void shuffle_streams_set_slow_disk(struct shuffle_streams *st, bool has_slow_dis
 /* ---- streams whose link may be broken ---- */
 
 static void add_suspect(
-        struct stage_reasons *stalled, const struct shuffle_stage *stage, uint64_t peer)
+        struct stage_reasons *stalled, const struct shuffle_stage *stage, uint64_t node)
 {
     stage_reasons_add(stalled, bytes_text(stage->name),
-            &(struct shuffle_reason){.code = SHUFFLE_WAIT_DISCONNECTED, .node = peer});
+            &(struct shuffle_reason){.code = SHUFFLE_WAIT_DISCONNECTED, .node = node});
 }
 
 /* A source does not know the mode of its stage before it has learned the placement. */

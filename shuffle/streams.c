@@ -1,5 +1,5 @@
-/* The entry points of the streams: set-up, frames from peers, timeouts and the action queue. See
- * streams.h. */
+/* The entry points of the streams: set-up, frames from other nodes, timeouts and the action queue.
+ * See streams.h. */
 #include "shuffle/streams.h"
 
 #include <assert.h>
@@ -210,7 +210,7 @@ static void receive_fail(struct shuffle_streams *st, struct shuffle_instream *in
 
 /* Handles a frame for one of our sinks. Frames for a stream that has ended are late, and are
  * ignored. */
-static bool receive_for_sink(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint8_t tag,
+static bool receive_for_sink(struct shuffle_streams *st, uint32_t link, uint64_t node, uint8_t tag,
         struct bytes payload, struct block **own)
 {
     union shuffle_wire_frame frame;
@@ -227,14 +227,14 @@ static bool receive_for_sink(struct shuffle_streams *st, uint32_t link, uint64_t
     }
     switch (tag) {
     case SHUFFLE_TAG_OPEN:
-        return in == NULL && shuffle_open_accept_receive(st, link, peer, &frame.open, payload);
+        return in == NULL && shuffle_open_accept_receive(st, link, node, &frame.open, payload);
     case SHUFFLE_TAG_DATA:
         return in == NULL || shuffle_instream_data(st, in, &frame.data, own);
     case SHUFFLE_TAG_NEED:
         return in == NULL || shuffle_instream_need(st, in, &frame.need);
     case SHUFFLE_TAG_MARK:
         if (in == NULL) {
-            shuffle_barriers_on_stray_mark(st, peer, &frame.mark);
+            shuffle_barriers_on_stray_mark(st, node, &frame.mark);
         }
         return in == NULL || receive_mark(st, in, &frame.mark);
     case SHUFFLE_TAG_FAIL:
@@ -278,9 +278,9 @@ static bool receive_for_source(
 }
 
 bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
-        uint64_t peer, uint8_t tag, struct bytes payload, struct block **own)
+        uint64_t node, uint8_t tag, struct bytes payload, struct block **own)
 {
-    struct shuffle_member_entry *entry = shuffle_members_find(&st->members, peer);
+    struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
 
     st->now_ms = now_ms;
     if (entry != NULL) {
@@ -288,7 +288,7 @@ bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32
     }
     return entry != NULL && entry->link == link
                    ? receive_for_source(st, link, tag, payload)
-                   : receive_for_sink(st, link, peer, tag, payload, own);
+                   : receive_for_sink(st, link, node, tag, payload, own);
 }
 
 /* Handles a frame or block from this node to itself. */

@@ -81,12 +81,12 @@ void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t no
     }
 }
 
-/* Tells the outgoing streams to the peer that a link is up. */
-static void streams_up(struct shuffle_streams *st, uint64_t peer)
+/* Tells the outgoing streams to the node that a link is up. */
+static void streams_up(struct shuffle_streams *st, uint64_t node)
 {
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
-            if (s->streams[i]->sink.node == peer) {
+            if (s->streams[i]->sink.node == node) {
                 shuffle_open_send_on_link_up(st, s->streams[i]);
             }
         }
@@ -109,29 +109,29 @@ static void streams_down(struct shuffle_streams *st, uint32_t link)
 static void lose_link(struct shuffle_streams *st, struct shuffle_member_entry *entry)
 {
     uint32_t link = entry->link;
-    uint64_t peer = entry->facts.id;
+    uint64_t node = entry->facts.id;
 
     entry->link = 0;
     streams_down(st, link);
-    shuffle_barriers_on_link_down(st, peer);
+    shuffle_barriers_on_link_down(st, node);
 }
 
 void shuffle_streams_on_link_up(
-        struct shuffle_streams *st, uint64_t now_ms, uint32_t link, uint64_t peer, bool outgoing)
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t link, uint64_t node, bool outgoing)
 {
     struct shuffle_member_entry *entry;
 
     assert(link != 0 && link < SHUFFLE_LINK_SELF_BACK);
     shuffle_streams_enter(st, now_ms);
     if (outgoing) {
-        entry = shuffle_members_entry(&st->members, peer);
+        entry = shuffle_members_entry(&st->members, node);
         if (entry->link != 0 && entry->link != link) {
             lose_link(st, entry);
         }
         entry->link = link;
-        streams_up(st, peer);
+        streams_up(st, node);
     }
-    entry = shuffle_members_find(&st->members, peer);
+    entry = shuffle_members_find(&st->members, node);
     if (entry != NULL) { /* Gossip may not know the node yet. */
         entry->received_ms = now_ms;
     }
@@ -162,19 +162,19 @@ void shuffle_streams_on_link_down(struct shuffle_streams *st, uint64_t now_ms, u
 }
 
 /* Returns the source's stream to that node, or NULL. */
-static struct shuffle_outstream *stream_to(const struct shuffle_source *s, uint64_t peer)
+static struct shuffle_outstream *stream_to(const struct shuffle_source *s, uint64_t node)
 {
-    size_t at = shuffle_placement_find(&s->placement, peer);
+    size_t at = shuffle_placement_find(&s->placement, node);
 
     return at < s->placement.sinks_count ? s->streams[at] : NULL;
 }
 
 void shuffle_streams_on_connecting(
-        struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *to)
+        struct shuffle_streams *st, uint64_t now_ms, uint64_t node, const char *to)
 {
     shuffle_streams_enter(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        struct shuffle_outstream *out = stream_to(s, peer);
+        struct shuffle_outstream *out = stream_to(s, node);
 
         if (out != NULL) {
             shuffle_open_send_on_connecting(st, out, to);
@@ -183,11 +183,11 @@ void shuffle_streams_on_connecting(
 }
 
 void shuffle_streams_on_unreachable(
-        struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *text)
+        struct shuffle_streams *st, uint64_t now_ms, uint64_t node, const char *text)
 {
     shuffle_streams_enter(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        struct shuffle_outstream *out = stream_to(s, peer);
+        struct shuffle_outstream *out = stream_to(s, node);
 
         if (out != NULL) {
             shuffle_source_unreachable(st, out, text);
@@ -195,14 +195,14 @@ void shuffle_streams_on_unreachable(
     }
 }
 
-void shuffle_streams_on_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+void shuffle_streams_on_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t node,
         const struct shuffle_laminar_loss *loss, const char *text)
 {
-    const struct shuffle_barriers_peer *listed = shuffle_barriers_find_peer(st, peer);
+    const struct shuffle_barriers_remote *listed = shuffle_barriers_find_remote(st, node);
 
     st->now_ms = now_ms;
-    shuffle_laminar_peer_lost(st, peer, loss, text);
+    shuffle_laminar_node_lost(st, node, loss, text);
     if (listed != NULL && !listed->speaks_weft) {
-        shuffle_barriers_on_link_down(st, peer);
+        shuffle_barriers_on_link_down(st, node);
     }
 }

@@ -110,7 +110,7 @@ static bool copy_raw(struct output *o)
         return false;
     }
     w = writer_of(o->batch + o->end, size);
-    writer_u64le(&w, record.peer);
+    writer_u64le(&w, record.node);
     writer_u32le(&w, record.vnode);
     writer_u32le(&w, (uint32_t)record.body.size);
     writer_put(&w, record.body);

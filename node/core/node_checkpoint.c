@@ -141,19 +141,19 @@ void node_receive_control(struct node *n, const struct shuffle_pool_action *acti
     } else if (control.kind == SHUFFLE_CONTROL_KEYS) {
         node_receive_key_order(n, action, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_COMMIT) {
-        node_receive_commit(n, action->peer, control.text);
+        node_receive_commit(n, action->node, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_PLACING) {
-        node_receive_placement(n, action->peer, control.text);
+        node_receive_placement(n, action->node, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_ASK_INFO) {
-        node_answer_query(n, action->peer, control.text);
+        node_answer_query(n, action->node, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_INFO) {
-        node_receive_query_answer(n, action->peer, control.text);
+        node_receive_query_answer(n, action->node, control.text);
     } else if (control.kind < SHUFFLE_CONTROL_ANNOUNCEMENT ||
                /* This kind of message belongs to a later release. */
                control.kind > SHUFFLE_CONTROL_REQUEST) {
         shuffle_pool_count_unused(&n->pool, action->link);
     } else {
-        receive_record(n, action->peer, 0, control.kind, control.text);
+        receive_record(n, action->node, 0, control.kind, control.text);
     }
 }
 
@@ -162,7 +162,7 @@ void node_receive_barrier(struct node *n, const struct shuffle_pool_action *acti
     struct shuffle_wire_barrier barrier;
 
     if (shuffle_wire_decode(SHUFFLE_TAG_BARRIER, action->payload, &barrier)) {
-        shuffle_streams_on_barrier(&n->streams, n->now_ms, action->link, action->peer,
+        shuffle_streams_on_barrier(&n->streams, n->now_ms, action->link, action->node,
                 action->dialect == SHUFFLE_WEFT_DIALECT, &barrier);
     } else {
         shuffle_pool_count_unused(&n->pool, action->link);

@@ -45,11 +45,11 @@ static void on_peer_frame(struct node *n, const struct shuffle_pool_action *acti
     }
     if (shuffle_groups_has_tag(action->tag)) {
         is_valid = shuffle_groups_receive(
-                &n->groups, n->now_ms, action->peer, action->tag, action->payload);
+                &n->groups, n->now_ms, action->node, action->tag, action->payload);
     } else {
         struct block *own = shuffle_pool_take(&n->pool);
 
-        is_valid = shuffle_streams_receive(&n->streams, n->now_ms, action->link, action->peer,
+        is_valid = shuffle_streams_receive(&n->streams, n->now_ms, action->link, action->node,
                 action->tag, action->payload, &own);
         block_free(own);
     }
@@ -71,7 +71,7 @@ static void on_laminar_frame(struct node *n, const struct shuffle_pool_action *a
         shuffle_pool_count_unused(&n->pool, action->link);
         return;
     }
-    if (!shuffle_streams_on_laminar_data(&n->streams, n->now_ms, action->link, action->peer, &data,
+    if (!shuffle_streams_on_laminar_data(&n->streams, n->now_ms, action->link, action->node, &data,
                 shuffle_pool_take(&n->pool))) {
         shuffle_pool_no_memory(&n->pool, n->now_ms, action->link);
     }
@@ -107,18 +107,18 @@ static void on_port_closed(struct node *n, uint64_t id)
 static void on_link_down(struct node *n, const struct shuffle_pool_action *action)
 {
     if (action->reason == SHUFFLE_CLOSE_NONE || action->reason == SHUFFLE_CLOSE_LOST) {
-        node_check_port(n, action->peer);
+        node_check_port(n, action->node);
     }
     shuffle_streams_on_link_down(&n->streams, n->now_ms, action->link);
     if (action->reason == SHUFFLE_CLOSE_LEAVING) {
-        node_update_member(n, action->peer);
+        node_update_member(n, action->node);
     }
     if (action->outgoing) {
         const struct shuffle_laminar_loss loss = {action->unsent_frames, action->unacked_frames};
 
-        shuffle_streams_on_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
-        shuffle_groups_on_link_changed(&n->groups, n->now_ms, action->peer);
-        checkpoint_on_disconnected(&n->checkpoint, action->peer);
+        shuffle_streams_on_laminar_lost(&n->streams, n->now_ms, action->node, &loss, action->text);
+        shuffle_groups_on_link_changed(&n->groups, n->now_ms, action->node);
+        checkpoint_on_disconnected(&n->checkpoint, action->node);
     }
 }
 
@@ -128,7 +128,7 @@ static void log_first_contact(struct node *n, const struct shuffle_pool_action *
     char name[NODE_PEER_BYTES];
 
     node_log(n, NODE_NOTICE, "first contact with %s at %s, found in %s",
-            node_peer_text(n, action->peer, name), addr_format(&action->address, address),
+            node_peer_text(n, action->node, name), addr_format(&action->address, address),
             action->is_registered ? "the setting shuffle.peer or a program's registration"
                                   : "its KV entry shuffle:addr");
 }
@@ -136,7 +136,7 @@ static void log_first_contact(struct node *n, const struct shuffle_pool_action *
 /* Gossip considers the member live, so no other message would reveal the problem. */
 static void log_unreachable(struct node *n, const struct shuffle_pool_action *action)
 {
-    uint64_t peer = action->peer;
+    uint64_t peer = action->node;
     const struct gossip_member *m = node_member(n, peer);
 
     /* A node that leaves may close its port before gossip has reported that. */
@@ -162,12 +162,12 @@ static void on_peer_unreachable(struct node *n, const struct shuffle_pool_action
 
     log_unreachable(n, action);
     if (action->is_port_closed) {
-        on_port_closed(n, action->peer);
+        on_port_closed(n, action->node);
     }
-    shuffle_streams_on_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
-    shuffle_streams_on_unreachable(&n->streams, n->now_ms, action->peer, action->text);
-    placement_unreachable(&n->placement, n->now_ms, action->peer);
-    checkpoint_on_unreachable(&n->checkpoint, node_now_us(n), action->peer, action->text);
+    shuffle_streams_on_laminar_lost(&n->streams, n->now_ms, action->node, &loss, action->text);
+    shuffle_streams_on_unreachable(&n->streams, n->now_ms, action->node, action->text);
+    placement_unreachable(&n->placement, n->now_ms, action->node);
+    checkpoint_on_unreachable(&n->checkpoint, node_now_us(n), action->node, action->text);
 }
 
 bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *action)
@@ -180,7 +180,7 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
     case SHUFFLE_POOL_READ:
         return false;
     case SHUFFLE_POOL_RESOLVE:
-        node_update_member(n, action->peer);
+        node_update_member(n, action->node);
         break;
     case SHUFFLE_POOL_UP:
         if (!action->outgoing) {
@@ -190,16 +190,16 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
         }
         if (action->dialect == SHUFFLE_WEFT_DIALECT) {
             shuffle_streams_on_link_up(
-                    &n->streams, n->now_ms, action->link, action->peer, action->outgoing);
+                    &n->streams, n->now_ms, action->link, action->node, action->outgoing);
             if (action->outgoing) {
-                shuffle_groups_on_link_changed(&n->groups, n->now_ms, action->peer);
-                checkpoint_on_connected(&n->checkpoint, node_now_us(n), action->peer);
+                shuffle_groups_on_link_changed(&n->groups, n->now_ms, action->node);
+                checkpoint_on_connected(&n->checkpoint, node_now_us(n), action->node);
             }
         }
         break;
     case SHUFFLE_POOL_DOWN:
         on_link_down(n, action);
-        commit_on_connection_lost(&n->commit, action->peer);
+        commit_on_connection_lost(&n->commit, action->node);
         break;
     case SHUFFLE_POOL_UNREACHABLE:
         on_peer_unreachable(n, action);
@@ -212,13 +212,13 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
         break;
     case SHUFFLE_POOL_BARRIER_SENT:
         shuffle_streams_on_barrier_sent(
-                &n->streams, n->now_ms, action->peer, action->cut_id, action->code, action->text);
+                &n->streams, n->now_ms, action->node, action->cut_id, action->code, action->text);
         break;
     case SHUFFLE_POOL_REFUSED:
         node_refuse_connection(n, action);
         break;
     case SHUFFLE_POOL_CONTACT:
-        commit_on_contact(&n->commit, n->now_ms, action->peer);
+        commit_on_contact(&n->commit, n->now_ms, action->node);
         break;
     case SHUFFLE_POOL_INTRODUCED:
         node_introductions_receive(n, action);
@@ -265,7 +265,7 @@ static void queue_block(struct node *n, uint32_t link, struct block *block)
 static void send_laminar(struct node *n, const struct shuffle_streams_action *action)
 {
     struct error err = {.text = ""};
-    int code = shuffle_pool_vnode_data(&n->pool, n->now_ms, action->peer, action->vnode,
+    int code = shuffle_pool_vnode_data(&n->pool, n->now_ms, action->node, action->vnode,
             block_bytes(action->block), action->block, &err);
 
     shuffle_streams_on_laminar_sent(&n->streams, n->now_ms, action->client, code, err.text);
@@ -274,7 +274,7 @@ static void send_laminar(struct node *n, const struct shuffle_streams_action *ac
 /* Reports whether all frames queued for the peer have been written. */
 static void answer_flush(struct node *n, const struct shuffle_streams_action *action)
 {
-    uint32_t link = shuffle_pool_link_to(&n->pool, action->peer);
+    uint32_t link = shuffle_pool_link_to(&n->pool, action->node);
     bool is_written = link != 0 && !shuffle_pool_has_output(&n->pool, link);
 
     shuffle_streams_on_laminar_sent(
@@ -368,7 +368,7 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
 
     switch (action->type) {
     case SHUFFLE_STREAMS_WANT:
-        request_connection(n, action->peer);
+        request_connection(n, action->node);
         break;
     case SHUFFLE_STREAMS_FRAME:
         (void)shuffle_pool_frame(
@@ -428,7 +428,7 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         shuffle_pool_pause(&n->pool, n->now_ms, action->link, action->is_paused);
         break;
     case SHUFFLE_STREAMS_BARRIER:
-        shuffle_pool_barrier(&n->pool, n->now_ms, action->peer, &action->barrier);
+        shuffle_pool_barrier(&n->pool, n->now_ms, action->node, &action->barrier);
         break;
     case SHUFFLE_STREAMS_SINK_WRITTEN:
         commit_on_sink_written(
@@ -466,7 +466,7 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         break;
     case SHUFFLE_STREAMS_CUT:
         checkpoint_report_cut(&n->checkpoint, node_now_us(n), action->barrier.cut_id, action->event,
-                action->peer, (const char *)action->text.data,
+                action->node, (const char *)action->text.data,
                 shuffle_streams_count_parked_bytes(&n->streams));
         break;
     }

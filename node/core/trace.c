@@ -18,10 +18,10 @@ void node_trace_connection(struct node *n, const struct shuffle_pool_action *act
                 addr_format(&action->address, address));
     } else if (action->type == SHUFFLE_POOL_UP) {
         node_log(n, NODE_DEBUG, "connection %" PRIu32 " %s node %" PRIu64 " is established",
-                action->link, action->outgoing ? "to" : "from", action->peer);
+                action->link, action->outgoing ? "to" : "from", action->node);
     } else if (action->type == SHUFFLE_POOL_DOWN) {
         node_log(n, NODE_DEBUG, "connection %" PRIu32 " %s node %" PRIu64 " has ended: %s",
-                action->link, action->outgoing ? "to" : "from", action->peer, action->text);
+                action->link, action->outgoing ? "to" : "from", action->node, action->text);
     } else if (action->type == SHUFFLE_POOL_UNREACHABLE) {
         node_log(n, NODE_DEBUG, "an attempt to connect has failed: %s", action->text);
     }

@@ -209,7 +209,7 @@ static int start_shuffle(struct process *p, struct error *err)
     int code;
 
     p->shuffle_tcp.on_turn = process_on_input;
-    p->shuffle_tcp.check_peer = process_check_peer;
+    p->shuffle_tcp.check_remote = process_check_remote;
     p->shuffle_tcp.on_slow_write = process_on_slow_write;
     p->shuffle_tcp.writes_at_once = !p->host.owns_process;
     p->shuffle_tcp.owner = p;

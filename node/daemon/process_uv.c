@@ -41,7 +41,7 @@ static bool may_gossip_with(struct process *p, const struct addr *peer, bool is_
     return code == 0;
 }
 
-int process_check_peer(void *owner, int fd, bool is_outgoing)
+int process_check_remote(void *owner, int fd, bool is_outgoing)
 {
     struct process *p = owner;
     struct error who;

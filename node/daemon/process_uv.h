@@ -150,7 +150,7 @@ bool process_close(struct process *p);
 
 /* The callbacks for the adaptors. `owner` points to the struct process. */
 void process_on_datagram(void *owner, const struct addr *from, struct bytes datagram);
-int process_check_peer(void *owner, int fd, bool is_outgoing);
+int process_check_remote(void *owner, int fd, bool is_outgoing);
 void process_on_input(void *owner);
 void process_on_socket(void *owner, int fd);
 void process_on_slow_write(void *owner);

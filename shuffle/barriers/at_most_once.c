@@ -98,9 +98,9 @@ static void laminar_source_lost(struct shuffle_streams *st, const char *text)
 /* ---- sinks ---- */
 
 /* An OPEN waits if the undecided checkpoint will install the placement that it names, or if the
- * peer takes no part in that checkpoint. The OPEN of an uncut stream never waits. */
+ * node takes no part in that checkpoint. The OPEN of an uncut stream never waits. */
 static bool defers_open(
-        const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open)
+        const struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_open *open)
 {
     bool is_installed = open->sinks.epoch != 0 && open->sinks.epoch == cut(st)->epoch;
 
@@ -109,7 +109,7 @@ static bool defers_open(
         return false;
     }
     return shuffle_cut_is_undecided(cut(st)) &&
-           (is_installed || !shuffle_barriers_includes(st, peer));
+           (is_installed || !shuffle_barriers_includes(st, node));
 }
 
 /* Once our part is written, the source's node may already know that the stage has moved. */

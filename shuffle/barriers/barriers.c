@@ -39,41 +39,42 @@ enum {
 void shuffle_barriers_close(struct shuffle_barriers *b)
 {
     shuffle_cut_close(&b->cut);
-    free(b->peers);
+    free(b->remotes);
     free(b->early);
     free(b->blockers);
     *b = (struct shuffle_barriers){0};
 }
 
-struct shuffle_barriers_peer *shuffle_barriers_find_peer(
+struct shuffle_barriers_remote *shuffle_barriers_find_remote(
         const struct shuffle_streams *st, uint64_t node)
 {
     const struct shuffle_barriers *b = st->barriers;
-    size_t at = sort_position(&node, b->peers, b->peers_count, sizeof(*b->peers), sort_compare_id);
+    size_t at = sort_position(
+            &node, b->remotes, b->remotes_count, sizeof(*b->remotes), sort_compare_id);
 
-    return at < b->peers_count && b->peers[at].id == node ? &b->peers[at] : NULL;
+    return at < b->remotes_count && b->remotes[at].id == node ? &b->remotes[at] : NULL;
 }
 
 bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node)
 {
-    return node == st->options.id || shuffle_barriers_find_peer(st, node) != NULL;
+    return node == st->options.id || shuffle_barriers_find_remote(st, node) != NULL;
 }
 
 /* ---- events and failures ---- */
 
 /* Reports the progress of the cut to the node. */
 static void emit(
-        struct shuffle_streams *st, enum shuffle_cut_event event, uint64_t peer, const char *text)
+        struct shuffle_streams *st, enum shuffle_cut_event event, uint64_t node, const char *text)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CUT,
             .barrier = {.cut_id = st->barriers->cut.cut_id, .epoch = st->barriers->cut.epoch},
             .event = event,
-            .peer = peer};
+            .node = node};
 
     shuffle_actions_push(&st->actions, &action, bytes_of(text, strlen(text) + 1));
 }
 
-void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char *format, ...)
+void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t node, const char *format, ...)
 {
     char text[SHUFFLE_CUT_TEXT_BYTES];
     va_list args;
@@ -86,7 +87,7 @@ void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char
     va_end(args);
     st->barriers->cut.phase = SHUFFLE_PHASE_FAILED;
     shuffle_streams_request_turn(st);
-    emit(st, SHUFFLE_CUT_FAILED, peer, text);
+    emit(st, SHUFFLE_CUT_FAILED, node, text);
 }
 
 void shuffle_barriers_on_source_failed(struct shuffle_streams *st,
@@ -109,7 +110,7 @@ static void end_cut(struct shuffle_streams *st, bool is_committed)
     shuffle_cut_end(st, &st->barriers->cut, is_committed);
     shuffle_laminar_unpark(st->laminar);
     shuffle_laminar_release(st, true, false);
-    st->barriers->peers_count = 0;
+    st->barriers->remotes_count = 0;
 }
 
 /* Resumes the sources and the OPENs that were waiting for the cut to end. */
@@ -213,36 +214,36 @@ static void drop_unlisted(struct shuffle_streams *st)
 
 /* ---- our Barriers ---- */
 
-/* Finds the peers that cannot be sent our Barrier yet, because a stream to them has not sent its
+/* Finds the nodes that cannot be sent our Barrier yet, because a stream to them has not sent its
  * MARK. */
 static void find_blocked(struct shuffle_streams *st)
 {
     struct shuffle_barriers *b = st->barriers;
 
-    for (size_t i = 0; i < b->peers_count; i++) {
-        b->peers[i].is_blocked = false;
+    for (size_t i = 0; i < b->remotes_count; i++) {
+        b->remotes[i].is_blocked = false;
     }
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
             s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
         for (size_t i = 0; i < s->streams_count; i++) {
-            struct shuffle_barriers_peer *peer =
-                    shuffle_barriers_find_peer(st, s->streams[i]->sink.node);
+            struct shuffle_barriers_remote *remote =
+                    shuffle_barriers_find_remote(st, s->streams[i]->sink.node);
 
-            if (peer != NULL && !shuffle_source_is_uncut(s) &&
+            if (remote != NULL && !shuffle_source_is_uncut(s) &&
                     shuffle_outstream_owes_mark(s->streams[i])) {
-                peer->is_blocked = true;
+                remote->is_blocked = true;
             }
         }
     }
 }
 
-/* Sends our Barrier to the peer. LaminarDB peers know the cut by a different number. */
-static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_peer *peer)
+/* Sends our Barrier to the node. LaminarDB nodes know the cut by a different number. */
+static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_remote *remote)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BARRIER,
-            .peer = peer->id,
-            .barrier = {.cut_id = peer->speaks_weft ? cut->cut_id : cut->announced,
+            .node = remote->id,
+            .barrier = {.cut_id = remote->speaks_weft ? cut->cut_id : cut->announced,
                     .epoch = cut->epoch}};
 
     shuffle_streams_emit(st, &action);
@@ -262,14 +263,14 @@ static void send_barriers(struct shuffle_streams *st)
     }
     find_blocked(st);
     b->has_due = false;
-    for (size_t i = 0; i < b->peers_count; i++) {
-        struct shuffle_barriers_peer *peer = &b->peers[i];
+    for (size_t i = 0; i < b->remotes_count; i++) {
+        struct shuffle_barriers_remote *remote = &b->remotes[i];
 
-        if (peer->is_due && !peer->is_blocked) {
-            peer->is_due = false;
-            send_barrier(st, peer);
+        if (remote->is_due && !remote->is_blocked) {
+            remote->is_due = false;
+            send_barrier(st, remote);
         }
-        b->has_due = b->has_due || peer->is_due;
+        b->has_due = b->has_due || remote->is_due;
     }
     if (!b->has_due && !b->is_marked) {
         b->is_marked = true;
@@ -279,7 +280,7 @@ static void send_barriers(struct shuffle_streams *st)
 
 /* ---- the beginning ---- */
 
-/* Sets up the cut and its list of peers from the leader's order. */
+/* Sets up the cut and its list of nodes from the leader's order. */
 static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_order *order)
 {
     b->cut.cut_id = order->cut_id;
@@ -290,11 +291,11 @@ static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_orde
     b->has_due = true;
     b->has_failed_source = false;
     b->retry_ms = 0;
-    b->peers_count = order->members_count;
-    b->peers = xrealloc(b->peers, (b->peers_count + 1) * sizeof(*b->peers));
+    b->remotes_count = order->members_count;
+    b->remotes = xrealloc(b->remotes, (b->remotes_count + 1) * sizeof(*b->remotes));
     for (size_t i = 0; i < order->members_count; i++) {
         assert(i == 0 || order->members[i - 1].id < order->members[i].id);
-        b->peers[i] = (struct shuffle_barriers_peer){.id = order->members[i].id,
+        b->remotes[i] = (struct shuffle_barriers_remote){.id = order->members[i].id,
                 .speaks_weft = order->members[i].speaks_weft,
                 .is_due = true};
     }
@@ -307,13 +308,13 @@ static void apply_early(struct shuffle_streams *st)
 
     for (size_t i = 0; i < b->early_count; i++) {
         const struct shuffle_early_cut *early = &b->early[i];
-        struct shuffle_barriers_peer *peer = shuffle_barriers_find_peer(st, early->node);
+        struct shuffle_barriers_remote *remote = shuffle_barriers_find_remote(st, early->node);
 
         if (early->cut_id != b->cut.cut_id) {
             continue;
         }
-        if (peer != NULL) {
-            peer->has_barrier = early->has_barrier;
+        if (remote != NULL) {
+            remote->has_barrier = early->has_barrier;
         }
         if (early->failure[0] != '\0') {
             shuffle_barriers_fail(st, early->node, "%s", early->failure);
@@ -370,52 +371,52 @@ void shuffle_streams_begin_checkpoint_cut(
 /* ---- the Barriers of others ---- */
 
 void shuffle_streams_on_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
-        uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier)
+        uint64_t node, bool speaks_weft, const struct shuffle_wire_barrier *barrier)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    struct shuffle_barriers_peer *listed;
+    struct shuffle_barriers_remote *listed;
 
     shuffle_streams_enter(st, now_ms);
     if (!speaks_weft) {
-        shuffle_laminar_on_barrier(st, link, peer, barrier);
+        shuffle_laminar_on_barrier(st, link, node, barrier);
         return;
     }
     if (shuffle_cut_is_current(cut, barrier->cut_id)) {
-        listed = shuffle_barriers_find_peer(st, peer);
+        listed = shuffle_barriers_find_remote(st, node);
         if (listed != NULL) {
             listed->has_barrier = true;
         }
     } else if (shuffle_cut_find_finished(cut, barrier->cut_id) == NULL) {
-        shuffle_barriers_find_or_add_early(st, barrier->cut_id, peer)->has_barrier = true;
+        shuffle_barriers_find_or_add_early(st, barrier->cut_id, node)->has_barrier = true;
     }
 }
 
-void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t node,
         uint64_t cut_id, int code, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    const struct shuffle_barriers_peer *listed = shuffle_barriers_find_peer(st, peer);
+    const struct shuffle_barriers_remote *listed = shuffle_barriers_find_remote(st, node);
 
     shuffle_streams_enter(st, now_ms);
     if (code == 0 || listed == NULL ||
             cut_id != (listed->speaks_weft ? cut->cut_id : cut->announced)) {
         return;
     }
-    shuffle_barriers_fail(st, peer, "the barrier to node %" PRIu64 " was not sent: %s", peer, text);
+    shuffle_barriers_fail(st, node, "the barrier to node %" PRIu64 " was not sent: %s", node, text);
     if (shuffle_cut_is_undecided(&st->barriers->cut)) {
         /* The cut is WRITTEN, so it can no longer fail. */
         st->barriers->retry_ms = now_ms + BARRIER_RETRY_MS;
-        shuffle_barriers_on_link_down(st, peer);
+        shuffle_barriers_on_link_down(st, node);
     }
 }
 
 /* The streams repeat their MARKs on the next link, and the Barrier follows them. A source that has
  * failed since the cut was WRITTEN does not repeat its MARKs, so in that case the Barrier must not
  * be repeated either. */
-void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t peer)
+void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t node)
 {
     struct shuffle_barriers *b = st->barriers;
-    struct shuffle_barriers_peer *listed = shuffle_barriers_find_peer(st, peer);
+    struct shuffle_barriers_remote *listed = shuffle_barriers_find_remote(st, node);
 
     if (shuffle_cut_is_undecided(&b->cut) && listed != NULL && !b->has_failed_source) {
         listed->is_due = true;
@@ -432,8 +433,8 @@ static bool is_aligned(const struct shuffle_streams *st)
     const struct shuffle_barriers *b = st->barriers;
     const struct shuffle_instream *in = NULL;
 
-    for (size_t i = 0; i < b->peers_count; i++) {
-        if (b->peers[i].speaks_weft && !b->peers[i].has_barrier) {
+    for (size_t i = 0; i < b->remotes_count; i++) {
+        if (b->remotes[i].speaks_weft && !b->remotes[i].has_barrier) {
             return false;
         }
     }
@@ -580,8 +581,8 @@ void shuffle_barriers_check(const struct shuffle_streams *st)
         assert(!shuffle_cut_is_current(&b->cut, cut_id));
         assert(shuffle_cut_find_finished(&b->cut, cut_id) == NULL);
     }
-    for (size_t i = 1; i < b->peers_count; i++) {
-        assert(b->peers[i - 1].id < b->peers[i].id);
+    for (size_t i = 1; i < b->remotes_count; i++) {
+        assert(b->remotes[i - 1].id < b->remotes[i].id);
     }
     assert(st->deferred.count <= SHUFFLE_DEFERRED_MAX);
     assert(st->deferred.count == 0 || b->cut.phase != SHUFFLE_PHASE_NONE);

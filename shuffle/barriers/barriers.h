@@ -2,9 +2,9 @@
  * describes the protocol.
  *
  * ALIGNING lasts until every open stream at a local sink has its MARK, and every participant has
- * sent a Barrier. A node sends its Barrier to a peer only after the MARKs of all its streams to
- * that peer. The Barrier therefore proves that no mark is missing, even of a stream that the
- * peer does not know yet.
+ * sent a Barrier. A node sends its Barrier to a remote only after the MARKs of all its streams to
+ * that remote. The Barrier therefore proves that no mark is missing, even of a stream that the
+ * remote does not know yet.
  *
  * The cut fails if records that a MARK has counted are lost. FAILED lasts until the next turn,
  * so that the function that finds the failure can keep iterating over the streams.
@@ -16,7 +16,7 @@
 
 #include "shuffle/cut/cuts.h"
 
-struct shuffle_barriers_peer {
+struct shuffle_barriers_remote {
     uint64_t id;
     bool speaks_weft;
     bool has_barrier; /* its Barrier has arrived; Weft participants only */
@@ -36,11 +36,11 @@ struct shuffle_early_cut {
 struct shuffle_barriers {
     struct shuffle_cut cut;
     bool is_marked; /* the event MARKED was emitted */
-    bool has_due; /* our Barrier is due for at least one peer */
+    bool has_due; /* our Barrier is due for at least one node */
     bool has_failed_source; /* a local source has failed since the cut was WRITTEN */
     uint64_t retry_ms; /* when a Barrier that could not be sent is retried */
-    struct shuffle_barriers_peer *peers; /* the other participants, sorted by id */
-    size_t peers_count;
+    struct shuffle_barriers_remote *remotes; /* the other participants, sorted by id */
+    size_t remotes_count;
     struct shuffle_early_cut *early; /* at most one for each node, the oldest first */
     size_t early_count;
     uint64_t discarded; /* counts the early cuts that no Prepare announced in time */
@@ -54,15 +54,15 @@ void shuffle_barriers_check(const struct shuffle_streams *st);
 bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node);
 
 /* Returns the participant with that id, or NULL. */
-struct shuffle_barriers_peer *shuffle_barriers_find_peer(
+struct shuffle_barriers_remote *shuffle_barriers_find_remote(
         const struct shuffle_streams *st, uint64_t node);
 
-/* Fails the announced cut if it is running. `peer` is the node that caused the failure, or 0. */
-void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char *format, ...)
+/* Fails the announced cut if it is running. `node` is the node that caused the failure, or 0. */
+void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t node, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
-/* Schedules our Barrier to be repeated, because it may have been lost with our link to the peer. */
-void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t peer);
+/* Schedules our Barrier to be repeated, because it may have been lost with our link to the node. */
+void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t node);
 
 /* Fails the cut because a source ends with unacknowledged records. `culprit` is the stream that
  * caused that, or NULL. */
@@ -97,7 +97,7 @@ void shuffle_barriers_on_mark(struct shuffle_streams *st, struct shuffle_instrea
 /* Handles a MARK for a stream that has ended here. The cut fails if records that the MARK counts
  * are lost. */
 void shuffle_barriers_on_stray_mark(
-        struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark);
+        struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_mark *mark);
 
 /* Checks the end of a stream after `next` records against its mark. Returns false, and fails the
  * stream, if the mark counted more records. */
@@ -124,13 +124,13 @@ void shuffle_barriers_on_sink_left(struct shuffle_streams *st, const struct shuf
 void shuffle_streams_begin_checkpoint_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order);
 
-/* Handles a Barrier frame that arrived on a link that the peer opened. */
+/* Handles a Barrier frame that arrived on a link that the node opened. */
 void shuffle_streams_on_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
-        uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier);
+        uint64_t node, bool speaks_weft, const struct shuffle_wire_barrier *barrier);
 
 /* Reports whether the connection pool accepted our Barrier: `code` is 0, or an error with a
  * `text`. */
-void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t node,
         uint64_t cut_id, int code, const char *text);
 
 /* Applies the outcome of a checkpoint: releases parked records, and sends OUTCOME to the clients.

@@ -97,21 +97,21 @@ static void add_node(struct description *desc, uint64_t node)
     }
 }
 
-/* Adds the peers whose Barrier has not arrived. */
+/* Adds the nodes whose Barrier has not arrived. */
 static void add_missing_barriers(struct description *desc)
 {
     const struct shuffle_barriers *b = desc->st->barriers;
     const struct shuffle_laminar_link *link = NULL;
 
-    for (size_t i = 0; i < b->peers_count; i++) {
-        if (b->peers[i].speaks_weft && !b->peers[i].has_barrier) {
-            add_blocker(desc, "no barrier from node %" PRIu64, b->peers[i].id);
-            add_node(desc, b->peers[i].id);
+    for (size_t i = 0; i < b->remotes_count; i++) {
+        if (b->remotes[i].speaks_weft && !b->remotes[i].has_barrier) {
+            add_blocker(desc, "no barrier from node %" PRIu64, b->remotes[i].id);
+            add_node(desc, b->remotes[i].id);
         }
     }
     while ((link = shuffle_laminar_next_blocker(desc->st, link)) != NULL) {
-        add_blocker(desc, "no barrier from node %" PRIu64, link->peer);
-        add_node(desc, link->peer);
+        add_blocker(desc, "no barrier from node %" PRIu64, link->node);
+        add_node(desc, link->node);
     }
 }
 
@@ -120,10 +120,11 @@ static void add_unsent_barriers(struct description *desc)
 {
     const struct shuffle_barriers *b = desc->st->barriers;
 
-    for (size_t i = 0; i < b->peers_count; i++) {
-        if (b->peers[i].is_due) {
-            add_blocker(desc, "records for node %" PRIu64 " are still being sent", b->peers[i].id);
-            add_node(desc, b->peers[i].id);
+    for (size_t i = 0; i < b->remotes_count; i++) {
+        if (b->remotes[i].is_due) {
+            add_blocker(
+                    desc, "records for node %" PRIu64 " are still being sent", b->remotes[i].id);
+            add_node(desc, b->remotes[i].id);
         }
     }
 }
@@ -248,7 +249,7 @@ void shuffle_streams_list_cut_blockers(
         return;
     }
     st->barriers->blockers = xrealloc(st->barriers->blockers,
-            (st->barriers->peers_count + st->instreams_count + 1) * sizeof(uint64_t));
+            (st->barriers->remotes_count + st->instreams_count + 1) * sizeof(uint64_t));
     blockers->nodes = st->barriers->blockers;
     if (cut->phase == SHUFFLE_PHASE_ALIGNING) {
         add_missing_barriers(&desc);

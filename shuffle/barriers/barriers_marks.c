@@ -78,15 +78,15 @@ struct shuffle_early_cut *shuffle_barriers_find_or_add_early(
 }
 
 /* Fails the cut with that number. An early cut remembers the failure until it is announced. */
-static void fail_cut(struct shuffle_streams *st, uint64_t cut_id, uint64_t peer, const char *text)
+static void fail_cut(struct shuffle_streams *st, uint64_t cut_id, uint64_t node, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     struct shuffle_early_cut *early;
 
     if (shuffle_cut_is_current(cut, cut_id)) {
-        shuffle_barriers_fail(st, peer, "%s", text);
+        shuffle_barriers_fail(st, node, "%s", text);
     } else if (shuffle_cut_find_finished(cut, cut_id) == NULL) {
-        early = shuffle_barriers_find_or_add_early(st, cut_id, peer);
+        early = shuffle_barriers_find_or_add_early(st, cut_id, node);
         if (early->failure[0] == '\0') { /* the first failure is the cause of later ones */
             (void)snprintf(early->failure, sizeof(early->failure), "%s", text);
         }
@@ -162,30 +162,30 @@ void shuffle_barriers_on_mark(struct shuffle_streams *st, struct shuffle_instrea
 
 /* True if the stream ended normally, so that its DONE is on the way to the source. */
 static bool is_done(
-        const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark)
+        const struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_mark *mark)
 {
     const struct shuffle_instream *in = st->ended;
 
-    while (in != NULL && !(in->source.node == peer && in->number == mark->stream)) {
+    while (in != NULL && !(in->source.node == node && in->number == mark->stream)) {
         in = in->next;
     }
     return in != NULL && in->state == SHUFFLE_IN_DONE && mark->records_before <= in->acked_records;
 }
 
 void shuffle_barriers_on_stray_mark(
-        struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark)
+        struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_mark *mark)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     char text[SHUFFLE_CUT_TEXT_BYTES];
 
     if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 ||
-            mark->records_before == 0 || is_done(st, peer, mark) ||
+            mark->records_before == 0 || is_done(st, node, mark) ||
             (shuffle_cut_is_current(cut, mark->cut_id) && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
         return; /* No record before the cut was lost. */
     }
     (void)snprintf(text, sizeof(text),
-            "node %" PRIu64 " sent a barrier for a source that had already ended here", peer);
-    fail_cut(st, mark->cut_id, peer, text);
+            "node %" PRIu64 " sent a barrier for a source that had already ended here", node);
+    fail_cut(st, mark->cut_id, node, text);
 }
 
 /* ---- streams that begin and end ---- */
@@ -214,11 +214,12 @@ void shuffle_barriers_on_new_stream(struct shuffle_streams *st, struct shuffle_i
 void shuffle_barriers_on_first_records(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
-    const struct shuffle_barriers_peer *peer = shuffle_barriers_find_peer(st, in->source.node);
+    const struct shuffle_barriers_remote *remote =
+            shuffle_barriers_find_remote(st, in->source.node);
     const struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut, 0);
 
-    if (cut->phase == SHUFFLE_PHASE_ALIGNING && in->mark.cut_id == 0 && peer != NULL &&
-            peer->has_barrier) {
+    if (cut->phase == SHUFFLE_PHASE_ALIGNING && in->mark.cut_id == 0 && remote != NULL &&
+            remote->has_barrier) {
         shuffle_cut_park_after_mark(in, &mark);
     }
 }

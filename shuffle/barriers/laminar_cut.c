@@ -1,4 +1,4 @@
-/* Aligns checkpoints on the links of LaminarDB peers. See laminar_cut.h. */
+/* Aligns checkpoints on the links of LaminarDB nodes. See laminar_cut.h. */
 #include "shuffle/barriers/laminar_cut.h"
 
 #include "shuffle/barriers/barriers.h"
@@ -94,7 +94,7 @@ static bool is_finished(
     return false;
 }
 
-void shuffle_laminar_on_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+void shuffle_laminar_on_barrier(struct shuffle_streams *st, uint32_t link, uint64_t node,
         const struct shuffle_wire_barrier *barrier)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
@@ -105,9 +105,9 @@ void shuffle_laminar_on_barrier(struct shuffle_streams *st, uint32_t link, uint6
     if (is_finished(st, barrier) || (is_current && cut->phase != SHUFFLE_PHASE_ALIGNING)) {
         return; /* The barrier is too late, because its cut is aligned or finished. */
     }
-    from = shuffle_laminar_link_of(st->laminar, link, peer);
+    from = shuffle_laminar_link_of(st->laminar, link, node);
     if (from->has_barrier) {
-        /* The peer has abandoned the earlier checkpoint. */
+        /* The node has abandoned the earlier checkpoint. */
         release_link(st, from);
     }
     from->cut_id = barrier->cut_id;
@@ -177,9 +177,9 @@ const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
 
     for (; i < laminar->links_count; i++) {
         const struct shuffle_laminar_link *link = &laminar->links[i];
-        const struct shuffle_barriers_peer *peer = shuffle_barriers_find_peer(st, link->peer);
+        const struct shuffle_barriers_remote *remote = shuffle_barriers_find_remote(st, link->node);
 
-        if (peer != NULL && !peer->speaks_weft && link->has_data &&
+        if (remote != NULL && !remote->speaks_weft && link->has_data &&
                 !has_barrier_of(link, &st->barriers->cut)) {
             return link;
         }

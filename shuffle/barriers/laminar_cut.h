@@ -1,9 +1,9 @@
-/* Checkpoints of the stage `laminar`, whose peers send barriers but no marks.
+/* Checkpoints of the stage `laminar`, whose nodes send barriers but no marks.
  *
- * A LaminarDB peer sends its Barrier between its VnodeData frames, so whatever precedes the Barrier
+ * A LaminarDB node sends its Barrier between its VnodeData frames, so whatever precedes the Barrier
  * on that link is before the cut. After the Barrier, the link is not read (LINK_HOLD) until this
  * node is aligned or the attempt ends. Records that the same read had already brought are kept with
- * the link. The node waits only for peers with an open link that has brought VnodeData.
+ * the link. The node waits only for remotes with an open link that has brought VnodeData.
  *
  * The Barrier carries the announced number and epoch, which a LaminarDB leader may reuse after a
  * failed attempt. A Barrier that matches no announced or committed cut therefore holds its link
@@ -15,8 +15,8 @@
 
 #include "shuffle/sources_sinks/laminar.h"
 
-/* Handles a Barrier from a LaminarDB peer, and holds its link unless the Barrier is late. */
-void shuffle_laminar_on_barrier(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+/* Handles a Barrier from a LaminarDB node, and holds its link unless the Barrier is late. */
+void shuffle_laminar_on_barrier(struct shuffle_streams *st, uint32_t link, uint64_t node,
         const struct shuffle_wire_barrier *barrier);
 
 /* Handles the end of an incoming link. */

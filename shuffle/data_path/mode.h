@@ -132,7 +132,7 @@ struct shuffle_mode {
 
     /* True if this OPEN must wait for the outcome of the cut, even if it resumes a stream. */
     bool (*defers_open)(
-            const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open);
+            const struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_open *open);
 
     /* True if a new stream of the stage must wait for the outcome of the cut. */
     bool (*defers_new_stream)(const struct shuffle_streams *st, const struct shuffle_stage *stage);

@@ -175,7 +175,7 @@ static const char *const texts[] = {
         [SHUFFLE_WAIT_ROTATION] = "waiting for a checkpoint that moves stage $S to other sinks",
         [SHUFFLE_WAIT_NEW_SINKS] = "waiting for the new sinks of stage $S to respond",
         [SHUFFLE_WAIT_BUFFER_FULL] = "waiting for a sink on node $N, whose buffer is full",
-        [SHUFFLE_WAIT_PEER_NOT_ACCEPTING] = "waiting for node $N, which is not accepting records",
+        [SHUFFLE_WAIT_NODE_NOT_ACCEPTING] = "waiting for node $N, which is not accepting records",
 };
 
 bool shuffle_stage_describe_wait(const struct shuffle_streams *st,

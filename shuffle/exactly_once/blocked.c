@@ -32,8 +32,8 @@ void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage 
 /* ---- connections ---- */
 
 /* Blocks the stage if its stream to or from the node cannot carry a mark. */
-static void check_peer(struct shuffle_streams *st, const struct shuffle_stage *stage, uint64_t node,
-        bool is_connected)
+static void check_remote(struct shuffle_streams *st, const struct shuffle_stage *stage,
+        uint64_t node, bool is_connected)
 {
     if (!shuffle_commit_has_member(st, node)) {
         shuffle_blocked_add(st, stage, SHUFFLE_WAIT_NOT_COMMITTING, node);
@@ -55,7 +55,7 @@ static void check_source(struct shuffle_streams *st, const struct shuffle_source
             shuffle_blocked_add(st, source->stage, SHUFFLE_WAIT_SINK_LOST, out->sink.node);
         } else if (out->state != SHUFFLE_OUT_DONE && !out->is_unlisted &&
                    shuffle_commit_needs_mark(out)) {
-            check_peer(st, source->stage, out->sink.node, out->state == SHUFFLE_OUT_OPEN);
+            check_remote(st, source->stage, out->sink.node, out->state == SHUFFLE_OUT_OPEN);
         }
     }
     if (source->spill.replay.head != NULL && !shuffle_source_is_unlisted(source)) {
@@ -78,7 +78,7 @@ static void check_sink(struct shuffle_streams *st, const struct shuffle_sink *si
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
-            check_peer(st, sink->stage, in->source.node, in->link != 0);
+            check_remote(st, sink->stage, in->source.node, in->link != 0);
         }
     }
 }

@@ -138,10 +138,10 @@ static void stream_opened(struct shuffle_streams *st, struct shuffle_outstream *
 
 /* An OPEN that comes at the wrong time is refused by admit(), and its source retries. */
 static bool defers_open(
-        const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open)
+        const struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_open *open)
 {
     (void)st;
-    (void)peer;
+    (void)node;
     (void)open;
     return false;
 }

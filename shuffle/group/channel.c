@@ -163,7 +163,8 @@ void shuffle_channel_send(struct shuffle_streams *st, struct shuffle_channel *ch
     }
 }
 
-/* After a change of the link, the peer may confirm a frame that is waiting here to be sent again. */
+/* After a change of the link, the remote may confirm a frame that is waiting here to be sent
+ * again. */
 static void drop_first(struct shuffle_channel_out *out)
 {
     struct block *frame = out->first;
@@ -306,7 +307,7 @@ uint32_t shuffle_channel_find_link(struct shuffle_streams *st, uint64_t node)
         return entry->link;
     }
     shuffle_streams_emit(
-            st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_WANT, .peer = node});
+            st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_WANT, .node = node});
     return 0;
 }
 

@@ -19,8 +19,8 @@ static void send_all(struct shuffle_groups *all, struct shuffle_group *g)
     bool has_backlog = false;
 
     for (uint32_t i = 0; i < g->size; i++) {
-        shuffle_channel_send(all->streams, &g->peers[i].channel);
-        has_backlog |= shuffle_channel_has_backlog(&g->peers[i].channel);
+        shuffle_channel_send(all->streams, &g->members[i].channel);
+        has_backlog |= shuffle_channel_has_backlog(&g->members[i].channel);
     }
     if (has_backlog == g->is_paused) {
         return;
@@ -48,7 +48,7 @@ static const char *on_records(
     if (g->meet.kind != SHUFFLE_MEET_BARRIER) {
         return "sent records after it had begun to finish";
     }
-    ch = &g->peers[frame.rank].channel;
+    ch = &g->members[frame.rank].channel;
     shuffle_channel_add_records(all->streams, ch, frame.records);
     if (ch->out.unsent != NULL) {
         send_all(all, g); /* A long turn must not read more than the windows hold. */
@@ -69,8 +69,8 @@ static const char *on_meet(
     g->is_at_barrier = true;
     g->has_met = true;
     for (uint32_t i = 0; i < g->size; i++) {
-        if (!g->peers[i].is_gone) {
-            shuffle_channel_add_mark(all->streams, &g->peers[i].channel, &meet);
+        if (!g->members[i].is_gone) {
+            shuffle_channel_add_mark(all->streams, &g->members[i].channel, &meet);
         }
     }
     return NULL;
@@ -112,7 +112,7 @@ static bool deliver_records(struct shuffle_groups *all, struct shuffle_group *g)
     uint32_t idle = 0;
 
     while (idle < g->size && g->output_cost < OUTPUT_COST_MAX) {
-        struct shuffle_channel *ch = &g->peers[g->turn].channel;
+        struct shuffle_channel *ch = &g->members[g->turn].channel;
 
         g->turn = (g->turn + 1) % g->size;
         idle++;
@@ -171,10 +171,10 @@ static enum alignment align(struct shuffle_groups *all, struct shuffle_group *g)
     for (uint32_t i = 0; i < g->size; i++) {
         struct shuffle_wire_meet meet;
 
-        if (!shuffle_channel_peek_mark(&g->peers[i].channel, &meet)) {
+        if (!shuffle_channel_peek_mark(&g->members[i].channel, &meet)) {
             result = NOT_ALIGNED;
         } else if (meet.id != g->meet.id || meet.kind != g->meet.kind) {
-            fail_for_mismatch(all, g, &g->peers[i].channel, &meet);
+            fail_for_mismatch(all, g, &g->members[i].channel, &meet);
             return FAILED;
         }
     }
@@ -186,7 +186,7 @@ static void pass_barrier(struct shuffle_groups *all, struct shuffle_group *g)
 {
     shuffle_group_explain(all, g, NULL);
     for (uint32_t i = 0; i < g->size; i++) {
-        struct block *mark = shuffle_channel_take(all->streams, &g->peers[i].channel);
+        struct block *mark = shuffle_channel_take(all->streams, &g->members[i].channel);
 
         if (i == g->rank) {
             send_to_member(all, g, mark);
@@ -217,7 +217,7 @@ static void flush_lingering(struct shuffle_groups *all, struct shuffle_group *g)
     bool is_needed = false;
 
     for (uint32_t i = 0; i < g->size; i++) {
-        struct shuffle_channel *ch = &g->peers[i].channel;
+        struct shuffle_channel *ch = &g->members[i].channel;
 
         shuffle_channel_send(all->streams, ch);
         while (ch->in.held.head != NULL) {
@@ -275,8 +275,8 @@ bool shuffle_exchange_why_waiting(const struct shuffle_group *g, struct shuffle_
     uint32_t count = 0;
 
     for (uint32_t i = g->size; i > 0; i--) {
-        if (is_awaited(g, &g->peers[i - 1].channel)) {
-            first = &g->peers[i - 1].channel;
+        if (is_awaited(g, &g->members[i - 1].channel)) {
+            first = &g->members[i - 1].channel;
             count++;
         }
     }

@@ -39,4 +39,4 @@ void shuffle_forming_try_start(struct shuffle_groups *all, struct shuffle_group 
 
 /* Answers the greeting or heartbeat of a run in which this node has no member. */
 void shuffle_forming_on_unknown_run(
-        struct shuffle_groups *all, uint64_t peer, const struct shuffle_wire_group_grant *grant);
+        struct shuffle_groups *all, uint64_t node, const struct shuffle_wire_group_grant *grant);

@@ -13,11 +13,11 @@
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/window.h"
 
-struct shuffle_group_peer *shuffle_group_find_peer(const struct shuffle_group *g, uint64_t node)
+struct shuffle_group_member *shuffle_group_find_member(const struct shuffle_group *g, uint64_t node)
 {
-    for (uint32_t i = 0; g->peers != NULL && i < g->size; i++) {
-        if (g->peers[i].channel.node == node) {
-            return &g->peers[i];
+    for (uint32_t i = 0; g->members != NULL && i < g->size; i++) {
+        if (g->members[i].channel.node == node) {
+            return &g->members[i];
         }
     }
     return NULL;
@@ -70,7 +70,7 @@ void shuffle_group_start(struct shuffle_groups *all, struct shuffle_group *g)
     struct writer w = writer_of(nodes, sizeof(nodes));
 
     for (uint32_t i = 0; i < g->size; i++) {
-        writer_u64le(&w, g->peers[i].channel.node);
+        writer_u64le(&w, g->members[i].channel.node);
     }
     g->state = SHUFFLE_GROUP_RUNNING;
     g->has_started = true;
@@ -103,11 +103,11 @@ void shuffle_group_explain(
 
 static void close_run(struct shuffle_groups *all, struct shuffle_group *g)
 {
-    for (uint32_t i = 0; g->peers != NULL && i < g->size; i++) {
-        shuffle_channel_close(all->streams, &g->peers[i].channel);
+    for (uint32_t i = 0; g->members != NULL && i < g->size; i++) {
+        shuffle_channel_close(all->streams, &g->members[i].channel);
     }
-    free(g->peers);
-    g->peers = NULL;
+    free(g->members);
+    g->members = NULL;
 }
 
 void shuffle_group_free(struct shuffle_groups *all, struct shuffle_group *g)
@@ -130,7 +130,7 @@ const char *shuffle_group_blame(const struct shuffle_group *g, uint32_t rank, co
 {
     (void)snprintf(text, SHUFFLE_GROUP_TEXT_BYTES,
             "member %" PRIu32 " (node %" PRIu64 ") of group %s %s", rank,
-            g->peers[rank].channel.node, g->name, what);
+            g->members[rank].channel.node, g->name, what);
     trim_partial_character(text);
     return text;
 }
@@ -165,7 +165,7 @@ static void announce_failure(struct shuffle_groups *all, struct shuffle_group *g
             shuffle_group_note_failure(all, g->run, g->has_started, text);
 
     for (uint32_t i = 0; i < g->size; i++) {
-        shuffle_group_send_failure(all, g->peers[i].channel.link, failed);
+        shuffle_group_send_failure(all, g->members[i].channel.link, failed);
     }
 }
 
@@ -232,16 +232,16 @@ void shuffle_group_fail_own(struct shuffle_groups *all, struct shuffle_group *g,
 /* Rule: the loss of a member fails the group unless that member has reached the final barrier. There
  * it has everything, and has sent everything. It can only be there if the own member is finishing. */
 bool shuffle_group_lose(struct shuffle_groups *all, struct shuffle_group *g,
-        struct shuffle_group_peer *peer, const char *text)
+        struct shuffle_group_member *member, const char *text)
 {
-    bool has_finished = peer->channel.in.has_final_mark && g->meet.kind != SHUFFLE_MEET_BARRIER;
+    bool has_finished = member->channel.in.has_final_mark && g->meet.kind != SHUFFLE_MEET_BARRIER;
 
     if (!has_finished && g->state != SHUFFLE_GROUP_LINGERING) {
         return abort_run(all, g, text);
     }
-    peer->is_gone = true;
-    shuffle_channel_set_link(all->streams, &peer->channel, 0);
-    shuffle_channel_discard_output(&peer->channel);
+    member->is_gone = true;
+    shuffle_channel_set_link(all->streams, &member->channel, 0);
+    shuffle_channel_discard_output(&member->channel);
     g->is_due = true;
     return true;
 }

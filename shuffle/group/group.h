@@ -35,7 +35,7 @@ enum shuffle_group_activity {
 };
 
 /* What this node knows of one member of a run, which may be its own. */
-struct shuffle_group_peer {
+struct shuffle_group_member {
     struct shuffle_channel channel;
     /* The member is no longer needed: it reached the final barrier, and was then lost or left. */
     bool is_gone;
@@ -69,9 +69,9 @@ struct shuffle_group {
 
     uint64_t run; /* While the state is WAITING, this is the latest attempt, or 0. */
     bool has_started; /* Some member is known to have started that run. */
-    /* These are valid unless the state is WAITING. `peers` is indexed by rank. */
+    /* These are valid unless the state is WAITING. `members` is indexed by rank. */
     uint32_t rank;
-    struct shuffle_group_peer *peers;
+    struct shuffle_group_member *members;
 
     uint64_t started_ms; /* When the state became RUNNING. */
     /* The member's latest barrier, and whether it is waiting there. */
@@ -120,7 +120,8 @@ static inline size_t shuffle_group_bytes(uint32_t size, uint32_t window)
 }
 
 /* Returns the member on that node, or NULL. */
-struct shuffle_group_peer *shuffle_group_find_peer(const struct shuffle_group *g, uint64_t node);
+struct shuffle_group_member *shuffle_group_find_member(
+        const struct shuffle_group *g, uint64_t node);
 
 /* The group must not be lingering. */
 enum shuffle_group_activity shuffle_group_activity(const struct shuffle_group *g);
@@ -159,7 +160,7 @@ void shuffle_group_fail_own(struct shuffle_groups *all, struct shuffle_group *g,
 /* Handles the loss of another member. `text` is the whole message. Returns false if the group was
  * freed. */
 bool shuffle_group_lose(struct shuffle_groups *all, struct shuffle_group *g,
-        struct shuffle_group_peer *peer, const char *text);
+        struct shuffle_group_member *member, const char *text);
 
 /* Writes a message about the member with that rank, as for shuffle_group_fail_own. */
 const char *shuffle_group_blame(const struct shuffle_group *g, uint32_t rank, const char *what,

@@ -268,18 +268,18 @@ static const char *copy_cause(struct bytes cause, char text[static SHUFFLE_GROUP
 }
 
 static void on_fail(struct shuffle_groups *all, struct shuffle_group *g,
-        struct shuffle_group_peer *peer, struct bytes cause)
+        struct shuffle_group_member *member, struct bytes cause)
 {
     char text[SHUFFLE_GROUP_TEXT_BYTES];
 
     if (cause.size == 0) {
-        (void)shuffle_group_blame(g, peer->channel.rank,
+        (void)shuffle_group_blame(g, member->channel.rank,
                 "was lost, because its node has restarted or has given the run up", text);
     } else {
         (void)copy_cause(cause, text);
     }
     g->has_started = g->has_started || says_started(cause);
-    (void)shuffle_group_lose(all, g, peer, text);
+    (void)shuffle_group_lose(all, g, member, text);
 }
 
 /* A member may have given its run up before it learns that the run had started. */
@@ -295,7 +295,7 @@ static void on_late_fail(struct shuffle_groups *all, const struct shuffle_wire_g
     }
 }
 
-bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_t peer, uint8_t tag,
+bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_t node, uint8_t tag,
         struct bytes payload)
 {
     union {
@@ -306,7 +306,7 @@ bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_
         struct shuffle_wire_group_fail fail;
     } frame;
     char text[SHUFFLE_GROUP_TEXT_BYTES];
-    struct shuffle_group_peer *from;
+    struct shuffle_group_member *from;
     struct shuffle_group *g;
     bool is_valid = true;
 
@@ -317,13 +317,13 @@ bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_
     g = find_run(all, frame.run);
     if (g == NULL) {
         if (tag == SHUFFLE_TAG_GROUP_GRANT) {
-            shuffle_forming_on_unknown_run(all, peer, &frame.grant);
+            shuffle_forming_on_unknown_run(all, node, &frame.grant);
         } else if (tag == SHUFFLE_TAG_GROUP_FAIL) {
             on_late_fail(all, &frame.fail);
         }
         return true;
     }
-    from = shuffle_group_find_peer(g, peer);
+    from = shuffle_group_find_member(g, node);
     if (from == NULL || from->channel.rank == g->rank) {
         return false;
     }
@@ -348,11 +348,11 @@ bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_
     return is_valid;
 }
 
-void shuffle_groups_on_link_changed(struct shuffle_groups *all, uint64_t now_ms, uint64_t peer)
+void shuffle_groups_on_link_changed(struct shuffle_groups *all, uint64_t now_ms, uint64_t node)
 {
     all->streams->now_ms = now_ms;
     for (struct shuffle_group *g = all->first; g != NULL; g = g->next) {
-        struct shuffle_group_peer *other = shuffle_group_find_peer(g, peer);
+        struct shuffle_group_member *other = shuffle_group_find_member(g, node);
 
         if (other != NULL && !other->is_gone && other->channel.rank != g->rank) {
             shuffle_channel_connect(all->streams, &other->channel);
@@ -379,45 +379,45 @@ void shuffle_groups_flush(struct shuffle_groups *all, uint64_t now_ms)
 /* Returns why the member's node is given up, or NULL. A connection may need longer to recover from an
  * outage than gossip does, so the silence of a live node is tolerated for longer. */
 static const char *find_loss(
-        const struct shuffle_streams *st, const struct shuffle_group_peer *peer)
+        const struct shuffle_streams *st, const struct shuffle_group_member *member)
 {
     const struct shuffle_member_entry *entry =
-            shuffle_members_find(&st->members, peer->channel.node);
+            shuffle_members_find(&st->members, member->channel.node);
     bool is_live = entry != NULL && entry->facts.live;
     uint64_t limit_ms = shuffle_streams_reconnect_ms(st);
 
-    if (!is_live && peer->silent_ms >= limit_ms) {
+    if (!is_live && member->silent_ms >= limit_ms) {
         return "was lost, because its node is dead";
     }
-    if (peer->unlinked_ms >= limit_ms ||
-            peer->silent_ms >= limit_ms + st->options.peer_timeout_ms) {
+    if (member->unlinked_ms >= limit_ms ||
+            member->silent_ms >= limit_ms + st->options.peer_timeout_ms) {
         return "was lost, because its node cannot be reached";
     }
     return NULL;
 }
 
 /* Sends the heartbeats, and gives up the nodes that are overdue. Returns false if the run has ended. */
-static bool check_peers(struct shuffle_groups *all, struct shuffle_group *g, uint64_t elapsed_ms)
+static bool check_members(struct shuffle_groups *all, struct shuffle_group *g, uint64_t elapsed_ms)
 {
     for (uint32_t i = 0; i < g->size; i++) {
-        struct shuffle_group_peer *peer = &g->peers[i];
+        struct shuffle_group_member *member = &g->members[i];
         char text[SHUFFLE_GROUP_TEXT_BYTES];
         const char *loss;
 
-        if (i == g->rank || peer->is_gone) {
+        if (i == g->rank || member->is_gone) {
             continue;
         }
-        shuffle_channel_connect(all->streams, &peer->channel);
-        shuffle_channel_grant(all->streams, &peer->channel);
+        shuffle_channel_connect(all->streams, &member->channel);
+        shuffle_channel_grant(all->streams, &member->channel);
         /* A heartbeat cannot overtake a large record that has begun to arrive. */
-        if (shuffle_streams_condition(all->streams, peer->channel.node).answers !=
+        if (shuffle_streams_condition(all->streams, member->channel.node).answers !=
                 SHUFFLE_PATH_FULL) {
-            peer->silent_ms += elapsed_ms;
+            member->silent_ms += elapsed_ms;
         }
-        peer->unlinked_ms = peer->channel.link == 0 ? peer->unlinked_ms + elapsed_ms : 0;
-        loss = find_loss(all->streams, peer);
+        member->unlinked_ms = member->channel.link == 0 ? member->unlinked_ms + elapsed_ms : 0;
+        loss = find_loss(all->streams, member);
         if (loss != NULL &&
-                (!shuffle_group_lose(all, g, peer, shuffle_group_blame(g, i, loss, text)) ||
+                (!shuffle_group_lose(all, g, member, shuffle_group_blame(g, i, loss, text)) ||
                         g->state == SHUFFLE_GROUP_WAITING)) {
             return false;
         }
@@ -429,7 +429,7 @@ static bool check_peers(struct shuffle_groups *all, struct shuffle_group *g, uin
 static bool why_waiting(const struct shuffle_group *g, struct shuffle_reason *why)
 {
     for (uint32_t i = 0; g->state == SHUFFLE_GROUP_FORMING && i < g->size; i++) {
-        const struct shuffle_channel *ch = &g->peers[i].channel;
+        const struct shuffle_channel *ch = &g->members[i].channel;
 
         if (ch->window == 0) {
             return shuffle_reason_set(why, SHUFFLE_WAIT_GROUP_FORMING, ch->node,
@@ -456,7 +456,7 @@ static void check_group(struct shuffle_groups *all, struct shuffle_group *g, uin
 {
     struct shuffle_reason why;
 
-    if (g->state == SHUFFLE_GROUP_WAITING || !check_peers(all, g, elapsed_ms)) {
+    if (g->state == SHUFFLE_GROUP_WAITING || !check_members(all, g, elapsed_ms)) {
         return;
     }
     if (all->streams->now_ms >= g->waiting_ms + SHUFFLE_GROUP_EXPLAIN_MS && why_waiting(g, &why)) {
@@ -518,13 +518,13 @@ static uint64_t count_taken_frames(const struct shuffle_channel *ch)
     return ch->in.taken + ch->out.taken;
 }
 
-static void note_accepted(struct shuffle_group_peer *peer)
+static void note_accepted(struct shuffle_group_member *member)
 {
-    const struct shuffle_channel *ch = &peer->channel;
+    const struct shuffle_channel *ch = &member->channel;
 
-    peer->reviewed_frames = count_taken_frames(ch);
-    peer->accepted_frames = ch->out.count + (ch->out.open != NULL);
-    peer->accepted_cost = ch->in.total_cost - ch->in.held_cost + ch->window;
+    member->reviewed_frames = count_taken_frames(ch);
+    member->accepted_frames = ch->out.count + (ch->out.open != NULL);
+    member->accepted_cost = ch->in.total_cost - ch->in.held_cost + ch->window;
 }
 
 void shuffle_groups_drain(struct shuffle_groups *all, uint64_t now_ms, uint64_t until_ms)
@@ -541,7 +541,7 @@ void shuffle_groups_drain(struct shuffle_groups *all, uint64_t now_ms, uint64_t 
         }
         g->drain_until_ms = until_ms;
         for (uint32_t i = 0; i < g->size; i++) {
-            note_accepted(&g->peers[i]);
+            note_accepted(&g->members[i]);
         }
     }
 }
@@ -550,12 +550,13 @@ void shuffle_groups_drain(struct shuffle_groups *all, uint64_t now_ms, uint64_t 
  * member has begun to finish. Frames that are held for that member show that it is slower than the
  * link. */
 static bool waits_for_slow_link(const struct shuffle_streams *st, const struct shuffle_group *g,
-        const struct shuffle_group_peer *peer)
+        const struct shuffle_group_member *member)
 {
-    const struct shuffle_channel *ch = &peer->channel;
+    const struct shuffle_channel *ch = &member->channel;
     struct shuffle_condition link = shuffle_streams_condition(st, ch->node);
-    bool sends_last = g->meet.kind != SHUFFLE_MEET_BARRIER || ch->out.taken < peer->accepted_frames;
-    bool awaits_last = ch->in.total_cost < peer->accepted_cost;
+    bool sends_last =
+            g->meet.kind != SHUFFLE_MEET_BARRIER || ch->out.taken < member->accepted_frames;
+    bool awaits_last = ch->in.total_cost < member->accepted_cost;
 
     return (sends_last && link.is_output_slow && ch->out.first != NULL) ||
            (awaits_last && link.is_input_slow && ch->in.held.head == NULL);
@@ -567,14 +568,14 @@ uint64_t shuffle_groups_review_drain(struct shuffle_groups *all, uint64_t until_
 
     for (struct shuffle_group *g = all->first; g != NULL; g = g->next) {
         for (uint32_t i = 0; i < g->size; i++) {
-            struct shuffle_group_peer *peer = &g->peers[i];
-            uint64_t frames = count_taken_frames(&peer->channel);
+            struct shuffle_group_member *member = &g->members[i];
+            uint64_t frames = count_taken_frames(&member->channel);
 
-            if (frames > peer->reviewed_frames && waits_for_slow_link(all->streams, g, peer)) {
+            if (frames > member->reviewed_frames && waits_for_slow_link(all->streams, g, member)) {
                 g->drain_until_ms = MAX(g->drain_until_ms, until_ms);
-                node = peer->channel.node;
+                node = member->channel.node;
             }
-            peer->reviewed_frames = frames;
+            member->reviewed_frames = frames;
         }
     }
     return node;
@@ -592,10 +593,10 @@ void shuffle_groups_on_restored(struct shuffle_groups *all, uint64_t now_ms)
 void shuffle_groups_check(const struct shuffle_groups *all)
 {
     for (const struct shuffle_group *g = all->first; g != NULL; g = g->next) {
-        assert((g->peers == NULL) == (g->state == SHUFFLE_GROUP_WAITING));
+        assert((g->members == NULL) == (g->state == SHUFFLE_GROUP_WAITING));
         assert((g->client == 0) == (g->state == SHUFFLE_GROUP_LINGERING));
-        for (uint32_t i = 0; g->peers != NULL && i < g->size; i++) {
-            shuffle_channel_check(&g->peers[i].channel);
+        for (uint32_t i = 0; g->members != NULL && i < g->size; i++) {
+            shuffle_channel_check(&g->members[i].channel);
         }
     }
 }

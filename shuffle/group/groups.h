@@ -59,11 +59,11 @@ static inline bool shuffle_groups_has_tag(uint8_t tag)
 }
 
 /* Handles a frame with such a tag. Returns false if it breaks the protocol. */
-bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_t peer, uint8_t tag,
+bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_t node, uint8_t tag,
         struct bytes payload);
 
 /* Call this after the streams have learned that the outgoing link to the node has begun or ended. */
-void shuffle_groups_on_link_changed(struct shuffle_groups *all, uint64_t now_ms, uint64_t peer);
+void shuffle_groups_on_link_changed(struct shuffle_groups *all, uint64_t now_ms, uint64_t node);
 
 /* --- turns and time --- */
 

@@ -54,9 +54,9 @@ size_t shuffle_congestion_adjust_limit(size_t limit, uint64_t waited_ms, bool ha
 
 /* --- delay --- */
 
-/* If two peers are slow, the cause is probably this node's own link, which can pause a connection
- * that has been lucky so far. Every peer therefore gets the second longest timeout, and a peer that
- * has not been measured gets the longest. */
+/* If two remotes are slow, the cause is probably this node's own link, which can pause a connection
+ * that has been lucky so far. Every remote therefore gets the second longest timeout, and a remote
+ * that has not been measured gets the longest. */
 static uint64_t timeout_of(
         const struct shuffle_pool *pool, const struct shuffle_remote *remote, uint64_t now_ms)
 {
@@ -76,8 +76,8 @@ static void find_longest_timeouts(struct shuffle_pool *pool)
     struct shuffle_answer_timeout *longest = pool->longest;
 
     longest[0] = longest[1] = (struct shuffle_answer_timeout){.ms = SHUFFLE_ANSWER_MIN_MS};
-    for (size_t i = 0; i < pool->peers.count; i++) {
-        const struct shuffle_answer_timeout *timeout = &pool->peers.items[i]->traffic.timeout;
+    for (size_t i = 0; i < pool->remotes.count; i++) {
+        const struct shuffle_answer_timeout *timeout = &pool->remotes.items[i]->traffic.timeout;
         uint64_t ms = shuffle_answer_timeout_get(timeout, pool->now_ms, 0);
 
         if (ms > longest[0].ms) {
@@ -169,9 +169,9 @@ static enum shuffle_path find_outgoing_path(
 }
 
 struct shuffle_condition shuffle_congestion_condition(
-        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer)
+        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t node)
 {
-    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, peer);
+    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, node);
     struct shuffle_condition condition = {.timeout_ms = timeout_of(pool, remote, now_ms)};
 
     if (remote == NULL) {
@@ -201,7 +201,7 @@ static bool has_moved_slowly(const struct shuffle_link *link, uint64_t now_ms, u
     return bytes > 0 && bytes < SLOW_BYTES_PER_MS * (now_ms - link->confirmed_ms);
 }
 
-/* Input on an outgoing link shows that the peer receives what this node writes. */
+/* Input on an outgoing link shows that the remote receives what this node writes. */
 static void measure_output(const struct shuffle_pool *pool, struct shuffle_link *link)
 {
     struct shuffle_remote *remote;
@@ -220,15 +220,16 @@ static void measure_output(const struct shuffle_pool *pool, struct shuffle_link 
 
 /* --- contact --- */
 
-/* Shows the peer that this node's own connection works. A missing connection is opened only if one
- * frame holds up the peer's link, because a message that needs an answer may wait after it. */
-static void exercise_outgoing_link(struct shuffle_pool *pool, uint64_t peer, bool is_same_frame)
+/* Shows the remote that this node's own connection works. A missing connection is opened only if
+ * one frame holds up the remote's link, because a message that needs an answer may wait after
+ * it. */
+static void exercise_outgoing_link(struct shuffle_pool *pool, uint64_t node, bool is_same_frame)
 {
-    struct shuffle_link *link = shuffle_link_find(pool, shuffle_pool_link_to(pool, peer));
+    struct shuffle_link *link = shuffle_link_find(pool, shuffle_pool_link_to(pool, node));
 
     if (link == NULL) {
         if (is_same_frame) {
-            shuffle_pool_want(pool, pool->now_ms, peer);
+            shuffle_pool_want(pool, pool->now_ms, node);
         }
     } else if (link->dialect == SHUFFLE_WEFT_DIALECT && !shuffle_link_has_output(link)) {
         link->asked_ms = pool->now_ms;
@@ -253,18 +254,18 @@ static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *lin
     if (!shuffle_link_has_output(link)) {
         (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, CONFIRM_TOKEN);
     }
-    exercise_outgoing_link(pool, link->peer, is_same_frame);
+    exercise_outgoing_link(pool, link->node, is_same_frame);
     link->confirmed_frames = link->count.frames_in;
     link->confirmed_bytes = link->count.bytes_in;
     link->confirmed_ms = pool->now_ms;
     link->delivering_ms = 0;
 }
 
-/* True if an answer to the peer may have to wait. A PONG then reaches the peer one round trip
- * sooner than if the peer had to ask for it. */
-static bool has_backlog_for(const struct shuffle_pool *pool, uint64_t peer)
+/* True if an answer to the remote may have to wait. A PONG then reaches the remote one round trip
+ * sooner than if the remote had to ask for it. */
+static bool has_backlog_for(const struct shuffle_pool *pool, uint64_t node)
 {
-    const struct shuffle_link *link = shuffle_link_find(pool, shuffle_pool_link_to(pool, peer));
+    const struct shuffle_link *link = shuffle_link_find(pool, shuffle_pool_link_to(pool, node));
 
     return link != NULL && shuffle_link_has_output(link) &&
            pool->now_ms > link->queued_since_ms + DRAIN_MAX_MS;
@@ -283,7 +284,7 @@ void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link 
     }
     traffic = &shuffle_link_remote(pool, link)->traffic;
     traffic->heard_until_ms = pool->now_ms + 2 * (uint64_t)CONFIRM_MS;
-    if (has_backlog_for(pool, link->peer)) {
+    if (has_backlog_for(pool, link->node)) {
         traffic->backlog_until_ms = pool->now_ms + RECENT_BACKLOG_MS;
     }
     if (link->piece_ms != 0) {

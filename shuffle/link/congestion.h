@@ -6,12 +6,12 @@
  * Bytes that are in flight do not count, so a long round trip needs no larger limit.
  *
  * Delay. A node adds an occasional PING to its records and to the messages of commits. The round
- * trips set the time that it waits for the peer's answers (answer_timeout.h).
+ * trips set the time that it waits for the remote's answers (answer_timeout.h).
  *
  * Contact. A large record can hold up an answer for longer than any timeout. While frames arrive in
  * pieces, both connections therefore carry a PONG four times a second. A node has *contact* with a
- * peer when it gets a PONG, and the peer's connection has just brought some bytes. This proves as
- * much as an answer: both connections work, and the peer's process runs. */
+ * remote when it gets a PONG, and the remote's connection has just brought some bytes. This proves
+ * as much as an answer: both connections work, and the remote's process runs. */
 #pragma once
 
 #include "shuffle/wire/condition.h"
@@ -36,4 +36,4 @@ size_t shuffle_congestion_adjust_limit(size_t limit, uint64_t waited_ms, bool ha
 void shuffle_congestion_on_pause(struct shuffle_pool *pool, uint64_t now_ms);
 
 struct shuffle_condition shuffle_congestion_condition(
-        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
+        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t node);

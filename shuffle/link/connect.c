@@ -25,12 +25,12 @@ static void store_failure(struct shuffle_remote *remote, const char *format, ...
 
 struct shuffle_remote *shuffle_connect_add_remote(struct shuffle_pool *pool, uint64_t id)
 {
-    struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
 
     if (remote != NULL) {
         return remote;
     }
-    remote = shuffle_remotes_add(&pool->peers, id);
+    remote = shuffle_remotes_add(&pool->remotes, id);
     if (remote != NULL) {
         outbox_init(&remote->pending, pool->options.blocks, &pool->control,
                 pool->options.queue_max_bytes);
@@ -107,7 +107,7 @@ static void continue_resolving(struct shuffle_pool *pool, struct shuffle_remote 
     }
 }
 
-int shuffle_pool_peer(
+int shuffle_pool_update_remote(
         struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_remote_facts *facts)
 {
     struct shuffle_remote *remote;
@@ -144,9 +144,9 @@ int shuffle_pool_peer(
     return 0;
 }
 
-void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
+void shuffle_pool_remove_remote(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
 {
-    struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
 
     pool->now_ms = now_ms;
     if (remote == NULL) {
@@ -193,7 +193,7 @@ void shuffle_connect_free_remote(struct shuffle_pool *pool, struct shuffle_remot
                    remote->state == SHUFFLE_REMOTE_LINKED;
 
     if (!shuffle_remote_is_known(remote) && !is_busy && remote->accepted_count == 0) {
-        shuffle_remotes_remove(&pool->peers, remote);
+        shuffle_remotes_remove(&pool->remotes, remote);
     }
 }
 
@@ -210,7 +210,7 @@ static void begin_resolving(struct shuffle_pool *pool, struct shuffle_remote *re
 {
     shuffle_remote_set_state(remote, SHUFFLE_REMOTE_RESOLVING);
     set_deadline(pool, remote, pool->now_ms + pool->options.connect_timeout_ms);
-    shuffle_pool_emit(pool, SHUFFLE_POOL_RESOLVE)->action.peer = remote->id;
+    shuffle_pool_emit(pool, SHUFFLE_POOL_RESOLVE)->action.node = remote->id;
 }
 
 static bool has_keys(const struct shuffle_pool *pool)
@@ -255,14 +255,14 @@ static void begin_connecting(
         attempt_failed(pool, remote, ERR_FULL);
         return;
     }
-    link->peer = remote->id;
+    link->node = remote->id;
     link->dialect = remote->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT;
     remote->link = link->number;
     remote->tried = *address;
     shuffle_remote_set_state(remote, SHUFFLE_REMOTE_CONNECTING);
     event = shuffle_pool_emit(pool, SHUFFLE_POOL_CONNECT);
     event->action.link = link->number;
-    event->action.peer = remote->id;
+    event->action.node = remote->id;
     event->action.address = *address;
 }
 
@@ -516,7 +516,7 @@ void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *remo
 
 void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
 {
-    struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
     struct error err;
 
     pool->now_ms = now_ms;

@@ -37,7 +37,7 @@ static uint64_t generation_of(const struct shuffle_pool *pool, const struct shuf
     return remote->generation;
 }
 
-/* Returns the payload that this node sends to the peer in GREET or WELCOME. */
+/* Returns the payload that this node sends to the remote in GREET or WELCOME. */
 static struct shuffle_wire_greet greeting(
         const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
@@ -46,8 +46,8 @@ static struct shuffle_wire_greet greeting(
             .highest_version = SHUFFLE_VERSION,
             .own_id = pool->options.id,
             .own_generation = pool->options.generation,
-            .peer_id = link->peer,
-            .peer_generation = generation_of(pool, link),
+            .remote_id = link->node,
+            .remote_generation = generation_of(pool, link),
             .hash = SHUFFLE_HASH_XXH3,
             .vnodes = pool->options.vnodes,
             .cluster = bytes_text(pool->options.cluster),
@@ -69,7 +69,7 @@ static bool push_greeting(struct shuffle_pool *pool, struct shuffle_link *link, 
     return shuffle_link_push_urgent(pool, link, tag, &w) == 0;
 }
 
-/* Starts encryption if there is a cluster key for the peer. Returns false if out of memory. */
+/* Starts encryption if there is a cluster key for the remote. Returns false if out of memory. */
 static bool encrypt(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     const struct keyring_key *key = shuffle_connect_key(pool, shuffle_link_remote(pool, link));
@@ -165,7 +165,7 @@ static bool is_unfinished(const struct shuffle_link *link)
 }
 
 /* True for an accepted link that is idle or is still in its handshake. Evicting an idle link is
- * safe, because a Weft peer reconnects when it has something to send. */
+ * safe, because a Weft node reconnects when it has something to send. */
 static bool is_evictable(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     return !link->outgoing &&
@@ -247,7 +247,7 @@ void shuffle_handshake_hello(
         shuffle_link_reject(pool, link, SHUFFLE_DROP_LINK_LIMIT, "busy: too many peers");
         return;
     }
-    link->peer = id;
+    link->node = id;
     remote->accepted_count++;
     shuffle_link_set_state(link, SHUFFLE_LINK_NAMED);
     link->deadline_ms = DEADLINE_NEVER;
@@ -255,7 +255,7 @@ void shuffle_handshake_hello(
     shuffle_connect_remote_alive(pool, remote);
 }
 
-/* Marks the older Weft links from the same peer as replaced by `newer`. Links in state HELD are
+/* Marks the older Weft links from the same remote as replaced by `newer`. Links in state HELD are
  * closed immediately. Established links stay open until their remaining input has been read.
  * Returns true if any older link stays open. */
 static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
@@ -265,7 +265,7 @@ static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         struct shuffle_link *link = pool->links[slot];
 
-        if (link == NULL || link == newer || link->outgoing || link->peer != newer->peer ||
+        if (link == NULL || link == newer || link->outgoing || link->node != newer->node ||
                 link->dialect != SHUFFLE_WEFT_DIALECT || shuffle_link_is_closing(link)) {
             continue;
         }
@@ -288,14 +288,14 @@ static void welcome(struct shuffle_pool *pool, struct shuffle_link *link)
     }
 }
 
-void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t peer)
+void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t node)
 {
     struct shuffle_link *held = NULL;
 
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         struct shuffle_link *link = pool->links[slot];
 
-        if (link == NULL || link->peer != peer || link->outgoing) {
+        if (link == NULL || link->node != node || link->outgoing) {
             continue;
         }
         if (link->is_superseded) {
@@ -340,31 +340,32 @@ static int check_protocol(const struct shuffle_wire_greet *ours,
 static int check_identity(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {
-    if (theirs->own_id != ours->peer_id) {
+    if (theirs->own_id != ours->remote_id) {
         return error_set(err, SHUFFLE_CLOSE_ID,
-                "expected node %" PRIu64 ", but node %" PRIu64 " answered", ours->peer_id,
+                "expected node %" PRIu64 ", but node %" PRIu64 " answered", ours->remote_id,
                 theirs->own_id);
     }
-    if (theirs->peer_id != ours->own_id) {
+    if (theirs->remote_id != ours->own_id) {
         return error_set(err, SHUFFLE_CLOSE_ID, "this is node %" PRIu64 ", not %" PRIu64,
-                ours->own_id, theirs->peer_id);
+                ours->own_id, theirs->remote_id);
     }
-    if (theirs->peer_generation != 0 && theirs->peer_generation != ours->own_generation) {
+    if (theirs->remote_generation != 0 && theirs->remote_generation != ours->own_generation) {
         return error_set(err, SHUFFLE_CLOSE_GENERATION,
                 "this node has generation %" PRIu64 ", not %" PRIu64, ours->own_generation,
-                theirs->peer_generation);
+                theirs->remote_generation);
     }
-    if (theirs->own_generation < ours->peer_generation) {
+    if (theirs->own_generation < ours->remote_generation) {
         return error_set(err, SHUFFLE_CLOSE_GENERATION,
                 "node %" PRIu64 " already has generation %" PRIu64 ", which is newer than %" PRIu64,
-                ours->peer_id, ours->peer_generation, theirs->own_generation);
+                ours->remote_id, ours->remote_generation, theirs->own_generation);
     }
     return SHUFFLE_CLOSE_NONE;
 }
 
-/* Checks that the peer's greeting is compatible with ours. The peer must have the id
- * `ours->peer_id`, and a generation of at least `ours->peer_generation`. Returns SHUFFLE_CLOSE_NONE
- * on success. On failure, returns the close reason and stores a message in `err`. */
+/* Checks that the remote's greeting is compatible with ours. The remote must have the id
+ * `ours->remote_id`, and a generation of at least `ours->remote_generation`. Returns
+ * SHUFFLE_CLOSE_NONE on success. On failure, returns the close reason and stores a message in
+ * `err`. */
 static enum shuffle_close_reason check_compatible(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {
@@ -396,12 +397,12 @@ static bool refuse_if_old(struct shuffle_pool *pool, struct shuffle_link *link)
     return true;
 }
 
-void shuffle_handshake_refuse_old_links(struct shuffle_pool *pool, uint64_t peer)
+void shuffle_handshake_refuse_old_links(struct shuffle_pool *pool, uint64_t node)
 {
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && link->peer == peer &&
+        if (link != NULL && link->node == node &&
                 (link->state == SHUFFLE_LINK_UP || link->state == SHUFFLE_LINK_HELD)) {
             (void)refuse_if_old(pool, link);
         }

@@ -62,7 +62,7 @@ static void describe_link(const struct shuffle_link *link, struct shuffle_info *
     bool is_unread = link->is_read_stopped && link->state == SHUFFLE_LINK_UP;
 
     *row = (struct shuffle_info){
-            .id = link->peer,
+            .id = link->node,
             .address = link->address,
             .dialect = link->dialect,
             .is_encrypted = link->secure != NULL,
@@ -77,8 +77,8 @@ static void describe_link(const struct shuffle_link *link, struct shuffle_info *
 
 bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuffle_info *row)
 {
-    for (size_t i = 0; i < pool->peers.count; i++) {
-        const struct shuffle_remote *remote = pool->peers.items[i];
+    for (size_t i = 0; i < pool->remotes.count; i++) {
+        const struct shuffle_remote *remote = pool->remotes.items[i];
 
         if (was_ever_used(remote) && index-- == 0) {
             describe_remote(pool, remote, row);
@@ -88,7 +88,7 @@ bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuff
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && !link->outgoing && link->peer != 0 && index-- == 0) {
+        if (link != NULL && !link->outgoing && link->node != 0 && index-- == 0) {
             describe_link(link, row);
             return true;
         }
@@ -96,14 +96,14 @@ bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuff
     return false;
 }
 
-uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer)
+uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t node)
 {
     uint64_t received_ms = 0;
 
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && link->peer == peer && link->count.bytes_in > 0 &&
+        if (link != NULL && link->node == node && link->count.bytes_in > 0 &&
                 link->received_ms > received_ms) {
             received_ms = link->received_ms;
         }
@@ -113,7 +113,7 @@ uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer
 
 bool shuffle_info_has_left(const struct shuffle_pool *pool, uint64_t id, uint64_t generation)
 {
-    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
+    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
 
     return remote != NULL && generation != 0 && remote->left_generation == generation;
 }

@@ -1,7 +1,7 @@
-/* Connection status: the pool's peers and links as rows for `weft info`.
+/* Connection status: the pool's remotes and links as rows for `weft info`.
  *
- * There is an outgoing row for each peer that this node has sent to or tried to
- * reach, and an incoming row for each accepted connection whose peer has identified
+ * There is an outgoing row for each remote that this node has sent to or tried to
+ * reach, and an incoming row for each accepted connection whose remote has identified
  * itself. */
 #pragma once
 
@@ -29,8 +29,9 @@ struct shuffle_info {
  * first, by ascending id, followed by the incoming rows. */
 bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuffle_info *row);
 
-/* Returns when data last arrived from the peer on any connection, or 0 if it has no connection. */
-uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer);
+/* Returns when data last arrived from the remote on any connection, or 0 if it has no
+ * connection. */
+uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t node);
 
-/* Returns true if this generation of the peer has announced in a Close that it is leaving. */
+/* Returns true if this generation of the remote has announced in a Close that it is leaving. */
 bool shuffle_info_has_left(const struct shuffle_pool *pool, uint64_t id, uint64_t generation);

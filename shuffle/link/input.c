@@ -21,20 +21,20 @@ enum phase {
     PHASE_FIRST = 1 << 0, /* accepted, before Hello */
     /* An accepted link after Hello, which expects GREET or a LaminarDB frame. */
     PHASE_SECOND = 1 << 1,
-    PHASE_FROM_LAMINAR = 1 << 2, /* accepted, from a LaminarDB peer */
-    PHASE_FROM_WEFT = 1 << 3, /* accepted, from a Weft peer */
+    PHASE_FROM_LAMINAR = 1 << 2, /* accepted, from a LaminarDB node */
+    PHASE_FROM_WEFT = 1 << 3, /* accepted, from a Weft node */
     /* An accepted link that has received GREET, but has not sent WELCOME yet. */
     PHASE_HELD = 1 << 4,
-    /* An outgoing link to a LaminarDB peer, which never answers. */
+    /* An outgoing link to a LaminarDB node, which never answers. */
     PHASE_TO_LAMINAR = 1 << 5,
     PHASE_WELCOME = 1 << 6, /* outgoing, waits for WELCOME */
-    PHASE_TO_WEFT = 1 << 7, /* outgoing, to a Weft peer */
+    PHASE_TO_WEFT = 1 << 7, /* outgoing, to a Weft node */
     PHASE_INTRODUCING = 1 << 8, /* outgoing, waits for Close */
 
     PHASES_OF_DATA = PHASE_SECOND | PHASE_FROM_LAMINAR | PHASE_FROM_WEFT,
     PHASES_OF_CLOSE = PHASES_OF_DATA | PHASE_HELD | PHASE_TO_LAMINAR | PHASE_WELCOME |
                       PHASE_TO_WEFT | PHASE_INTRODUCING,
-    /* In these phases the peer may be LaminarDB, which has one size limit for all frame types. */
+    /* In these phases the remote may be LaminarDB, which has one size limit for all frame types. */
     PHASES_OF_LONG_FRAMES = PHASE_FIRST | PHASE_SECOND | PHASE_FROM_LAMINAR | PHASE_TO_LAMINAR,
 };
 
@@ -130,8 +130,8 @@ static void handle_pong(
     link->ping_ms = 0;
     shuffle_congestion_on_pong(pool, link, frame->payload);
     if (shuffle_link_has_output(link)) {
-        /* A PONG shows that the peer is still receiving, so restart the timeout for stalled output,
-         * even if the socket buffer is still too full for a write. */
+        /* A PONG shows that the remote is still receiving, so restart the timeout for stalled
+         * output, even if the socket buffer is still too full for a write. */
         link->progress_ms = pool->now_ms;
     }
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
@@ -198,7 +198,7 @@ static const struct rule *find_rule(enum phase phase, uint8_t tag)
 }
 
 /* Returns the drop reason for a frame that matches no entry of `rules`. On an outgoing link to a
- * LaminarDB peer, such frames are ignored, and the result is SHUFFLE_DROP_COUNT. */
+ * LaminarDB node, such frames are ignored, and the result is SHUFFLE_DROP_COUNT. */
 static enum shuffle_drop unexpected(enum phase phase, uint8_t tag)
 {
     if (phase == PHASE_FIRST) {
@@ -213,7 +213,7 @@ static enum shuffle_drop unexpected(enum phase phase, uint8_t tag)
     return shuffle_wire_payload_max(tag, 1) > 0 ? SHUFFLE_DROP_WRONG_STATE : SHUFFLE_DROP_TAG;
 }
 
-/* Completes the handshake when the frame after Hello is not GREET, which shows that the peer runs
+/* Completes the handshake when the frame after Hello is not GREET, which shows that the remote runs
  * LaminarDB. That frame is saved, and is handled after UP has been reported. */
 static void identify_laminar(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
@@ -228,7 +228,7 @@ static bool pass_on(struct shuffle_pool_action *action, enum shuffle_pool_action
 {
     action->type = type;
     action->link = link->number;
-    action->peer = link->peer;
+    action->node = link->node;
     action->dialect = link->dialect;
     return true;
 }
@@ -283,7 +283,7 @@ static void start_waiting(struct shuffle_pool *pool, struct shuffle_link *link)
     shuffle_link_update_reading(pool, link);
 }
 
-/* True for frames that must not wait for memory: all frames from a Weft peer except VnodeData.
+/* True for frames that must not wait for memory: all frames from a Weft node except VnodeData.
  * Control frames must not be delayed. Stream data has no need to wait, because its memory was
  * reserved when this node granted the flow-control credit. */
 static bool never_waits(const struct shuffle_link *link, uint8_t tag)

@@ -8,9 +8,9 @@
 #include "shuffle/link/pool.h"
 
 enum {
-    /* How long to wait for Close to be written, and how long to wait for the peer's EOF. */
+    /* How long to wait for Close to be written, and how long to wait for the remote's EOF. */
     SHUFFLE_CLOSE_MS = 1000,
-    SHUFFLE_RECONNECT_MS = 1000, /* The retry interval while a link to a peer is needed. */
+    SHUFFLE_RECONNECT_MS = 1000, /* The retry interval while a link to a remote is needed. */
     SHUFFLE_PING_AFTER_MS = 2000, /* idle time before a keepalive PING */
     /* The intervals at which a measuring PING joins the messages of commits, and records. */
     SHUFFLE_MEASURE_COMMITS_MS = 250,
@@ -23,7 +23,8 @@ enum {
     SHUFFLE_RETRY_MS = 100, /* retry interval after an allocation has failed */
     /* Reading from an accepted link pauses while its queued replies exceed this size. */
     SHUFFLE_UNREAD_OUTPUT_BYTES = 64 * 1024,
-    /* After a peer has reconnected, its old link is closed once no input arrives for this long. */
+    /* After a remote has reconnected, its old link is closed once no input arrives for this
+     * long. */
     SHUFFLE_SUPERSEDED_QUIET_MS = 20,
 };
 
@@ -47,7 +48,7 @@ struct shuffle_pool_event *shuffle_pool_emit(
 
 /* Queues a BARRIER_SENT or UNREACHABLE action and returns it. `why` is copied. */
 struct shuffle_pool_event *shuffle_pool_emit_result(struct shuffle_pool *pool,
-        enum shuffle_pool_action_type type, uint64_t peer, int code, const char *why);
+        enum shuffle_pool_action_type type, uint64_t node, int code, const char *why);
 
 /* Requests a tick no later than `deadline_ms`. */
 void shuffle_pool_arm(struct shuffle_pool *pool, uint64_t deadline_ms);
@@ -154,11 +155,11 @@ void shuffle_congestion_on_pong(
 void shuffle_congestion_measure(
         struct shuffle_pool *pool, struct shuffle_link *link, uint64_t interval_ms);
 
-/* Notes that the link's peer has answered what this node sent at `asked_ms`. */
+/* Notes that the link's remote has answered what this node sent at `asked_ms`. */
 void shuffle_congestion_on_answer(
         struct shuffle_pool *pool, const struct shuffle_link *link, uint64_t asked_ms);
 
-/* Returns how long to wait for an answer on the link, whose peer may still be unknown. */
+/* Returns how long to wait for an answer on the link, whose remote may still be unknown. */
 uint64_t shuffle_congestion_timeout_ms(
         const struct shuffle_pool *pool, const struct shuffle_link *link);
 
@@ -177,7 +178,7 @@ void shuffle_introduction_receive(
 
 /* --- shuffle/link/handshake.c --- */
 
-/* Checks the greeting in a frame with this tag, and stores the peer's generation. Returns false
+/* Checks the greeting in a frame with this tag, and stores the remote's generation. Returns false
  * after a rejection. */
 bool shuffle_handshake_check_greeting(
         struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag, struct bytes payload);
@@ -192,12 +193,12 @@ void shuffle_handshake_welcome(
 /* Completes the handshake once the dialect is known, and reports the link as UP. */
 void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Called when a peer's old link has ended. If that was the last old link, sends WELCOME on the
- * peer's new link, which has been waiting in state HELD. */
-void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t peer);
+/* Called when a remote's old link has ended. If that was the last old link, sends WELCOME on the
+ * remote's new link, which has been waiting in state HELD. */
+void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t node);
 
-/* Closes the links that a peer had opened before gossip showed that its release is too old. */
-void shuffle_handshake_refuse_old_links(struct shuffle_pool *pool, uint64_t peer);
+/* Closes the links that a remote had opened before gossip showed that its release is too old. */
+void shuffle_handshake_refuse_old_links(struct shuffle_pool *pool, uint64_t node);
 
 /* --- shuffle/link/input.c --- */
 
@@ -216,14 +217,15 @@ bool shuffle_input_retry(struct shuffle_pool *pool);
 /* Checks all of the link's deadlines. The link may be closed and freed as a result. */
 void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Frees a scout: a test connection to the peer of an unresponsive link (see timeouts.c). If the
+/* Frees a scout: a test connection to the remote of an unresponsive link (see timeouts.c). If the
  * test shows that a network outage is over, also closes that link, so that a new one is opened. */
 void shuffle_link_end_scout(
         struct shuffle_pool *pool, struct shuffle_link *scout, bool is_connected);
 
 /* --- shuffle/link/connect.c --- */
 
-/* Finds or adds the remote. Returns NULL if it is new and there are already `peers_max` remotes. */
+/* Finds or adds the remote. Returns NULL if it is new and there are already `remotes_max`
+ * remotes. */
 struct shuffle_remote *shuffle_connect_add_remote(struct shuffle_pool *pool, uint64_t id);
 
 /* Returns the cluster key for a connection to the remote, or NULL if there is none. */

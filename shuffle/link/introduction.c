@@ -7,9 +7,9 @@
 
 /* --- the connecting side --- */
 
-void shuffle_introduction_request(struct shuffle_pool *pool, uint64_t peer)
+void shuffle_introduction_request(struct shuffle_pool *pool, uint64_t node)
 {
-    struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, peer);
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, node);
 
     assert(remote != NULL && remote->is_registered);
     remote->introduction.is_requested = true;
@@ -24,10 +24,10 @@ static bool is_due(const struct shuffle_pool *pool, const struct shuffle_remote 
            shuffle_connect_may_connect(pool, remote);
 }
 
-void shuffle_introduction_start(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+void shuffle_introduction_start(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         const struct addr *gossip, uint64_t history)
 {
-    struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, peer);
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, node);
     struct shuffle_remote_introduction *attempt;
     struct shuffle_link *link;
 
@@ -37,7 +37,7 @@ void shuffle_introduction_start(struct shuffle_pool *pool, uint64_t now_ms, uint
     if (link == NULL) {
         return;
     }
-    link->peer = peer;
+    link->node = node;
     link->dialect = SHUFFLE_WEFT_DIALECT;
     link->is_introduction = true;
     pool->introductions.count++;

@@ -17,11 +17,11 @@ enum {
 };
 
 /* Permits introductions to a registered remote from now on, and makes the next attempt due. */
-void shuffle_introduction_request(struct shuffle_pool *pool, uint64_t peer);
+void shuffle_introduction_request(struct shuffle_pool *pool, uint64_t node);
 
 /* Introduces this node to such a remote, unless an attempt is in progress or was made too recently.
  * The pause doubles from `reconnect_min` to `reconnect_max`. */
-void shuffle_introduction_start(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+void shuffle_introduction_start(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         const struct addr *gossip, uint64_t history);
 
 /* Answers the action SHUFFLE_POOL_INTRODUCED, and closes its link. */

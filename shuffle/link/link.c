@@ -89,7 +89,7 @@ struct shuffle_link *shuffle_link_open(
 struct shuffle_remote *shuffle_link_remote(
         const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
-    return link->peer == 0 ? NULL : shuffle_remotes_find(&pool->peers, link->peer);
+    return link->node == 0 ? NULL : shuffle_remotes_find(&pool->remotes, link->node);
 }
 
 void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *link)
@@ -113,7 +113,7 @@ static void stop_input(struct shuffle_pool *pool, struct shuffle_link *link)
     }
 }
 
-/* True for a link on which the peer does not acknowledge frames. */
+/* True for a link on which the remote does not acknowledge frames. */
 static bool is_unacknowledged(const struct shuffle_link *link)
 {
     return link->outgoing && link->dialect == SHUFFLE_LAMINAR_DIALECT;
@@ -136,7 +136,7 @@ struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct 
     struct shuffle_pool_event *event = shuffle_pool_emit(pool, type);
 
     event->action.link = link->number;
-    event->action.peer = link->peer;
+    event->action.node = link->node;
     event->action.outgoing = link->outgoing;
     event->action.dialect = link->dialect;
     if (ending != NULL) {
@@ -173,7 +173,7 @@ static void detach_link(
     }
     if (link->is_superseded) {
         link->is_superseded = false;
-        shuffle_handshake_welcome_held(pool, link->peer);
+        shuffle_handshake_welcome_held(pool, link->node);
     }
 }
 
@@ -209,7 +209,7 @@ void shuffle_link_end(
 }
 
 /* Returns true if frames can be written to the link. In particular, a node never writes to a
- * connection that a LaminarDB peer has opened. */
+ * connection that a LaminarDB node has opened. */
 static bool may_write(const struct shuffle_link *link)
 {
     if (link->secure != NULL && !link->secure->is_ready) {
@@ -256,8 +256,8 @@ void shuffle_link_close(
     shuffle_link_update_reading(pool, link);
 }
 
-/* Returns true if reading must pause because the peer has left too many replies unread. All links
- * share the memory for replies, so one peer could otherwise exhaust it. Only the accepting side
+/* Returns true if reading must pause because the remote has left too many replies unread. All links
+ * share the memory for replies, so one remote could otherwise exhaust it. Only the accepting side
  * pauses, because the connection could deadlock if both sides did. */
 static bool has_reply_backlog(const struct shuffle_link *link)
 {

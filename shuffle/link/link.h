@@ -6,11 +6,11 @@
  *   graceful close           GREETING, NAMED, HELD or UP ─► CLOSING ─► FINISHING
  *
  *   GREETING    Hello and GREET have been sent, and the link waits for WELCOME.
- *   HELLO       The link waits for the peer's Hello.
- *   NAMED       Hello has arrived. The next frame shows whether the peer is Weft or LaminarDB.
- *   HELD        GREET has arrived. WELCOME is delayed until the peer's older links are drained.
+ *   HELLO       The link waits for the remote's Hello.
+ *   NAMED       Hello has arrived. The next frame shows whether the remote is Weft or LaminarDB.
+ *   HELD        GREET has arrived. WELCOME is delayed until the remote's older links are drained.
  *   CLOSING     Close is queued as the last frame.
- *   FINISHING   The sending side is shut down. Input is read and discarded until the peer closes,
+ *   FINISHING   The sending side is shut down. Input is read and discarded until the remote closes,
  *               because unread input would cause a TCP reset, which could overtake the Close.
  *
  * A link can be freed in any state. Its number consists of a table slot and a serial number. */
@@ -53,23 +53,23 @@ struct shuffle_link {
     uint32_t number;
     enum shuffle_link_state state;
     bool outgoing;
-    /* A newer link from the same peer exists, so this link is drained and then closed. */
+    /* A newer link from the same remote exists, so this link is drained and then closed. */
     bool is_superseded;
     bool is_introduction; /* This outgoing link never comes up (introduction.h). */
     bool is_up_reported; /* UP was reported, so DOWN must be reported too */
     bool is_paused; /* the pool's owner has paused reading */
     bool is_read_stopped; /* the adaptor was told to stop reading */
     enum shuffle_dialect dialect;
-    uint64_t peer; /* the peer's id, or 0 until its Hello has arrived */
-    uint64_t generation; /* The peer's generation, or 0 if it has not sent GREET or WELCOME. */
-    struct addr address; /* the peer's address */
+    uint64_t node; /* the remote's id, or 0 until its Hello has arrived */
+    uint64_t generation; /* The remote's generation, or 0 if it has not sent GREET or WELCOME. */
+    struct addr address; /* the remote's address */
 
     struct inbox in;
     struct outbox out;
     /* The records of streams and groups wait here, and enter `out` just before their write. */
     struct shuffle_fair_queue streams;
     struct shuffle_secure *secure; /* NULL if the link is not encrypted */
-    struct shuffle_sent sent; /* used only on outgoing links to LaminarDB peers */
+    struct shuffle_sent sent; /* used only on outgoing links to LaminarDB nodes */
 
     /* The link has carried VnodeData, so shuffle_pool_pause_laminar applies to it. */
     bool has_vnode_data;

@@ -25,7 +25,7 @@ struct shuffle_pool_options shuffle_pool_defaults(void)
             .reserve_bytes = (size_t)16 * 1024 * 1024,
             .links_max = 1024,
             .links_per_host_max = 128,
-            .peers_max = 4096,
+            .remotes_max = 4096,
             .connect_timeout_ms = 3000,
             .peer_timeout_ms = 30000,
             .reconnect_min_ms = 100,
@@ -55,7 +55,7 @@ void shuffle_pool_init(
     pool->pieces.fallback = options->granted;
     prng_init(&pool->prng, options->seed);
     actions_init(&pool->events, sizeof(struct shuffle_pool_event));
-    shuffle_remotes_init(&pool->peers, options->peers_max);
+    shuffle_remotes_init(&pool->remotes, options->remotes_max);
     pool->links = xcalloc(options->links_max, sizeof(pool->links[0]));
     pool->serials = xcalloc(options->links_max, sizeof(pool->serials[0]));
 }
@@ -71,10 +71,10 @@ void shuffle_pool_close(struct shuffle_pool *pool)
             shuffle_link_end(pool, pool->links[slot], &ending);
         }
     }
-    for (size_t i = 0; i < pool->peers.count; i++) {
-        shuffle_connect_drop_pending(pool, pool->peers.items[i], ERR_IO, ending.text);
+    for (size_t i = 0; i < pool->remotes.count; i++) {
+        shuffle_connect_drop_pending(pool, pool->remotes.items[i], ERR_IO, ending.text);
     }
-    shuffle_remotes_close(&pool->peers);
+    shuffle_remotes_close(&pool->remotes);
     block_pool_close(&pool->pieces);
     block_pool_close(&pool->control);
     budget_release(pool->options.blocks->budget, pool->options.reserve_bytes);
@@ -97,11 +97,11 @@ struct shuffle_pool_event *shuffle_pool_emit(
 }
 
 struct shuffle_pool_event *shuffle_pool_emit_result(struct shuffle_pool *pool,
-        enum shuffle_pool_action_type type, uint64_t peer, int code, const char *why)
+        enum shuffle_pool_action_type type, uint64_t node, int code, const char *why)
 {
     struct shuffle_pool_event *event = shuffle_pool_emit(pool, type);
 
-    event->action.peer = peer;
+    event->action.node = node;
     event->action.code = code;
     (void)snprintf(event->text, sizeof(event->text), "%.*s", (int)sizeof(event->text) - 1, why);
     return event;
@@ -314,12 +314,12 @@ static int send_to(struct shuffle_pool *pool, struct shuffle_remote *remote,
     return 0;
 }
 
-/* Returns the most recently used link if it is still up and leads to this peer, or else NULL. */
-static struct shuffle_link *cached_link(const struct shuffle_pool *pool, uint64_t peer)
+/* Returns the most recently used link if it is still up and leads to this remote, or else NULL. */
+static struct shuffle_link *cached_link(const struct shuffle_pool *pool, uint64_t node)
 {
     struct shuffle_link *link = shuffle_link_find(pool, pool->latest);
     bool is_same =
-            link != NULL && link->peer == peer && link->outgoing && link->state == SHUFFLE_LINK_UP;
+            link != NULL && link->node == node && link->outgoing && link->state == SHUFFLE_LINK_UP;
 
     return is_same ? link : NULL;
 }
@@ -335,7 +335,7 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
     if (link != NULL) { /* This is the usual case of several frames in a row to one remote. */
         return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(id, err);
     }
-    remote = shuffle_remotes_find(&pool->peers, id);
+    remote = shuffle_remotes_find(&pool->remotes, id);
     code = check_remote_state(pool, remote, id, err);
     if (code == 0) {
         code = send_to(pool, remote, frame, err);
@@ -346,11 +346,11 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
     return code;
 }
 
-/* Fast path for consecutive small frames to the same peer. Returns false if it does not apply. */
+/* Fast path for consecutive small frames to the same remote. Returns false if it does not apply. */
 static inline bool append_vnode_data(
-        struct shuffle_pool *pool, uint64_t peer, struct bytes head, struct bytes arrow)
+        struct shuffle_pool *pool, uint64_t node, struct bytes head, struct bytes arrow)
 {
-    struct shuffle_link *link = cached_link(pool, peer);
+    struct shuffle_link *link = cached_link(pool, node);
 
     if (link == NULL || !outbox_append(&link->out, SHUFFLE_TAG_VNODE_DATA, head, arrow)) {
         return false;
@@ -360,7 +360,7 @@ static inline bool append_vnode_data(
     return true;
 }
 
-int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         uint32_t vnode, struct bytes arrow, struct block *own, struct error *err)
 {
     size_t payload = SHUFFLE_VNODE_HEAD_BYTES + arrow.size;
@@ -376,7 +376,7 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
     }
     writer_u32le(&w, vnode);
     pool->now_ms = now_ms;
-    if (!append_vnode_data(pool, peer, bytes_of(head, sizeof(head)), arrow)) {
+    if (!append_vnode_data(pool, node, bytes_of(head, sizeof(head)), arrow)) {
         const struct outbox_frame frame = {
                 .kind = OUTBOX_BULK,
                 .tag = SHUFFLE_TAG_VNODE_DATA,
@@ -385,7 +385,7 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
                 .own = is_copied ? NULL : own,
         };
 
-        code = shuffle_pool_send(pool, now_ms, peer, &frame, err);
+        code = shuffle_pool_send(pool, now_ms, node, &frame, err);
     }
     if (code == 0 && is_copied && own != NULL) {
         block_free(own);
@@ -398,7 +398,7 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
 static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes payload,
         uint64_t cut_id, struct error *err)
 {
-    struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
     int code = check_remote_state(pool, remote, id, err);
     struct outbox_frame frame = {.tag = SHUFFLE_TAG_BARRIER, .body = payload};
 
@@ -422,7 +422,7 @@ static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes pay
     return 1;
 }
 
-void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         const struct shuffle_wire_barrier *barrier)
 {
     uint8_t payload[SHUFFLE_BARRIER_BYTES];
@@ -432,9 +432,9 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t p
 
     pool->now_ms = now_ms;
     shuffle_wire_encode(&w, SHUFFLE_TAG_BARRIER, barrier);
-    code = send_barrier(pool, peer, writer_bytes(&w), barrier->cut_id, &err);
+    code = send_barrier(pool, node, writer_bytes(&w), barrier->cut_id, &err);
     if (code <= 0) {
-        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, peer, code, err.text)
+        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, node, code, err.text)
                 ->action.cut_id = barrier->cut_id;
     }
 }
@@ -442,7 +442,7 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t p
 /* Returns the remote, or NULL if it is unknown or does not speak Weft's dialect. */
 static const struct shuffle_remote *weft_remote(const struct shuffle_pool *pool, uint64_t id)
 {
-    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
+    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
 
     return remote != NULL && remote->speaks_weft ? remote : NULL;
 }
@@ -461,7 +461,7 @@ static bool will_encrypt(const struct shuffle_pool *pool, const struct shuffle_r
                                                   : shuffle_connect_key(pool, remote) != NULL;
 }
 
-int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         enum shuffle_control_kind kind, struct bytes text, struct error *err)
 {
     const uint8_t head[] = {(uint8_t)kind};
@@ -474,19 +474,19 @@ int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t pe
 
     assert(text.size < SHUFFLE_FRAME_MAX - sizeof(head));
     pool->now_ms = now_ms;
-    if (weft_remote(pool, peer) == NULL) {
+    if (weft_remote(pool, node) == NULL) {
         return error_set(
-                err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown, or is not a Weft node", peer);
+                err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown, or is not a Weft node", node);
     }
-    if (kind == SHUFFLE_CONTROL_KEYS && !will_encrypt(pool, weft_remote(pool, peer))) {
+    if (kind == SHUFFLE_CONTROL_KEYS && !will_encrypt(pool, weft_remote(pool, node))) {
         return error_set(
-                err, ERR_DENIED, "the connection to node %" PRIu64 " is not encrypted", peer);
+                err, ERR_DENIED, "the connection to node %" PRIu64 " is not encrypted", node);
     }
     if (kind == SHUFFLE_CONTROL_COMMIT) {
-        shuffle_congestion_measure(pool, shuffle_link_find(pool, shuffle_pool_link_to(pool, peer)),
+        shuffle_congestion_measure(pool, shuffle_link_find(pool, shuffle_pool_link_to(pool, node)),
                 SHUFFLE_MEASURE_COMMITS_MS);
     }
-    return shuffle_pool_send(pool, now_ms, peer, &frame, err);
+    return shuffle_pool_send(pool, now_ms, node, &frame, err);
 }
 
 /* --- input --- */
@@ -581,8 +581,8 @@ void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms)
             shuffle_link_close(pool, link, &ending);
         }
     }
-    for (size_t i = pool->peers.count; i > 0; i--) {
-        shuffle_connect_leave(pool, pool->peers.items[i - 1]);
+    for (size_t i = pool->remotes.count; i > 0; i--) {
+        shuffle_connect_leave(pool, pool->remotes.items[i - 1]);
     }
 }
 
@@ -600,8 +600,8 @@ void shuffle_pool_tick(struct shuffle_pool *pool, uint64_t now_ms)
         return;
     }
     pool->deadline_ms = DEADLINE_NEVER;
-    for (size_t i = pool->peers.count; i > 0; i--) {
-        shuffle_connect_tick(pool, pool->peers.items[i - 1]);
+    for (size_t i = pool->remotes.count; i > 0; i--) {
+        shuffle_connect_tick(pool, pool->remotes.items[i - 1]);
     }
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         if (pool->links[slot] != NULL) {
@@ -623,7 +623,7 @@ size_t shuffle_pool_idle_bytes(const struct shuffle_pool *pool)
 
 uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t id)
 {
-    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
+    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
 
     return remote != NULL && remote->state == SHUFFLE_REMOTE_LINKED ? remote->link : 0;
 }
@@ -633,7 +633,7 @@ uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t id)
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && link->peer == id && !link->outgoing &&
+        if (link != NULL && link->node == id && !link->outgoing &&
                 weft_link(pool, link->number) != NULL) {
             return link->number;
         }
@@ -647,7 +647,7 @@ static void check_link(const struct shuffle_pool *pool, const struct shuffle_lin
     const struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
     assert(may_write || outbox_is_empty(&link->out));
-    assert(link->outgoing || link->peer == 0 || remote != NULL);
+    assert(link->outgoing || link->node == 0 || remote != NULL);
     assert(!link->is_up_reported || link->state == SHUFFLE_LINK_UP);
 }
 
@@ -682,7 +682,7 @@ void shuffle_pool_check(const struct shuffle_pool *pool)
     }
     assert(links_count == pool->links_count);
     assert(accepted_count == pool->accepted_count);
-    for (size_t i = 0; i < pool->peers.count; i++) {
-        check_remote(pool, pool->peers.items[i]);
+    for (size_t i = 0; i < pool->remotes.count; i++) {
+        check_remote(pool, pool->remotes.items[i]);
     }
 }

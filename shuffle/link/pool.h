@@ -1,25 +1,25 @@
 /* Connection pool of the shuffle. A connection is called a *link*, and the node at its other end is
- * a *peer*. A peer runs Weft or LaminarDB, and uses that program's *dialect* of the protocol.
+ * a *remote*. A remote runs Weft or LaminarDB, and uses that program's *dialect* of the protocol.
  *
  * Records flow from the connecting node to the accepting node. A node therefore opens one link to
- * each peer that it sends to, and accepts one link from each peer that it receives from. Link
+ * each remote that it sends to, and accepts one link from each remote that it receives from. Link
  * numbers are never 0, and are not reused soon.
  *
- * The pool opens a link on demand: for `shuffle_pool_want`, or for the first frame to a peer. It
+ * The pool opens a link on demand: for `shuffle_pool_want`, or for the first frame to a remote. It
  * first tries the address set with `shuffle_pool_register`, and then the *discovered* address,
- * which the peer publishes through gossip. If no address is known, the action RESOLVE asks the
+ * which the remote publishes through gossip. If no address is known, the action RESOLVE asks the
  * pool's owner to look it up within `connect_timeout`. The action CONNECT passes the address to the
  * I/O adaptor (shuffle/link/tcp_uv.h). If a discovered address fails, the pool looks it up again.
  * When no address is left to try, the pool reports UNREACHABLE and backs off exponentially, with
  * jitter, from `reconnect_min` to `reconnect_max`. A new connection starts with these frames:
  *
  *   to LaminarDB   Hello ►
- *   to Weft        Hello, GREET ►   ◄ WELCOME, or Close if the peer rejects the link
+ *   to Weft        Hello, GREET ►   ◄ WELCOME, or Close if the remote rejects the link
  *
- * An accepted link expects Hello, which identifies the peer. If the next frame is GREET, the peer
- * is a Weft node, and is answered with WELCOME. Any other frame shows that the peer runs LaminarDB,
- * and the pool never writes to such a link. Each step has a deadline (docs/internals/transport.md,
- * "Greeting between Weft nodes").
+ * An accepted link expects Hello, which identifies the remote. If the next frame is GREET, the
+ * remote is a Weft node, and is answered with WELCOME. Any other frame shows that the remote runs
+ * LaminarDB, and the pool never writes to such a link. Each step has a deadline
+ * (docs/internals/transport.md, "Greeting between Weft nodes").
  *
  * To collect the received frames, call `shuffle_pool_next` until it returns false. That function
  * replaces both `receive` and `drain_available` of LaminarDB 0.21. Unlike LaminarDB, this pool
@@ -29,10 +29,10 @@
  * perform. The bytes passed to `shuffle_pool_received` are borrowed until `shuffle_pool_next`
  * returns false. Until then, the caller may only queue frames, or act on the frame just returned.
  *
- * The queue for each peer is bounded by `queue_max_bytes`. Frame buffers are allocated from
+ * The queue for each remote is bounded by `queue_max_bytes`. Frame buffers are allocated from
  * `blocks`, whose memory budget the whole node shares. The pool reserves `reserve_bytes` of that
  * budget at init. Half is for outgoing control frames and half is for partly received frames, so
- * that neither kind has to wait for memory. Reading from a peer pauses while its queue holds more
+ * that neither kind has to wait for memory. Reading from a remote pauses while its queue holds more
  * than 64 KiB of replies. */
 #pragma once
 
@@ -62,14 +62,14 @@ struct shuffle_pool_options {
     const char *cluster; /* outlives the pool */
     uint32_t vnodes;
     size_t max_frame_bytes; /* the largest payload that may be sent or received */
-    /* The limit on VnodeData bytes queued for one peer. It should fit in the CPU cache. */
+    /* The limit on VnodeData bytes queued for one remote. It should fit in the CPU cache. */
     size_t queue_max_bytes;
     /* The part of the budget that is reserved for control frames and incomplete frames. */
     size_t reserve_bytes;
     /* The maximum number of links. At most three quarters of them may be accepted links. */
     uint32_t links_max;
     uint32_t links_per_host_max; /* the limit on links accepted from one IP address */
-    uint32_t peers_max;
+    uint32_t remotes_max;
     uint64_t connect_timeout_ms;
     uint64_t peer_timeout_ms;
     uint64_t reconnect_min_ms;
@@ -97,32 +97,33 @@ enum shuffle_pool_action_type {
     /* Write the output of `link` at the end of this iteration of the event loop. */
     SHUFFLE_POOL_WRITE,
     SHUFFLE_POOL_READ, /* Start reading from `link` if `on` is set, or else stop. */
-    /* Read the gossip entry shuffle:addr of `peer`, and report it with shuffle_pool_peer. */
+    /* Read the gossip entry shuffle:addr of `node`, and report it with
+     * shuffle_pool_update_remote. */
     SHUFFLE_POOL_RESOLVE,
-    /* `link` to `peer` is established. The action sets `outgoing` and `dialect`. For an outgoing
+    /* `link` to `node` is established. The action sets `outgoing` and `dialect`. For an outgoing
      * link, it also sets `address`, `is_first_contact` and `is_registered`. */
     SHUFFLE_POOL_UP,
-    /* `link` to `peer` has ended. The action sets `outgoing`, `dialect`, `reason` and `text`. For
-     * an outgoing link to a LaminarDB peer, it also sets `unsent_frames` and `unacked_frames`. */
+    /* `link` to `node` has ended. The action sets `outgoing`, `dialect`, `reason` and `text`. For
+     * an outgoing link to a LaminarDB node, it also sets `unsent_frames` and `unacked_frames`. */
     SHUFFLE_POOL_DOWN,
-    /* An attempt to connect to `peer` has failed. `code`, `text` and `is_port_closed` say why. */
+    /* An attempt to connect to `node` has failed. `code`, `text` and `is_port_closed` say why. */
     SHUFFLE_POOL_UNREACHABLE,
-    /* A CONTROL frame or a stream's frame has arrived. Sets `peer`, `link`, `tag` and `payload`. */
+    /* A CONTROL frame or a stream's frame has arrived. Sets `node`, `link`, `tag` and `payload`. */
     SHUFFLE_POOL_FRAME,
     /* A Barrier, Hello or VnodeData frame has arrived. Sets `dialect` and the fields of FRAME. */
     SHUFFLE_POOL_LAMINAR,
-    /* Reports whether the barrier `cut_id` was queued for `peer`. `code` is 0 on success. On
+    /* Reports whether the barrier `cut_id` was queued for `node`. `code` is 0 on success. On
      * failure, `text` contains the reason. */
     SHUFFLE_POOL_BARRIER_SENT,
     /* A connection from `address` was refused, because it lacked the right key. `key` and `code`
      * give the details. */
     SHUFFLE_POOL_REFUSED,
-    /* Both connections with `peer` have just proved to work (shuffle/link/congestion.h). */
+    /* Both connections with `node` have just proved to work (shuffle/link/congestion.h). */
     SHUFFLE_POOL_CONTACT,
-    /* `peer` has introduced itself on `link`, with its gossip `address` and its `history`. Call
+    /* `node` has introduced itself on `link`, with its gossip `address` and its `history`. Call
      * shuffle_introduction_answer. */
     SHUFFLE_POOL_INTRODUCED,
-    /* The node at `address` has refused this node's introduction to `peer`. `text` says why. */
+    /* The node at `address` has refused this node's introduction to `node`. `text` says why. */
     SHUFFLE_POOL_NOT_INTRODUCED,
 };
 
@@ -134,15 +135,15 @@ struct shuffle_pool_action {
     /* Usually 0. If CONNECT opens a test connection ("Scouts" in timeouts.c), this is the number of
      * the unresponsive link that caused the test. */
     uint32_t scouted;
-    uint64_t peer;
+    uint64_t node;
     struct bytes payload;
     uint8_t tag;
     bool on;
     bool outgoing;
-    bool is_first_contact; /* the peer is new, or was last reached at another address */
+    bool is_first_contact; /* the remote is new, or was last reached at another address */
     bool is_registered; /* `address` comes from shuffle_pool_register, not from gossip */
-    bool is_port_closed; /* the peer's host refused the connection */
-    /* This is the first failure since the last successful connection to the peer. */
+    bool is_port_closed; /* the remote's host refused the connection */
+    /* This is the first failure since the last successful connection to the remote. */
     bool was_just_reachable;
     bool has_tried_address; /* `text` has the form "node 2 at ADDRESS: …" */
     enum shuffle_dialect dialect;
@@ -167,38 +168,38 @@ void shuffle_pool_init(
         struct shuffle_pool *pool, const struct shuffle_pool_options *options, uint64_t now_ms);
 void shuffle_pool_close(struct shuffle_pool *pool);
 
-/* --- facts about peers, from gossip and from settings --- */
+/* --- facts about remotes, from gossip and from settings --- */
 
 /* Tells the pool a member's current generation, dialect, address and key. Call it after each change
  * and after RESOLVE. An invalid address, or this node's own address, is treated as no address. If
  * the generation or address has changed, any back-off ends, and the pool may connect again even if
- * the peer has rejected this node. Facts about this node itself are ignored. Returns ERR_FULL if
- * there would be more than `peers_max` peers. */
-int shuffle_pool_peer(
+ * the remote has rejected this node. Facts about this node itself are ignored. Returns ERR_FULL if
+ * there would be more than `remotes_max` remotes. */
+int shuffle_pool_update_remote(
         struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_remote_facts *facts);
 
 /* Reports that a member has been removed from the cluster. Its registered address, if any, and its
  * established links are kept. */
-void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
+void shuffle_pool_remove_remote(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node);
 
-/* Sets or replaces the fixed address of a peer. A link to the old address stays in use. Returns
+/* Sets or replaces the fixed address of a remote. A link to the old address stays in use. Returns
  * ERR_INVALID if the address is invalid, or if the id is 0 or this node's own. */
 int shuffle_pool_register(
-        struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer, const struct addr *address);
+        struct shuffle_pool *pool, uint64_t now_ms, uint64_t node, const struct addr *address);
 
 /* --- sending --- */
 
-/* Requests a link to the peer, unless one is already up. The pool reports UNREACHABLE after each
+/* Requests a link to the remote, unless one is already up. The pool reports UNREACHABLE after each
  * failed attempt, and UP on success. It retries until four times `connect_timeout` has passed since
  * the latest call. During that time, the back-off is limited to about one second, or to
  * `reconnect_min` if that is longer. */
-void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
+void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node);
 
-/* Returns the outgoing link to the peer if it is up, and otherwise 0. */
-uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t peer);
+/* Returns the outgoing link to the remote if it is up, and otherwise 0. */
+uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t node);
 
-/* Returns a link that the Weft peer has opened to this node, or 0. */
-uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t peer);
+/* Returns a link that the Weft node has opened to this node, or 0. */
+uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t node);
 
 /* Copies a CONTROL frame or a stream's frame into the queue of an established Weft link. OPEN,
  * DATA, NEED and FAIL keep their order within their stream, whose number begins `head`. All other
@@ -221,33 +222,33 @@ int shuffle_pool_block(
 void shuffle_pool_stream_open(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, bool is_open);
 
-/* Sends a frame to the peer. If no link is up, queues the frame and connects. Returns 0 if the
+/* Sends a frame to the remote. If no link is up, queues the frame and connects. Returns 0 if the
  * frame was queued, which does not guarantee delivery. Otherwise returns ERR_NOT_FOUND for an
- * unknown peer, ERR_IO while the peer is unreachable, or ERR_FULL if its queue is full. */
-int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+ * unknown remote, ERR_IO while the remote is unreachable, or ERR_FULL if its queue is full. */
+int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         const struct outbox_frame *frame, struct error *err);
 
 /* Sends VnodeData, like shuffle_pool_send. `own` is optional. It is a block that contains exactly
  * the bytes of `arrow`, and lets the pool queue a large body without a copy. The pool takes
  * ownership of the block only on success. Returns ERR_INVALID if the payload exceeds
  * `max_frame_bytes`. */
-int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         uint32_t vnode, struct bytes arrow, struct block *own, struct error *err);
 
 /* Sends a barrier. BARRIER_SENT is reported exactly once: with 0 when the barrier is queued on
- * an established link, or with an error as soon as the first attempt to reach the peer fails.
- * For a LaminarDB peer, the barrier follows the VnodeData that is already queued. For a Weft
- * peer, it overtakes that data. */
-void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+ * an established link, or with an error as soon as the first attempt to reach the remote fails.
+ * For a LaminarDB node, the barrier follows the VnodeData that is already queued. For a Weft
+ * node, it overtakes that data. */
+void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         const struct shuffle_wire_barrier *barrier);
 
-/* Sends a control message (docs/internals/agreement.md, "Checkpoints") to a Weft peer. If no link
+/* Sends a control message (docs/internals/agreement.md, "Checkpoints") to a Weft node. If no link
  * is up, the pool queues the message and connects. If that attempt fails, the message is lost and
- * UNREACHABLE is reported. CONTROL, MARK and Barrier frames to one peer keep their order. Cluster
+ * UNREACHABLE is reported. CONTROL, MARK and Barrier frames to one remote keep their order. Cluster
  * keys (SHUFFLE_CONTROL_KEYS) are sent only on encrypted links. Returns ERR_NOT_FOUND if there is
- * no such Weft peer, ERR_DENIED if keys would be sent unencrypted, ERR_IO while the peer is
+ * no such Weft node, ERR_DENIED if keys would be sent unencrypted, ERR_IO while the remote is
  * unreachable, or ERR_FULL if its queue is full. */
-int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
+int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         enum shuffle_control_kind kind, struct bytes text, struct error *err);
 
 bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t link);
@@ -301,7 +302,7 @@ void shuffle_pool_retransmitted(
 void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
 /* Reports that a connection attempt has failed. `why` is the system's error message, and
- * `is_port_closed` is true if the peer's host refused the connection. */
+ * `is_port_closed` is true if the remote's host refused the connection. */
 void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link,
         bool is_port_closed, const char *why);
 
@@ -319,7 +320,7 @@ void shuffle_pool_received(
 void shuffle_pool_unsent(
         struct shuffle_pool *pool, uint32_t link, uint64_t unsent_bytes, uint64_t unacked_bytes);
 
-/* Reports that the connection has ended. `why` is NULL if the peer closed it normally. The pool
+/* Reports that the connection has ended. `why` is NULL if the remote closed it normally. The pool
  * responds with a CLOSE action. */
 void shuffle_pool_closed(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, const char *why);
@@ -358,7 +359,7 @@ struct shuffle_pool {
     struct prng prng;
     /* This node's own address, which the owner sets. The pool never connects to it. */
     struct addr listening;
-    struct shuffle_remotes peers;
+    struct shuffle_remotes remotes;
     struct {
         size_t count; /* The introductions in progress. */
         /* What they tell of this node. */

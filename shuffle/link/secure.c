@@ -173,7 +173,7 @@ static enum shuffle_secure_status read_second(struct shuffle_secure *s)
     return SHUFFLE_SECURE_READY;
 }
 
-/* Collects and processes the peer's handshake message. Both messages have a fixed size, so their
+/* Collects and processes the remote's handshake message. Both messages have a fixed size, so their
  * length fields are ignored. */
 static enum shuffle_secure_status continue_handshake(
         struct shuffle_secure *s, struct block_pool *blocks)

@@ -62,7 +62,7 @@ struct shuffle_secure {
     struct shuffle_noise noise; /* Used only during the handshake. */
     struct shuffle_noise_cipher in;
     struct shuffle_noise_cipher out;
-    /* Collects the peer's handshake message until it is complete. */
+    /* Collects the remote's handshake message until it is complete. */
     uint8_t greeting[SHUFFLE_SECURE_FIRST_BYTES];
     size_t greeting_bytes;
     struct bytes rest; /* received, and not decrypted yet */

@@ -1,4 +1,4 @@
-/* Loss estimation: how many frames were lost when a connection to a LaminarDB peer broke.
+/* Loss estimation: how many frames were lost when a connection to a LaminarDB node broke.
  *
  * LaminarDB does not acknowledge frames. However, the kernel reports how many written bytes are
  * unsent and how many are unacknowledged by TCP. To convert those bytes into frames, the link

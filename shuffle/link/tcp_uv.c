@@ -420,7 +420,7 @@ static void wait_for_room(struct shuffle_tcp_conn *conn)
 }
 
 /* Returns true if a write error should be ignored until a read reports the closed connection.
- * Closing at once could discard unread frames from the peer, such as acknowledgements. */
+ * Closing at once could discard unread frames from the remote, such as acknowledgements. */
 static bool can_defer_write_error(const struct shuffle_tcp_conn *conn, int why)
 {
     return !conn->is_read_stopped && (why == UV_EPIPE || why == UV_ECONNRESET);
@@ -433,8 +433,8 @@ static bool reaches_limit(const struct shuffle_tcp_conn *conn, size_t bytes)
 }
 
 /* Delays small output to coalesce writes, and returns true if it did. When records are spread over
- * many peers, each loop iteration adds only a little output to each connection. The delay ends when
- * the output reaches HELD_MAX_BYTES, when it stops growing, or after one millisecond. */
+ * many remotes, each loop iteration adds only a little output to each connection. The delay ends
+ * when the output reaches HELD_MAX_BYTES, when it stops growing, or after one millisecond. */
 static bool hold_back(struct shuffle_tcp_conn *conn, size_t bytes)
 {
     struct shuffle_tcp *self = conn->self;
@@ -616,18 +616,18 @@ static void shorten_pauses(const struct shuffle_tcp_conn *conn)
     }
 }
 
-/* Returns 0 if the owner admits the peer, and otherwise a libuv error code. */
-static int check_peer(const struct shuffle_tcp_conn *conn, bool is_outgoing)
+/* Returns 0 if the owner admits the remote, and otherwise a libuv error code. */
+static int check_remote(const struct shuffle_tcp_conn *conn, bool is_outgoing)
 {
     const struct shuffle_tcp *self = conn->self;
     uv_os_fd_t fd = -1;
     int code;
 
-    if (self->check_peer == NULL) {
+    if (self->check_remote == NULL) {
         return 0;
     }
     (void)uv_fileno((const uv_handle_t *)&conn->tcp, &fd);
-    code = self->check_peer(self->owner, fd, is_outgoing);
+    code = self->check_remote(self->owner, fd, is_outgoing);
     if (code == 0) {
         return 0;
     }
@@ -649,7 +649,7 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     delay_acks(fd);
     shorten_pauses(conn);
     if (!addr_posix_from_sockaddr(from, &address) || uv_tcp_nodelay(&conn->tcp, 1) != 0 ||
-            check_peer(conn, false) != 0) {
+            check_remote(conn, false) != 0) {
         close_conn(conn);
         return;
     }
@@ -720,9 +720,9 @@ static void on_race_timer(uv_timer_t *timer)
  * listening address, and the second does not. Normally the pool is told only after both have
  * failed.
  *
- * If the first attempt is refused, the peer's process has probably died, so the second attempt must
- * succeed within HEAD_START_MS. A refusal of the second attempt proves nothing, because a firewall
- * may admit only the listening address. */
+ * If the first attempt is refused, the remote's process has probably died, so the second attempt
+ * must succeed within HEAD_START_MS. A refusal of the second attempt proves nothing, because a
+ * firewall may admit only the listening address. */
 static void connect_failed(struct shuffle_tcp_conn *conn, int why)
 {
     conn->connect_error = why;
@@ -738,8 +738,8 @@ static void connect_failed(struct shuffle_tcp_conn *conn, int why)
 }
 
 /* Reports the link's unanswered retransmissions to the pool. TCP window probes are treated as
- * retransmissions. The kernel sends such probes instead if the peer's receive window is zero, or if
- * a local firewall drops the packets. */
+ * retransmissions. The kernel sends such probes instead if the remote's receive window is zero, or
+ * if a local firewall drops the packets. */
 static void report_retransmissions(const struct shuffle_tcp *self, uint32_t link)
 {
     const struct shuffle_tcp_conn *conn = self->conns[shuffle_link_slot(link)];
@@ -764,7 +764,7 @@ static void on_connected(uv_connect_t *request, int status)
         return;
     }
     if (status == 0) {
-        status = check_peer(conn, true);
+        status = check_remote(conn, true);
     }
     if (status == 0) {
         status = uv_tcp_nodelay(&conn->tcp, 1);
@@ -785,8 +785,8 @@ static void on_connected(uv_connect_t *request, int status)
 }
 
 /* Binds the socket to the listening address, which is the source address that firewalls expect. If
- * that address cannot reach the peer, or is no longer assigned to this host, the kernel is left to
- * choose the source address. */
+ * that address cannot reach the remote, or is no longer assigned to this host, the kernel is left
+ * to choose the source address. */
 static void bind_source(struct shuffle_tcp_conn *conn, const struct addr *to)
 {
     const struct addr *from = &conn->self->source;
@@ -804,7 +804,7 @@ static void bind_source(struct shuffle_tcp_conn *conn, const struct addr *to)
     if (fd < 0) {
         return;
     }
-    /* Without this option, connections to different peers could not share a local port. */
+    /* Without this option, connections to different remotes could not share a local port. */
     (void)setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof(on));
     if (bind(fd, (struct sockaddr *)&address, size) != 0 || uv_tcp_open(&conn->tcp, fd) != 0) {
         (void)close(fd);
@@ -858,7 +858,7 @@ static void connect_to(struct shuffle_tcp *self, const struct shuffle_pool_actio
 static void on_finished(uv_shutdown_t *request, int status)
 {
     (void)request;
-    (void)status; /* The link ends when the peer closes or the pool's deadline passes. */
+    (void)status; /* The link ends when the remote closes or the pool's deadline passes. */
 }
 
 void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_action *action)
@@ -890,7 +890,7 @@ void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_act
         conn->is_read_stopped = !action->on;
         update_reading(conn);
         if (conn->is_read_stopped && conn->is_connected) {
-            /* A write detects that the peer has closed, even while reading is paused. */
+            /* A write detects that the remote has closed, even while reading is paused. */
             mark_dirty(conn);
         }
         break;

@@ -48,8 +48,8 @@ struct shuffle_tcp {
     void (*on_turn)(void *owner);
 
     /* Called for each new connection before it carries any data. Returns 0 to keep it, ERR_DENIED
-     * to refuse it, or another error if the peer is gone. NULL keeps all connections. */
-    int (*check_peer)(void *owner, int fd, bool is_outgoing);
+     * to refuse it, or another error if the remote is gone. NULL keeps all connections. */
+    int (*check_remote)(void *owner, int fd, bool is_outgoing);
 
     /* Called in each turn in which libuv may write, which can raise SIGPIPE. It may be NULL. */
     void (*on_slow_write)(void *owner);

@@ -21,8 +21,8 @@
  * The link is also replaced if a scout connects while the link's retransmissions remain unanswered.
  * That happens when a firewall or NAT has forgotten the connection.
  *
- * A link to a peer that is merely slow or paused is kept, because the peer's kernel answers every
- * scout and every retransmission. */
+ * A link to a remote that is merely slow or paused is kept, because the remote's kernel answers
+ * every scout and every retransmission. */
 
 enum {
     OUTAGE_RETRANSMISSIONS = 3, /* This many unanswered retransmissions indicate an outage. */
@@ -52,7 +52,7 @@ static uint64_t silent_from_ms(const struct shuffle_link *link, uint64_t timeout
                               : DEADLINE_NEVER;
 }
 
-/* Opens a scout, or test connection, to the link's peer if the link is silent. */
+/* Opens a scout, or test connection, to the link's remote if the link is silent. */
 static void tick_scout(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = shuffle_congestion_timeout_ms(pool, link);
@@ -162,19 +162,19 @@ static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link
     }
 }
 
-/* True if the peer has opened a newer link, and input on this old link has stopped. */
+/* True if the remote has opened a newer link, and input on this old link has stopped. */
 static bool is_drained(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     return link->is_superseded && pool->now_ms - link->received_ms >= SHUFFLE_SUPERSEDED_QUIET_MS;
 }
 
-/* True if a newer link of the same peer has waited too long for the `older` link to drain. */
+/* True if a newer link of the same remote has waited too long for the `older` link to drain. */
 static bool is_held_too_long(const struct shuffle_pool *pool, const struct shuffle_link *older)
 {
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && link->state == SHUFFLE_LINK_HELD && link->peer == older->peer &&
+        if (link != NULL && link->state == SHUFFLE_LINK_HELD && link->node == older->node &&
                 pool->now_ms >= link->deadline_ms) {
             return true;
         }
@@ -248,7 +248,7 @@ static bool tick_unfinished(struct shuffle_pool *pool, struct shuffle_link *link
     return false;
 }
 
-/* Ends a link on which nothing follows Hello, and returns true if it did. A LaminarDB peer only
+/* Ends a link on which nothing follows Hello, and returns true if it did. A LaminarDB node only
  * connects when it has a message, so the message should follow immediately. */
 static bool tick_after_hello(struct shuffle_pool *pool, struct shuffle_link *link)
 {

@@ -1,4 +1,4 @@
-/* Exchanges records with LaminarDB peers through the stage `laminar`. See laminar.h. */
+/* Exchanges records with LaminarDB nodes through the stage `laminar`. See laminar.h. */
 #include "shuffle/sources_sinks/laminar.h"
 
 #include <assert.h>
@@ -92,7 +92,7 @@ static struct block *block_of_part(
     return block;
 }
 
-/* ---- receiving: from LaminarDB peers to the sink ---- */
+/* ---- receiving: from LaminarDB nodes to the sink ---- */
 
 struct shuffle_laminar_link *shuffle_laminar_find_link(
         const struct shuffle_laminar *laminar, uint32_t link)
@@ -106,7 +106,7 @@ struct shuffle_laminar_link *shuffle_laminar_find_link(
 }
 
 struct shuffle_laminar_link *shuffle_laminar_link_of(
-        struct shuffle_laminar *laminar, uint32_t link, uint64_t peer)
+        struct shuffle_laminar *laminar, uint32_t link, uint64_t node)
 {
     struct shuffle_laminar_link *known = shuffle_laminar_find_link(laminar, link);
 
@@ -115,7 +115,7 @@ struct shuffle_laminar_link *shuffle_laminar_link_of(
     }
     laminar->links = array_grow(laminar->links, laminar->links_count, sizeof(*laminar->links));
     laminar->links[laminar->links_count] =
-            (struct shuffle_laminar_link){.link = link, .peer = peer};
+            (struct shuffle_laminar_link){.link = link, .node = node};
     return &laminar->links[laminar->links_count++];
 }
 
@@ -134,10 +134,10 @@ void shuffle_laminar_unpark(struct shuffle_laminar *laminar)
 
 /* Queues a record from the link, before or after the cut. */
 static void queue_record(
-        struct shuffle_streams *st, uint32_t link, uint64_t peer, struct block *record)
+        struct shuffle_streams *st, uint32_t link, uint64_t node, struct block *record)
 {
     struct shuffle_laminar *laminar = st->laminar;
-    struct shuffle_laminar_link *from = shuffle_laminar_link_of(laminar, link, peer);
+    struct shuffle_laminar_link *from = shuffle_laminar_link_of(laminar, link, node);
 
     from->has_data = true;
     laminar->waiting_bytes += record->size;
@@ -161,7 +161,7 @@ static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *lamin
 }
 
 bool shuffle_streams_on_laminar_data(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
-        uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own)
+        uint64_t node, const struct shuffle_wire_vnode_data *data, struct block *own)
 {
     struct shuffle_laminar *laminar = st->laminar;
     struct block *block = block_of_part(st, data->body, &own);
@@ -178,10 +178,10 @@ bool shuffle_streams_on_laminar_data(struct shuffle_streams *st, uint64_t now_ms
         set_paused(st, laminar, true);
         return false;
     }
-    shuffle_record_put_laminar_head(&w, peer, data->vnode, data->body.size);
+    shuffle_record_put_laminar_head(&w, node, data->vnode, data->body.size);
     block_prepend(block, writer_bytes(&w));
     block->records = 1;
-    queue_record(st, link, peer, block);
+    queue_record(st, link, node, block);
     if (laminar->waiting_bytes - laminar->held_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
         set_paused(st, laminar, true);
     }
@@ -200,7 +200,7 @@ static void check_memory(struct shuffle_streams *st, struct shuffle_laminar *lam
     }
 }
 
-/* ---- sending: from sources to LaminarDB peers ---- */
+/* ---- sending: from sources to LaminarDB nodes ---- */
 
 static void remove_source(struct shuffle_laminar *laminar, struct shuffle_laminar_source *source)
 {
@@ -234,25 +234,25 @@ static void next_record(struct shuffle_laminar_source *source)
     assert(is_there && record.whole.size == block->size);
     source->offered = block;
     source->offered_bytes = block->size;
-    source->offered_peer = record.peer;
+    source->offered_node = record.node;
     source->offered_vnode = record.vnode;
     block_skip(block, SHUFFLE_LAMINAR_HEAD_BYTES);
 }
 
-/* Asks the node whether everything for the latest peer is written. */
+/* Asks the node whether everything for the latest remote is written. */
 static void request_flush(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_LAMINAR_FLUSH, .client = source->client, .peer = source->peer};
+            .type = SHUFFLE_STREAMS_LAMINAR_FLUSH, .client = source->client, .node = source->node};
 
     source->awaits_result = true;
     source->is_flushing = true;
     shuffle_streams_emit(st, &action);
 }
 
-/* Offers the first record to the node, possibly for a second time. A record for another peer waits
- * until everything for the previous peer is written, because losses are counted for one peer
- * only. */
+/* Offers the first record to the node, possibly for a second time. A record for another remote
+ * waits until everything for the previous remote is written, because losses are counted for one
+ * remote only. */
 static void offer_record(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     struct shuffle_streams_action action = {
@@ -261,7 +261,7 @@ static void offer_record(struct shuffle_streams *st, struct shuffle_laminar_sour
     if (source->offered_bytes == 0) {
         next_record(source);
     }
-    if (source->offered_peer != source->peer && source->peer_records > 0 && !source->is_written) {
+    if (source->offered_node != source->node && source->node_records > 0 && !source->is_written) {
         request_flush(st, source);
         return;
     }
@@ -279,7 +279,7 @@ bool shuffle_laminar_fill_offer(
         return false;
     }
     assert(source->awaits_result);
-    action->peer = source->offered_peer;
+    action->node = source->offered_node;
     action->vnode = source->offered_vnode;
     action->block = source->offered;
     return true;
@@ -319,13 +319,13 @@ static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source
 {
     struct shuffle_laminar *laminar = st->laminar;
 
-    if (source->peer != source->offered_peer) {
-        source->peer = source->offered_peer;
-        source->peer_records = 0;
-        source->peer_since = laminar->stage.records_in;
+    if (source->node != source->offered_node) {
+        source->node = source->offered_node;
+        source->node_records = 0;
+        source->node_since = laminar->stage.records_in;
     }
     source->is_written = false;
-    source->peer_records++;
+    source->node_records++;
     source->sent_records++;
     source->progress_ms = st->now_ms;
     laminar->stage.records_in++;
@@ -339,8 +339,8 @@ static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source
 static uint64_t min_own_frames(const struct shuffle_laminar *laminar,
         const struct shuffle_laminar_source *source, uint64_t frames)
 {
-    uint64_t since = laminar->stage.records_in - source->peer_since;
-    uint64_t others = since - source->peer_records;
+    uint64_t since = laminar->stage.records_in - source->node_since;
+    uint64_t others = since - source->node_records;
 
     frames = frames < since ? frames : since;
     return frames > others ? frames - others : 0;
@@ -351,7 +351,7 @@ static uint64_t min_own_frames(const struct shuffle_laminar *laminar,
 static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         const struct shuffle_laminar_loss *loss, const char *text)
 {
-    uint64_t most = source->peer_records;
+    uint64_t most = source->node_records;
     uint64_t least = min_own_frames(st->laminar, source, loss->unsent_frames);
     uint64_t acked = loss->unacked_frames < most ? most - loss->unacked_frames : 0;
     char counts[3][FORMAT_TEXT_BYTES];
@@ -364,19 +364,19 @@ static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source 
     }
     (void)snprintf(sentence, sizeof(sentence),
             "node %llu: %s: between %s and %s frames may be lost%s",
-            (unsigned long long)source->peer, text, format_count(least, counts[0]),
+            (unsigned long long)source->node, text, format_count(least, counts[0]),
             format_count(most, counts[1]), known);
     fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, sentence);
 }
 
-void shuffle_laminar_peer_lost(struct shuffle_streams *st, uint64_t peer,
+void shuffle_laminar_node_lost(struct shuffle_streams *st, uint64_t node,
         const struct shuffle_laminar_loss *loss, const char *text)
 {
     struct shuffle_laminar *laminar = st->laminar;
     size_t i = 0;
 
     while (i < laminar->sources_count) {
-        if (laminar->sources[i].peer == peer && laminar->sources[i].peer_records > 0) {
+        if (laminar->sources[i].node == node && laminar->sources[i].node_records > 0) {
             fail_lost(st, &laminar->sources[i], loss, text);
         } else {
             i++;
@@ -427,19 +427,19 @@ static int refuse_long(const struct shuffle_streams *st,
             format_count(source->read_records + 1, number), format_count(body_max(st), most));
 }
 
-static int refuse_weft(uint64_t peer, struct error *err)
+static int refuse_weft(uint64_t node, struct error *err)
 {
     return error_set(err, ERR_FULL,
             "node %llu is a Weft node, and the stage laminar is only for LaminarDB servers; send "
             "to another stage",
-            (unsigned long long)peer);
+            (unsigned long long)node);
 }
 
-static bool is_weft(const struct shuffle_streams *st, uint64_t peer)
+static bool is_weft(const struct shuffle_streams *st, uint64_t node)
 {
-    const struct shuffle_member_entry *known = shuffle_members_find(&st->members, peer);
+    const struct shuffle_member_entry *known = shuffle_members_find(&st->members, node);
 
-    return peer == st->options.id || (known != NULL && known->facts.speaks_weft);
+    return node == st->options.id || (known != NULL && known->facts.speaks_weft);
 }
 
 /* Queues the records, each in a block of its own, and sets `own` to NULL if it is used for one.
@@ -457,8 +457,8 @@ static int keep_records(struct shuffle_streams *st, struct shuffle_laminar_sourc
         if (record.body.size > body_max(st)) {
             return refuse_long(st, source, err);
         }
-        if (is_weft(st, record.peer)) {
-            return refuse_weft(record.peer, err);
+        if (is_weft(st, record.node)) {
+            return refuse_weft(record.node, err);
         }
         block = block_of_part(st, record.whole, own);
         if (block == NULL) {

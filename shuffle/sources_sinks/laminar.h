@@ -1,7 +1,7 @@
-/* The stage `laminar`, which exchanges VnodeData with LaminarDB peers. Their protocol has
+/* The stage `laminar`, which exchanges VnodeData with LaminarDB nodes. Their protocol has
  * neither acknowledgements nor credit. shuffle/barriers/laminar_cut.h describes its checkpoints.
  *
- * Receiving. Records wait here for the local sink (in format 3: peer, vnode, bytes), even if no
+ * Receiving. Records wait here for the local sink (in format 3: node, vnode, bytes), even if no
  * sink is attached yet. At SHUFFLE_LAMINAR_WAITING_BYTES the node stops reading all LaminarDB
  * connections (LAMINAR_PAUSE) until half of the bytes have been delivered. Records after a
  * barrier do not count while their link is held, because they amount to one read at most, and
@@ -17,8 +17,8 @@
  *
  * DONE means that everything was written to the socket, not that it has arrived. If the
  * connection ends earlier, the source fails with a lower and an upper bound on the number of
- * lost frames, and the number that the peer's TCP stack has acknowledged. A source may write to
- * several peers, but before it switches to another, it waits until everything for the previous
+ * lost frames, and the number that the node's TCP stack has acknowledged. A source may write to
+ * several nodes, but before it switches to another, it waits until everything for the previous
  * one is written. */
 #pragma once
 
@@ -50,13 +50,13 @@ struct shuffle_laminar_source {
     uint64_t progress_ms; /* when `sent_records` last increased */
     bool awaits_result; /* a LAMINAR or LAMINAR_FLUSH has no result yet */
     bool is_flushing; /* the pending action is LAMINAR_FLUSH */
-    bool is_written; /* everything for `peer` has been written to the socket */
+    bool is_written; /* everything for `node` has been written to the socket */
     size_t offered_bytes; /* the size of the offered record with its head, or 0 */
-    uint64_t offered_peer;
+    uint64_t offered_node;
     uint32_t offered_vnode;
-    uint64_t peer; /* the destination of the latest record that the pool accepted */
-    uint64_t peer_records; /* consecutive records that the pool accepted for `peer` */
-    uint64_t peer_since; /* the stage's `records_in` before the first of these records */
+    uint64_t node; /* the destination of the latest record that the pool accepted */
+    uint64_t node_records; /* consecutive records that the pool accepted for `node` */
+    uint64_t node_since; /* the stage's `records_in` before the first of these records */
     bool is_reading; /* the node has been told to read the client's socket */
     bool is_drained;
     struct shuffle_pending_outcomes outcomes;
@@ -65,7 +65,7 @@ struct shuffle_laminar_source {
 /* A link that has brought VnodeData or a Barrier. */
 struct shuffle_laminar_link {
     uint32_t link; /* 0 if the link has ended while it held records after the cut */
-    uint64_t peer;
+    uint64_t node;
     bool has_data;
     bool has_barrier; /* a Barrier has arrived, so the link is not read */
     uint64_t cut_id; /* the cut id in that Barrier */
@@ -108,15 +108,15 @@ void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client);
 bool shuffle_laminar_fill_offer(
         struct shuffle_laminar *laminar, struct shuffle_streams_action *action);
 
-/* Resumes reading from peers if possible, and offers the sources' records again. Called in each
+/* Resumes reading from nodes if possible, and offers the sources' records again. Called in each
  * turn. */
 void shuffle_laminar_flush(struct shuffle_streams *st);
 
 /* Fails all sources. */
 void shuffle_laminar_end(struct shuffle_streams *st, enum shuffle_fail_code code, const char *text);
 
-/* Fails the sources whose latest records were for a peer whose link has ended. */
-void shuffle_laminar_peer_lost(struct shuffle_streams *st, uint64_t peer,
+/* Fails the sources whose latest records were for a node whose link has ended. */
+void shuffle_laminar_node_lost(struct shuffle_streams *st, uint64_t node,
         const struct shuffle_laminar_loss *loss, const char *text);
 
 /* Returns the entry of an incoming link, or NULL if it has none. */
@@ -125,7 +125,7 @@ struct shuffle_laminar_link *shuffle_laminar_find_link(
 
 /* Returns the entry of an incoming link, and creates it if necessary. */
 struct shuffle_laminar_link *shuffle_laminar_link_of(
-        struct shuffle_laminar *laminar, uint32_t link, uint64_t peer);
+        struct shuffle_laminar *laminar, uint32_t link, uint64_t node);
 
 /* Returns the queue for records that no link holds back. While the sink is still due its MARK, that
  * is the queue of records after the cut. */
@@ -137,11 +137,11 @@ void shuffle_laminar_unpark(struct shuffle_laminar *laminar);
 
 /* --- for the node --- */
 
-/* Queues VnodeData from a LaminarDB peer. If `own` is not NULL, it is the block that contains the
+/* Queues VnodeData from a LaminarDB node. If `own` is not NULL, it is the block that contains the
  * data, and is taken over; otherwise the data is copied. Returns false if there is no memory for
  * the copy, in which case the connection must be closed. */
 bool shuffle_streams_on_laminar_data(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
-        uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own);
+        uint64_t node, const struct shuffle_wire_vnode_data *data, struct block *own);
 
 /* Reports the result of the client's LAMINAR or LAMINAR_FLUSH: 0, or an error code with a text.
  * After ERR_FULL, the action is repeated in a later turn. */

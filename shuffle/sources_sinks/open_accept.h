@@ -25,7 +25,7 @@ enum {
 struct shuffle_deferred_open {
     uint32_t link;
     uint32_t stream;
-    uint64_t peer;
+    uint64_t node;
     struct block *payload;
 };
 
@@ -33,13 +33,13 @@ void shuffle_open_accept_close(struct shuffle_deferred_opens *deferred);
 
 /* Answers or defers an OPEN whose stream number is not in use on the link. Returns false if it
  * names a source of another node, or if an OPEN for that stream is already deferred. */
-bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link, uint64_t peer,
+bool shuffle_open_accept_receive(struct shuffle_streams *st, uint32_t link, uint64_t node,
         const struct shuffle_wire_open *open, struct bytes payload);
 
-/* Notes that the peer has sent an OPEN from this generation, which proves that its sources of older
+/* Notes that the node has sent an OPEN from this generation, which proves that its sources of older
  * generations are lost. */
 void shuffle_open_accept_note_generation(
-        struct shuffle_streams *st, uint32_t link, uint64_t peer, uint64_t generation);
+        struct shuffle_streams *st, uint32_t link, uint64_t node, uint64_t generation);
 
 /* Answers the deferred OPENs; some may be deferred again. */
 void shuffle_open_accept_resume(struct shuffle_streams *st);

@@ -10,7 +10,7 @@
  * continues. A stream is sent DONE when all its records are confirmed. With `want` 0
  * (`--follow`), the run never ends by itself.
  *
- * The sink of the stage `laminar` has no streams. Its records come from LaminarDB peers
+ * The sink of the stage `laminar` has no streams. Its records come from LaminarDB nodes
  * (laminar.h). */
 #pragma once
 

@@ -10,7 +10,7 @@
 
 /* The comment on each type says what the node must do, and names the fields that are set. */
 enum shuffle_streams_action_type {
-    /* Connect to `peer`, and report the result with shuffle_streams_on_link_up or
+    /* Connect to `node`, and report the result with shuffle_streams_on_link_up or
      * shuffle_streams_on_unreachable. */
     SHUFFLE_STREAMS_WANT,
     SHUFFLE_STREAMS_FRAME, /* Send a frame with `tag` and `payload` on `link`. */
@@ -38,15 +38,15 @@ enum shuffle_streams_action_type {
     /* Find a placement of `stage` for a source that waits for `count` sinks, and answer with
      * shuffle_streams_on_placement_chosen. */
     SHUFFLE_STREAMS_PLACE,
-    /* Offer `block`, a record of `client`, to the connection pool as VnodeData for `peer` and
+    /* Offer `block`, a record of `client`, to the connection pool as VnodeData for `node` and
      * `vnode`. The block is left unchanged unless the pool accepts it. */
     SHUFFLE_STREAMS_LAMINAR,
-    /* Report to the source `client` when the output for `peer` has been written. */
+    /* Report to the source `client` when the output for `node` has been written. */
     SHUFFLE_STREAMS_LAMINAR_FLUSH,
-    /* Pause (`is_paused`) or resume reading from all LaminarDB peers. */
+    /* Pause (`is_paused`) or resume reading from all LaminarDB nodes. */
     SHUFFLE_STREAMS_LAMINAR_PAUSE,
     SHUFFLE_STREAMS_LINK_HOLD, /* Pause (`is_paused`) or resume reading from `link`. */
-    SHUFFLE_STREAMS_BARRIER, /* Send `barrier` to `peer` in a Barrier frame. */
+    SHUFFLE_STREAMS_BARRIER, /* Send `barrier` to `node` in a Barrier frame. */
     /* Report that this node's part of the cut in `barrier` is on disk, with `stream_checksum`. */
     SHUFFLE_STREAMS_COMMIT_WRITTEN,
     /* Report that the cut in `barrier` has failed. The list of blocked stages has the reasons. */
@@ -70,7 +70,7 @@ enum shuffle_streams_action_type {
     /* Report the list of blocked stages, which has changed or is due to be repeated. */
     SHUFFLE_STREAMS_COMMIT_BLOCKED,
     /* Handle the `event` of the checkpoint in `barrier`. After a failure, `text` is the reason and
-     * `peer` is the node that caused it. */
+     * `node` is the node that caused it. */
     SHUFFLE_STREAMS_CUT,
 };
 
@@ -88,7 +88,7 @@ struct shuffle_streams_action {
     enum shuffle_streams_action_type type;
     uint32_t link;
     uint32_t client;
-    uint64_t peer;
+    uint64_t node;
     uint32_t vnode;
     union {
         uint32_t count; /* a number of sinks, partitions or records */

@@ -32,7 +32,7 @@
  * Some nodes may take no part in a checkpoint. An OPEN from such a node is deferred until the
  * outcome is known, and an open stream from it is treated as lost. A source with an open stream to
  * it fails, unless all records of that stream are acknowledged. The leader excludes only suspended
- * members. If `is_exact` is set and a connected peer that is neither listed nor excluded has a
+ * members. If `is_exact` is set and a connected node that is neither listed nor excluded has a
  * stream here, the attempt fails before anything is marked, and no records are lost.
  * shuffle/barriers/coverage.h describes the outcome for a source whose sink takes no part.
  *
@@ -107,7 +107,7 @@ enum shuffle_cut_event {
     SHUFFLE_CUT_ALIGNED, /* Every MARK and Barrier has arrived. */
     /* All local sinks have echoed the MARK, so the node may acknowledge the checkpoint. */
     SHUFFLE_CUT_WRITTEN,
-    /* The node must reject the checkpoint. The action's `text` is the reason, and its `peer` is the
+    /* The node must reject the checkpoint. The action's `text` is the reason, and its `node` is the
      * node that caused the failure. */
     SHUFFLE_CUT_FAILED,
 };

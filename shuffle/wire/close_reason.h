@@ -2,14 +2,14 @@
  *
  * Between Weft nodes the text of Close begins with a stable word and a colon,
  * followed by a message for people (docs/internals/transport.md, "Greeting between Weft nodes").
- * The word tells the connecting node whether to read the peer's address again, to
- * retry later, or to stop until the facts about the peer change. */
+ * The word tells the connecting node whether to read the remote's address again, to
+ * retry later, or to stop until the facts about the remote change. */
 #pragma once
 
 #include "base/bytes.h"
 
 enum shuffle_close_reason {
-    SHUFFLE_CLOSE_NONE, /* the peer closed without a reason */
+    SHUFFLE_CLOSE_NONE, /* the remote closed without a reason */
     SHUFFLE_CLOSE_CLUSTER,
     SHUFFLE_CLOSE_GENERATION,
     SHUFFLE_CLOSE_ID,
@@ -29,7 +29,7 @@ enum shuffle_close_reason {
 enum shuffle_advice {
     SHUFFLE_ADVICE_WAIT, /* the address is right: retry later */
     SHUFFLE_ADVICE_RESOLVE, /* another node has this address: read shuffle:addr again */
-    SHUFFLE_ADVICE_STOP, /* do not retry until the facts about the peer change */
+    SHUFFLE_ADVICE_STOP, /* do not retry until the facts about the remote change */
 };
 
 /* Returns the stable word for a reason. NONE, OTHER and LOST have names that are only used

@@ -1,6 +1,6 @@
 /* Connection statistics: traffic counters, and the reasons for dropping a frame or a connection.
  *
- * Malformed input from a peer increments a counter and is not logged. F1 to F9 refer to the
+ * Malformed input from a remote increments a counter and is not logged. F1 to F9 refer to the
  * table of malformed frames in docs/internals/transport.md, "Frames". Every reason is reported,
  * even if its counter is zero. */
 #pragma once
@@ -24,9 +24,9 @@ enum shuffle_drop {
     SHUFFLE_DROP_NO_HELLO, /* the first frame was not Hello */
     SHUFFLE_DROP_HELLO_LATE, /* no Hello within connect_timeout */
     SHUFFLE_DROP_HELLO_ID, /* Hello with id 0 or this node's own id */
-    SHUFFLE_DROP_GREET, /* GREET or WELCOME of an incompatible peer */
+    SHUFFLE_DROP_GREET, /* GREET or WELCOME of an incompatible remote */
     SHUFFLE_DROP_GREET_LATE, /* no WELCOME within connect_timeout */
-    SHUFFLE_DROP_SUPERSEDED, /* the peer greeted on a newer connection */
+    SHUFFLE_DROP_SUPERSEDED, /* the remote greeted on a newer connection */
     SHUFFLE_DROP_LINK_LIMIT, /* a connection refused because of links_max */
     SHUFFLE_DROP_HOST_LIMIT, /* a connection refused because of links_per_host_max */
     SHUFFLE_DROP_LEAVING, /* a connection refused because this node is leaving */

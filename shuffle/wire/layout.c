@@ -123,7 +123,7 @@ static const struct field *layout_of(uint8_t tag)
         LAYOUT(BARRIER, barrier, U64(cut_id), U64(epoch), U64(flags));
         LAYOUT(HELLO, number, U64(value));
         LAYOUT(GREET, greet, U16(version), U16(highest_version), U64(own_id), U64(own_generation),
-                U64(peer_id), U64(peer_generation), U16(hash), U32(vnodes), STRING(cluster));
+                U64(remote_id), U64(remote_generation), U16(hash), U32(vnodes), STRING(cluster));
         LAYOUT(INTRODUCE, introduce, U64(history), STRING(address), BYTES(greeting));
         LAYOUT(CONTROL, control, U8(kind), BYTES(text));
         LAYOUT(PING, number, U64(value), OPTIONAL);

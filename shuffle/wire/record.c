@@ -34,10 +34,10 @@ void shuffle_record_put_whole(struct writer *w, struct bytes body)
 }
 
 void shuffle_record_put_laminar_head(
-        struct writer *w, uint64_t peer, uint32_t vnode, size_t body_bytes)
+        struct writer *w, uint64_t node, uint32_t vnode, size_t body_bytes)
 {
     writer_u32le(w, (uint32_t)body_bytes);
-    writer_u64le(w, peer);
+    writer_u64le(w, node);
     writer_u32le(w, vnode);
 }
 
@@ -77,7 +77,7 @@ static bool next_laminar(struct shuffle_records *r, struct shuffle_record *recor
         return false;
     }
     length = reader_u32le(&in);
-    record->peer = reader_u64le(&in);
+    record->node = reader_u64le(&in);
     record->vnode = reader_u32le(&in);
     record->body = reader_take(&in, length);
     if (in.failed || length > r->record_max - SHUFFLE_LAMINAR_HEAD_BYTES) {
@@ -96,7 +96,7 @@ bool shuffle_records_next(struct shuffle_records *r, struct shuffle_record *reco
     if (r->format == SHUFFLE_FORMAT_LAMINAR) {
         return next_laminar(r, record);
     }
-    record->peer = 0;
+    record->node = 0;
     record->vnode = 0;
     return r->format == SHUFFLE_FORMAT_HASHED ? next_hashed(r, record)
                                               : shuffle_records_next_keyed(r, record);

@@ -3,7 +3,7 @@
  *
  *   1  length u32, bytes                               the key is the line
  *   2  length u32, key_at u32, key_length u32, bytes   the key is a part of it
- *   3  length u32, peer u64, vnode u32, bytes          from LaminarDB, no key
+ *   3  length u32, node u64, vnode u32, bytes          from LaminarDB, no key
  *   4  hash u64, length u32, bytes                     XXH3-64 of the key
  *
  * `length` counts only `bytes`, and all integers are little-endian (docs/internals/streams.md,
@@ -53,14 +53,14 @@ size_t shuffle_record_head_bytes(uint8_t format);
 /* These functions write one record each. For format 3, the caller appends the body. */
 void shuffle_record_put_whole(struct writer *w, struct bytes body);
 void shuffle_record_put_laminar_head(
-        struct writer *w, uint64_t peer, uint32_t vnode, size_t body_bytes);
+        struct writer *w, uint64_t node, uint32_t vnode, size_t body_bytes);
 void shuffle_record_put_hashed(struct writer *w, uint64_t hash, struct bytes body);
 
 struct shuffle_record {
     struct bytes whole; /* with its header, as it is forwarded */
     struct bytes body;
     struct bytes key; /* the key in formats 1 and 2, or its 8-byte hash in format 4 */
-    uint64_t peer; /* format 3 only */
+    uint64_t node; /* format 3 only */
     uint32_t vnode; /* format 3 only */
 };
 

@@ -167,8 +167,8 @@ struct shuffle_wire_greet {
     uint16_t highest_version;
     uint64_t own_id;
     uint64_t own_generation;
-    uint64_t peer_id;
-    uint64_t peer_generation; /* as known from gossip, or 0 if unknown */
+    uint64_t remote_id;
+    uint64_t remote_generation; /* as known from gossip, or 0 if unknown */
     uint16_t hash;
     uint32_t vnodes;
     struct bytes cluster; /* up to 255 bytes */

@@ -17,7 +17,7 @@ static void act(struct bench_node *node, const struct shuffle_pool_action *actio
 {
     switch (action->type) {
     case SHUFFLE_POOL_LAMINAR:
-        node->on_frame(node->owner, action->peer, action->payload.size);
+        node->on_frame(node->owner, action->node, action->payload.size);
         break;
     case SHUFFLE_POOL_DOWN:
         node->has_lost = true;

@@ -52,7 +52,7 @@ struct node {
 static void take_frame(struct node *node, const struct shuffle_pool_action *action)
 {
     bool is_fine = shuffle_streams_receive(&node->streams, uv_now(&loop), action->link,
-            action->peer, action->tag, action->payload, NULL);
+            action->node, action->tag, action->payload, NULL);
 
     assert(is_fine);
     (void)is_fine;
@@ -66,7 +66,7 @@ static void act_pool(struct node *node, const struct shuffle_pool_action *action
         break;
     case SHUFFLE_POOL_UP:
         shuffle_streams_on_link_up(
-                &node->streams, uv_now(&loop), action->link, action->peer, action->outgoing);
+                &node->streams, uv_now(&loop), action->link, action->node, action->outgoing);
         break;
     case SHUFFLE_POOL_DOWN:
         shuffle_streams_on_link_down(&node->streams, uv_now(&loop), action->link);
@@ -154,7 +154,7 @@ static void act_streams(struct node *node, const struct shuffle_streams_action *
 
     switch (action->type) {
     case SHUFFLE_STREAMS_WANT:
-        shuffle_pool_want(&node->pool, now_ms, action->peer);
+        shuffle_pool_want(&node->pool, now_ms, action->node);
         break;
     case SHUFFLE_STREAMS_FRAME:
         (void)shuffle_pool_frame(
@@ -357,7 +357,7 @@ static void tell_of_sink(struct node *node, uint64_t id, const struct addr *at)
             .sinks = &sink,
             .sinks_count = 1};
 
-    (void)shuffle_pool_peer(&node->pool, now_ms, &peer);
+    (void)shuffle_pool_update_remote(&node->pool, now_ms, &peer);
     shuffle_streams_update_member(&node->streams, now_ms, &member);
 }
 

@@ -364,8 +364,8 @@ static void say_greeting(struct fuzz *f, size_t link, uint8_t tag)
             .highest_version = 1,
             .own_id = STRANGER,
             .own_generation = GENERATION,
-            .peer_id = 1,
-            .peer_generation = NODE_GENERATION,
+            .remote_id = 1,
+            .remote_generation = NODE_GENERATION,
             .hash = 1,
             .vnodes = 256,
             .cluster = bytes_text("weft")};
@@ -791,7 +791,8 @@ static struct bytes any_records(struct fuzz *f)
 static void say_to_group(struct fuzz *f, size_t link)
 {
     const struct shuffle_group *g = first(f)->core.groups.first;
-    const struct shuffle_group_peer *peer = g == NULL ? NULL : shuffle_group_find_peer(g, STRANGER);
+    const struct shuffle_group_member *peer =
+            g == NULL ? NULL : shuffle_group_find_member(g, STRANGER);
     uint8_t tag = (uint8_t)(SHUFFLE_TAG_GROUP_DATA + fuzz_below(&f->r, 4));
     uint64_t run = mostly(f, g == NULL ? 0 : g->run);
     uint64_t number = mostly(f, peer == NULL ? 0 : peer->channel.in.count);

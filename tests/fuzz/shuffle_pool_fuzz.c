@@ -120,7 +120,7 @@ static uint32_t connect_one(struct fixture *f, bool speaks_weft)
             .speaks_weft = speaks_weft,
             .address = addr_ipv4(10, 0, 0, 7, 7742)};
 
-    (void)shuffle_pool_peer(&f->pool, f->now_ms, &facts);
+    (void)shuffle_pool_update_remote(&f->pool, f->now_ms, &facts);
     shuffle_pool_want(&f->pool, f->now_ms, 7);
     drain(f);
     shuffle_pool_connected(&f->pool, f->now_ms, f->outgoing);

@@ -53,8 +53,7 @@ struct commit_decided {
     /* The evicted names. No name is both here and in the table. */
     struct commit_archive archive;
     /* The unfinished sources of jobs (shuffle/exactly_once/tables/unfinished.h), and the latest
-     * epoch that
-     * emptied their table. */
+     * epoch that emptied their table. */
     struct shuffle_names unfinished;
     uint64_t all_finished_epoch;
     struct commit_partition_table partitions;

@@ -400,7 +400,7 @@ void node_receive_key_order(
         code = read_order(&order, text, &err);
     }
     if (code == 0) {
-        n->key_changes.ordered_by = action->peer;
+        n->key_changes.ordered_by = action->node;
         code = apply_order(n, &order, &err);
         keyring_wipe(&order, sizeof(order));
     }

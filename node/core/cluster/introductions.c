@@ -25,8 +25,8 @@ void node_introductions_request(struct node *n, uint64_t id)
 
 void node_introductions_retry(struct node *n)
 {
-    for (size_t i = 0; i < n->pool.peers.count; i++) {
-        const struct shuffle_remote *remote = n->pool.peers.items[i];
+    for (size_t i = 0; i < n->pool.remotes.count; i++) {
+        const struct shuffle_remote *remote = n->pool.remotes.items[i];
 
         if (remote->introduction.is_requested &&
                 !node_member_is_present(node_member(n, remote->id))) {
@@ -56,11 +56,11 @@ void node_introductions_log_refusal(struct node *n, const struct shuffle_pool_ac
 {
     char address[ADDR_TEXT_BYTES];
 
-    if (!node_member_is_present(node_member(n, action->peer)) &&
+    if (!node_member_is_present(node_member(n, action->node)) &&
             node_may_log_again(n, &n->introduction_logged_ms)) {
         node_log(n, NODE_WARNING,
                 "cannot join node %" PRIu64 " through its registered address %s, which answers "
                 "\"%s\"",
-                action->peer, addr_format(&action->address, address), action->text);
+                action->node, addr_format(&action->address, address), action->text);
     }
 }

@@ -32,7 +32,7 @@ static int check_id(const struct node *n, uint64_t id, struct error *err)
         return error_set(
                 err, ERR_INVALID, "node %" PRIu64 " is the local node, which needs no address", id);
     }
-    if (count_other_registrations(&n->pool.peers, id) >= NODE_REGISTERED_MAX) {
+    if (count_other_registrations(&n->pool.remotes, id) >= NODE_REGISTERED_MAX) {
         return error_set(err, ERR_FULL,
                 "%d peers are already registered, which is the limit; restart the node to remove "
                 "them",
@@ -70,7 +70,8 @@ void node_request_register_peer(
     code = shuffle_pool_register(&n->pool, n->now_ms, r->node, &address);
     if (code == ERR_FULL) {
         node_refuse_request(n, client, call, 1,
-                "the node already knows %zu other nodes, which is the limit", n->pool.peers.count);
+                "the node already knows %zu other nodes, which is the limit",
+                n->pool.remotes.count);
         return;
     }
     if (code != 0) {

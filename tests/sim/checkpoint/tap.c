@@ -104,7 +104,7 @@ static void on_due(struct world *w, const struct world_event *event)
     world_set_clock(w, n);
     if (frame != NULL) {
         __real_node_receive_control(
-                &n->core, &(struct shuffle_pool_action){.peer = frame->from,
+                &n->core, &(struct shuffle_pool_action){.node = frame->from,
                                   .payload = bytes_of(frame->bytes, frame->size)});
     } else {
         __real_checkpoint_report_cut(&n->core.checkpoint, n->loop_us, event->write.epoch,
@@ -126,7 +126,7 @@ static bool is_about_checkpoints(struct bytes payload)
 
 static void receive(struct node *n, const struct shuffle_pool_action *action)
 {
-    const struct tap *sender = tap(action->peer);
+    const struct tap *sender = tap(action->node);
     uint64_t ms = sender->delay_ms + world_random(tapped, sender->jitter_ms);
     struct world_packet *frame;
 
@@ -135,7 +135,7 @@ static void receive(struct node *n, const struct shuffle_pool_action *action)
         return;
     }
     frame = xmalloc(sizeof(*frame) + action->payload.size);
-    frame->from = action->peer;
+    frame->from = action->node;
     frame->size = action->payload.size;
     memcpy(frame->bytes, action->payload.data, frame->size);
     delay(n->options.id, ms, frame, 0);
@@ -145,10 +145,10 @@ void __wrap_node_receive_control(struct node *n, const struct shuffle_pool_actio
 {
     if (node_of(&n->checkpoint) == 0 || !is_about_checkpoints(action->payload)) {
         __real_node_receive_control(n, action);
-    } else if (!tap(action->peer)->drops_to[n->options.id] &&
-               !world_random_bool(tapped, tap(action->peer)->loss)) {
+    } else if (!tap(action->node)->drops_to[n->options.id] &&
+               !world_random_bool(tapped, tap(action->node)->loss)) {
         receive(n, action);
-        if (world_random_bool(tapped, tap(action->peer)->doubled)) {
+        if (world_random_bool(tapped, tap(action->node)->doubled)) {
             receive(n, action);
         }
     }

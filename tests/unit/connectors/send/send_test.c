@@ -701,10 +701,10 @@ TEST(raw_records_go_to_the_named_node)
     peer_expect(&p, SHUFFLE_TAG_DATA, &data);
     left = shuffle_records_of(data.records, SHUFFLE_FORMAT_LAMINAR, SHUFFLE_RECORD_MAX);
     assert_true(shuffle_records_next(&left, &record));
-    assert_true(record.peer == 42 && record.vnode == 9);
+    assert_true(record.node == 42 && record.vnode == 9);
     assert_true(bytes_equal_text(record.body, "abc"));
     assert_true(shuffle_records_next(&left, &record));
-    assert_true(record.peer == 42 && record.vnode == 1);
+    assert_true(record.node == 42 && record.vnode == 1);
     assert_int_equal(record.body.size, 0);
     assert_false(shuffle_records_next(&left, &record));
     peer_expect(&p, SHUFFLE_TAG_MARK, &mark);

@@ -28,7 +28,7 @@ POOL_TEST(a_removed_member_is_tried_only_at_its_registered_address)
     struct addr elsewhere = addr_ipv4(10, 0, 0, 66, 66);
 
     assert_int_equal(shuffle_pool_register(pool_of(net, 0), net->now_ms, 2, &elsewhere), 0);
-    shuffle_pool_peer_gone(pool_of(net, 0), net->now_ms, 2);
+    shuffle_pool_remove_remote(pool_of(net, 0), net->now_ms, 2);
     net_want(net, 0, 2);
     net_expect_log(net, 0, "unreachable:2:-3");
     assert_int_equal(net->wires_count, 1);
@@ -39,9 +39,9 @@ POOL_TEST(a_member_removed_while_resolving_fails_at_once)
     struct net *net = begin(2, true);
 
     begin_resolving(net, 2);
-    shuffle_pool_peer_gone(pool_of(net, 0), net->now_ms, 2);
+    shuffle_pool_remove_remote(pool_of(net, 0), net->now_ms, 2);
     net_expect_log(net, 0, "unreachable:2:-5 barrier:2:-5");
-    assert_int_equal(pool_of(net, 0)->peers.count, 0);
+    assert_int_equal(pool_of(net, 0)->remotes.count, 0);
 }
 
 POOL_TEST(a_member_removed_while_connecting_is_freed_when_the_attempt_fails)
@@ -51,9 +51,9 @@ POOL_TEST(a_member_removed_while_connecting_is_freed_when_the_attempt_fails)
     net->kv[2].address = net->silent_address;
     net_report(net, 0, 2);
     net_want(net, 0, 2);
-    shuffle_pool_peer_gone(pool_of(net, 0), net->now_ms, 2);
+    shuffle_pool_remove_remote(pool_of(net, 0), net->now_ms, 2);
     expect_after(net, 3000, "unreachable:2:-3");
-    assert_int_equal(pool_of(net, 0)->peers.count, 0);
+    assert_int_equal(pool_of(net, 0)->remotes.count, 0);
 }
 
 POOL_TEST(a_member_removed_in_back_off_is_freed_when_its_incoming_link_ends)
@@ -64,12 +64,12 @@ POOL_TEST(a_member_removed_in_back_off_is_freed_when_its_incoming_link_ends)
     net->nodes[1].is_listening = false;
     net_want(net, 0, 2);
     net_expect_log(net, 0, "up:2<weft unreachable:2:-3");
-    shuffle_pool_peer_gone(pool_of(net, 0), net->now_ms, 2);
+    shuffle_pool_remove_remote(pool_of(net, 0), net->now_ms, 2);
     net_advance(net, 1000);
-    assert_int_equal(pool_of(net, 0)->peers.count, 1);
+    assert_int_equal(pool_of(net, 0)->remotes.count, 1);
     net_kill(net, 1);
     net_run(net);
-    assert_int_equal(pool_of(net, 0)->peers.count, 0);
+    assert_int_equal(pool_of(net, 0)->remotes.count, 0);
 }
 
 /* --- waiting for an address --- */

@@ -38,7 +38,7 @@ POOL_TEST(a_weft_connector_waits_for_welcome)
     struct wire *wire;
 
     facts.address = net->fake_peer_address;
-    shuffle_pool_peer(pool_of(net, 0), net->now_ms, &facts);
+    shuffle_pool_update_remote(pool_of(net, 0), net->now_ms, &facts);
     send_batch(net, 0, 3, 1);
     net_run(net);
     wire = peer_accepts(net);
@@ -55,7 +55,7 @@ POOL_TEST(a_weft_connector_waits_for_welcome)
 
 static void report_old_node_7(struct net *net, uint64_t generation)
 {
-    shuffle_pool_peer(pool_of(net, 0), net->now_ms,
+    shuffle_pool_update_remote(pool_of(net, 0), net->now_ms,
             &(struct shuffle_remote_facts){
                     .id = 7, .generation = generation, .speaks_weft = true, .is_too_old = true});
     net_run(net);
@@ -142,7 +142,7 @@ POOL_TEST(an_incompatible_greeting_is_closed_with_its_reason)
         const struct pipe *heard = &wire->pipe[1];
 
         print_message("  %s\n", greetings[i].name);
-        shuffle_pool_peer(pool_of(net, 0), net->now_ms, &known);
+        shuffle_pool_update_remote(pool_of(net, 0), net->now_ms, &known);
         peer_writes(net, wire, hello_7);
         peer_writes(net, wire, greetings[i].hex);
         assert_true(heard->size > FRAME_HEADER_BYTES);
@@ -364,7 +364,7 @@ static struct wire *greet_stranger(struct net *net)
 
     facts.address = net->fake_peer_address;
     net->kv[3] = facts;
-    shuffle_pool_peer(pool_of(net, 0), net->now_ms, &facts);
+    shuffle_pool_update_remote(pool_of(net, 0), net->now_ms, &facts);
     net_want(net, 0, 3);
     wire = peer_accepts(net);
     peer_writes(net, wire,

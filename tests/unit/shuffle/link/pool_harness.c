@@ -183,19 +183,19 @@ static void net_perform(struct net *net, int index, const struct shuffle_pool_ac
     case SHUFFLE_POOL_RESOLVE:
         node->resolves++;
         if (!net->ignores_resolve) {
-            (void)shuffle_pool_peer(&node->pool, net->now_ms, &net->kv[action->peer]);
+            (void)shuffle_pool_update_remote(&node->pool, net->now_ms, &net->kv[action->node]);
         }
         break;
     case SHUFFLE_POOL_UP:
-        net_log(net, index, "up:%" PRIu64 "%s%s", action->peer, action->outgoing ? ">" : "<",
+        net_log(net, index, "up:%" PRIu64 "%s%s", action->node, action->outgoing ? ">" : "<",
                 action->dialect == SHUFFLE_WEFT_DIALECT ? "weft" : "laminar");
         break;
     case SHUFFLE_POOL_DOWN:
-        net_log(net, index, "down:%" PRIu64 "%s%s", action->peer, action->outgoing ? ">" : "<",
+        net_log(net, index, "down:%" PRIu64 "%s%s", action->node, action->outgoing ? ">" : "<",
                 shuffle_close_reason_word(action->reason));
         break;
     case SHUFFLE_POOL_UNREACHABLE:
-        net_log(net, index, "unreachable:%" PRIu64 ":%d", action->peer, action->code);
+        net_log(net, index, "unreachable:%" PRIu64 ":%d", action->node, action->code);
         break;
     case SHUFFLE_POOL_FRAME:
     case SHUFFLE_POOL_LAMINAR:
@@ -203,12 +203,12 @@ static void net_perform(struct net *net, int index, const struct shuffle_pool_ac
         node->payload_bytes += action->payload.size;
         node->last = *action;
         if (node->frames < 200) {
-            net_log(net, index, "%02x:%" PRIu64 ":%zu", action->tag, action->peer,
+            net_log(net, index, "%02x:%" PRIu64 ":%zu", action->tag, action->node,
                     action->payload.size);
         }
         break;
     case SHUFFLE_POOL_BARRIER_SENT:
-        net_log(net, index, "barrier:%" PRIu64 ":%d", action->peer, action->code);
+        net_log(net, index, "barrier:%" PRIu64 ":%d", action->node, action->code);
         break;
     case SHUFFLE_POOL_CONTACT:
     case SHUFFLE_POOL_INTRODUCED:
@@ -374,7 +374,7 @@ void net_advance(struct net *net, uint64_t ms)
 
 void net_report(struct net *net, int index, uint64_t id)
 {
-    (void)shuffle_pool_peer(&net->nodes[index].pool, net->now_ms, &net->kv[id]);
+    (void)shuffle_pool_update_remote(&net->nodes[index].pool, net->now_ms, &net->kv[id]);
 }
 
 void net_report_all(struct net *net)

@@ -65,7 +65,7 @@ POOL_TEST(a_registered_address_is_tried_first_and_never_forgotten)
     send_batch(net, 0, 2, 1);
     net_expect_log(net, 1, "up:1<laminar 05:1:316");
     assert_int_equal(drops(net, 0, SHUFFLE_DROP_CONNECT), 1);
-    assert_true(addr_equal(&pool_of(net, 0)->peers.items[0]->registered_addr, &elsewhere));
+    assert_true(addr_equal(&pool_of(net, 0)->remotes.items[0]->registered_addr, &elsewhere));
 }
 
 POOL_TEST(a_registered_address_is_not_skipped_because_its_node_has_restarted)
@@ -78,8 +78,8 @@ POOL_TEST(a_registered_address_is_not_skipped_because_its_node_has_restarted)
     net_report(net, 0, 2);
     shuffle_pool_register(pool_of(net, 0), net->now_ms, 2, &registered);
     net_want(net, 0, 2);
-    assert_int_equal(pool_of(net, 0)->peers.items[0]->close_reason, SHUFFLE_CLOSE_GENERATION);
-    assert_true(addr_equal(&pool_of(net, 0)->peers.items[0]->tried, &registered));
+    assert_int_equal(pool_of(net, 0)->remotes.items[0]->close_reason, SHUFFLE_CLOSE_GENERATION);
+    assert_true(addr_equal(&pool_of(net, 0)->remotes.items[0]->tried, &registered));
 }
 
 POOL_TEST(while_wanted_a_peer_is_tried_again_at_least_every_second)
@@ -215,16 +215,16 @@ POOL_TEST(facts_about_this_node_are_ignored)
 {
     struct net *net = begin(2, true);
 
-    assert_int_equal(shuffle_pool_peer(pool_of(net, 0), net->now_ms, &net->kv[1]), 0);
-    assert_int_equal(pool_of(net, 0)->peers.count, 1);
+    assert_int_equal(shuffle_pool_update_remote(pool_of(net, 0), net->now_ms, &net->kv[1]), 0);
+    assert_int_equal(pool_of(net, 0)->remotes.count, 1);
 }
 
 POOL_TEST(a_removed_member_is_unknown_again)
 {
     struct net *net = begin(2, true);
 
-    shuffle_pool_peer_gone(pool_of(net, 0), net->now_ms, 2);
-    assert_int_equal(pool_of(net, 0)->peers.count, 0);
+    shuffle_pool_remove_remote(pool_of(net, 0), net->now_ms, 2);
+    assert_int_equal(pool_of(net, 0)->remotes.count, 0);
     assert_int_equal(send_batch(net, 0, 2, 1), ERR_NOT_FOUND);
 }
 
@@ -235,7 +235,7 @@ POOL_TEST(a_removed_member_is_unknown_while_its_link_is_up)
     assert_int_equal(send_batch(net, 0, 2, 1), 0);
     net_run(net);
     assert_int_equal(send_batch(net, 0, 2, 1), 0);
-    shuffle_pool_peer_gone(pool_of(net, 0), net->now_ms, 2);
+    shuffle_pool_remove_remote(pool_of(net, 0), net->now_ms, 2);
     assert_int_equal(pool_of(net, 0)->links_count, 1);
     assert_int_equal(send_batch(net, 0, 2, 1), ERR_NOT_FOUND);
 }
@@ -560,7 +560,7 @@ POOL_TEST(counters_add_up_per_peer)
     net_run(net);
     net_kill(net, 1);
     net_run(net);
-    remote = pool_of(net, 0)->peers.items[0];
+    remote = pool_of(net, 0)->remotes.items[0];
     assert_int_equal(remote->id, 2);
     assert_int_equal(remote->count.frames_out, 2);
     assert_int_equal(pool_of(net, 0)->count.frames_out, 2);

@@ -52,7 +52,7 @@ POOL_TEST(the_text_of_close_comes_with_down)
     while (shuffle_pool_next(pool, &action)) {
         if (action.type == SHUFFLE_POOL_DOWN) {
             assert_int_equal(action.reason, SHUFFLE_CLOSE_LEAVING);
-            assert_int_equal(action.peer, 3);
+            assert_int_equal(action.node, 3);
             assert_string_equal(action.text, "leaving: bye");
             was_told = true;
         }
@@ -150,7 +150,7 @@ static void read_and_collect(
     shuffle_pool_received(pool, net->now_ms, wire->link[1], bytes_of(read + 1, bytes.size));
     while (shuffle_pool_next(pool, &action)) {
         if (action.type == SHUFFLE_POOL_LAMINAR) {
-            assert_int_equal(action.peer, 3);
+            assert_int_equal(action.node, 3);
             assert_int_equal(action.link, wire->link[1]);
             collect(c, &(struct frame){action.tag, action.payload});
         }
@@ -337,7 +337,7 @@ POOL_TEST(next_is_receive_and_drain_available_in_one)
     for (uint8_t i = 0; i < 3; i++) {
         assert_true(shuffle_pool_next(pool, &action));
         assert_int_equal(action.type, SHUFFLE_POOL_LAMINAR);
-        assert_int_equal(action.peer, 3);
+        assert_int_equal(action.node, 3);
         assert_int_equal(action.payload.data[0], i);
     }
     assert_false(shuffle_pool_next(pool, &action));
@@ -379,7 +379,7 @@ POOL_TEST(an_address_is_resolved_on_first_contact)
 
     net_add(net, 1);
     net->kv[2].speaks_weft = false;
-    shuffle_pool_peer(pool_of(net, 0), net->now_ms, &known);
+    shuffle_pool_update_remote(pool_of(net, 0), net->now_ms, &known);
     assert_int_equal(send_batch(net, 0, 2, 7), 0);
     net_run(net);
     assert_int_equal(net->nodes[0].resolves, 1);

@@ -51,7 +51,7 @@ static void resolve(struct end *end, uint64_t peer)
 {
     struct shuffle_remote_facts facts = {.id = peer, .generation = 1, .address = end->known};
 
-    (void)shuffle_pool_peer(&end->pool, uv_now(end->loop), &facts);
+    (void)shuffle_pool_update_remote(&end->pool, uv_now(end->loop), &facts);
 }
 
 static void take_payload(struct end *end, const struct shuffle_pool_action *action)
@@ -88,7 +88,7 @@ static void act(struct end *end, const struct shuffle_pool_action *action)
         shuffle_tcp_perform(&end->tcp, action);
         break;
     case SHUFFLE_POOL_RESOLVE:
-        resolve(end, action->peer);
+        resolve(end, action->node);
         break;
     case SHUFFLE_POOL_UP:
         end->ups++;
@@ -271,7 +271,7 @@ TEST(a_published_address_is_found_on_first_contact)
     open_end(0);
     open_end(1);
     ends[0].known = ends[1].bound;
-    shuffle_pool_peer(&ends[0].pool, uv_now(&loop), &facts);
+    shuffle_pool_update_remote(&ends[0].pool, uv_now(&loop), &facts);
     assert_int_equal(send_data(0, 1, 100, 7), 0);
     run_until(&ends[1].frames, 1);
     close_end(0);

@@ -123,7 +123,7 @@ static void hand_on(struct fixture *f, const struct shuffle_streams_action *a)
     int answer = body.size > f->room_bytes ? ERR_FULL : f->answer;
 
     f->asked++;
-    f->to_peer = a->peer;
+    f->to_peer = a->node;
     f->to_vnode = a->vnode;
     f->sent_bytes = body.size;
     (void)snprintf(f->sent, sizeof(f->sent), "%.*s", (int)body.size, (const char *)body.data);
@@ -167,7 +167,7 @@ static void drain(struct fixture *f)
             f->is_held[a.link] = a.is_paused;
             break;
         case SHUFFLE_STREAMS_BARRIER:
-            f->barrier_peer = a.peer;
+            f->barrier_peer = a.node;
             f->barrier = a.barrier;
             break;
         case SHUFFLE_STREAMS_CUT:
@@ -252,7 +252,7 @@ FIXTURE_TEST(a_sink_gets_peer_vnode_and_bytes)
     arrive(f, 42, 7, "arrow", 5);
     turn(f);
     assert_int_equal(f->frames, 1);
-    assert_int_equal(f->last.peer, 42);
+    assert_int_equal(f->last.node, 42);
     assert_int_equal(f->last.vnode, 7);
     assert_true(bytes_equal_text(f->last.body, "arrow"));
 }

@@ -52,7 +52,7 @@ static const struct golden goldens[] = {
                 "00000030 10 0100 0100 0700000000000000 00a8da769b010000 "
                 "0900000000000000 0000000000000000 0100 00010000 0477656674",
                 FRAME(greet, .version = 1, .highest_version = 1, .own_id = 7,
-                        .own_generation = GENERATION, .peer_id = 9, .hash = SHUFFLE_HASH_XXH3,
+                        .own_generation = GENERATION, .remote_id = 9, .hash = SHUFFLE_HASH_XXH3,
                         .vnodes = 256, .cluster = TEXT("weft")),
                 47, TAIL_EXACT},
         {"OPEN",
@@ -659,7 +659,7 @@ TEST(every_record_format_round_trips)
     writer_put(&w, bytes_text("arrow"));
     records = shuffle_records_of(writer_bytes(&w), SHUFFLE_FORMAT_LAMINAR, MAX_FRAME);
     assert_true(shuffle_records_next(&records, &record));
-    assert_int_equal(record.peer, 42);
+    assert_int_equal(record.node, 42);
     assert_int_equal(record.vnode, 7);
     assert_true(bytes_equal_text(record.body, "arrow"));
     assert_false(shuffle_records_next(&records, &record));
