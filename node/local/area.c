@@ -14,7 +14,7 @@ static bool has_room_for_annex(const struct areas *all, size_t bytes)
 bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes, size_t annex_bytes)
 {
     assert(a->state == AREA_WANTED);
-    if (all->provider.map == NULL || all->mapped_bytes + bytes > all->budget->max_bytes / 3 ||
+    if (all->provider.map == NULL || area_mapped_bytes(all) + bytes > all->budget->max_bytes / 3 ||
             !headroom_admits(all->headroom, bytes, SIZE_MAX) || !budget_take(all->budget, bytes)) {
         return false;
     }
@@ -27,7 +27,6 @@ bool area_map(struct areas *all, struct area *a, uint32_t client, size_t bytes, 
         return false;
     }
     headroom_lend(all->headroom, &a->loan_bytes, bytes);
-    all->mapped_bytes += bytes;
     all->annex_bytes += annex_bytes;
     a->bytes = bytes + annex_bytes;
     all->headroom->area_bytes += a->bytes;
@@ -43,7 +42,6 @@ void area_unmap(struct areas *all, struct area *a)
             block_materialize(a->aliases[i].block);
         }
         all->provider.unmap(a->memory, a->bytes);
-        all->mapped_bytes -= a->bytes - a->annex_bytes;
         all->annex_bytes -= a->annex_bytes;
         all->headroom->area_bytes -= a->bytes;
         budget_release(all->budget, headroom_repay(all->headroom, &a->loan_bytes, a->bytes));

@@ -32,9 +32,14 @@ struct areas {
     struct area_provider provider;
     struct budget *budget;
     struct headroom *headroom;
-    size_t mapped_bytes; /* This excludes the annexes. */
-    size_t annex_bytes;
+    size_t annex_bytes; /* The part of the headroom's `area_bytes` that is in annexes. */
 };
+
+/* Returns the size of all areas without their annexes. */
+static inline size_t area_mapped_bytes(const struct areas *all)
+{
+    return all->headroom->area_bytes - all->annex_bytes;
+}
 
 enum {
     AREA_ALIASES_MAX = 128, /* Further frames are copied. */

@@ -247,7 +247,7 @@ static void settle(struct fuzz *f, uint32_t client)
     while (local_output(&f->local, client, &piece, 1) > 0) {
         local_written(&f->local, client, piece.size);
     }
-    assert(f->local.areas.mapped_bytes <= BUDGET_BYTES / 3);
+    assert(area_mapped_bytes(&f->local.areas) <= BUDGET_BYTES / 3);
     assert(f->local.areas.annex_bytes <= BUDGET_BYTES / 8);
 }
 
@@ -274,7 +274,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     block_list_free(&f.aliased[0]);
     block_list_free(&f.aliased[1]);
     block_pool_close(&f.blocks);
-    assert(f.budget.used_bytes == 0 && f.local.areas.mapped_bytes == 0);
+    assert(f.budget.used_bytes == 0 && area_mapped_bytes(&f.local.areas) == 0);
     assert(f.headroom.area_bytes == 0 && f.headroom.lent_bytes == 0);
     return 0;
 }

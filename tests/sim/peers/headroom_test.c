@@ -29,7 +29,7 @@ static void stream_until(struct pair *p, bool (*holds)(const struct pair *p))
 
 static bool has_area(const struct pair *p)
 {
-    return receiving_node(p)->local.areas.mapped_bytes > 0;
+    return area_mapped_bytes(&receiving_node(p)->local.areas) > 0;
 }
 
 static bool has_far_window(const struct pair *p)
@@ -113,7 +113,7 @@ static size_t borrow_area(struct pair *p)
     taken_bytes = leave_spare(n, 0);
     n->local.areas.provider = provider;
     stream_until(p, has_area);
-    assert_true(n->streams.headroom.lent_bytes >= n->local.areas.mapped_bytes / 2);
+    assert_true(n->streams.headroom.lent_bytes >= area_mapped_bytes(&n->local.areas) / 2);
     return taken_bytes;
 }
 
