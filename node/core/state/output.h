@@ -19,8 +19,8 @@ void node_publish(struct node *n, const char *key, const char *value);
 void node_publish_number(struct node *n, const char *key, uint64_t number);
 void node_unpublish(struct node *n, const char *key);
 
-/* Publishes an order to all nodes, as an entry that expires. A repeated order is gossiped again only
- * if its number differs. */
+/* Publishes an order to all nodes, as an entry that expires. A repeated order is gossiped again
+ * only if its number differs. */
 void node_publish_order(struct node *n, const char *key, uint64_t number);
 
 /* Removes the oldest queued action. Returns false if there is none. */
