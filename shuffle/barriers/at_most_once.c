@@ -37,14 +37,6 @@ static struct shuffle_wire_mark stream_mark(
     return shuffle_cut_make_mark(cut(st), out->records_before_cut);
 }
 
-/* Checkpoints detect missing marks with barriers, and a sink has no other state to review. */
-static bool proceed(struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    (void)st;
-    (void)sink;
-    return true;
-}
-
 static bool sink_echoed(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
@@ -82,14 +74,6 @@ static bool done_received(struct shuffle_streams *st, struct shuffle_outstream *
     return true;
 }
 
-/* The source has no copies of the records that the sink may have lost. */
-static bool sink_lost(struct shuffle_streams *st, struct shuffle_outstream *out)
-{
-    (void)st;
-    (void)out;
-    return false;
-}
-
 static void laminar_source_lost(struct shuffle_streams *st, const char *text)
 {
     shuffle_barriers_fail(st, 0, "%s", text);
@@ -99,8 +83,8 @@ static void laminar_source_lost(struct shuffle_streams *st, const char *text)
 
 /* An OPEN waits if the undecided checkpoint will install the placement that it names, or if the
  * node takes no part in that checkpoint. The OPEN of an uncut stream never waits. */
-static bool defers_open(
-        const struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_open *open)
+static bool defers_open(const struct shuffle_streams *st, uint64_t node,
+        const struct shuffle_wire_open *open, bool is_new)
 {
     bool is_installed = open->sinks.epoch != 0 && open->sinks.epoch == cut(st)->epoch;
 
@@ -108,14 +92,15 @@ static bool defers_open(
             shuffle_is_handle_number(shuffle_wire_sink_at(&open->sinks, 0).number)) {
         return false;
     }
+    /* Once our part is written, the source's node may already know that the stage has moved. */
+    if (is_new && !shuffle_placement_is_direct(open->placement_id) &&
+            cut(st)->phase == SHUFFLE_PHASE_WRITTEN &&
+            stage_set_has(&cut(st)->moved_stages, open->stage) &&
+            shuffle_stage_find(st, open->stage) != NULL) {
+        return true;
+    }
     return shuffle_cut_is_undecided(cut(st)) &&
            (is_installed || !shuffle_barriers_includes(st, node));
-}
-
-/* Once our part is written, the source's node may already know that the stage has moved. */
-static bool defers_new_stream(const struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    return cut(st)->phase == SHUFFLE_PHASE_WRITTEN && shuffle_cut_moves_stage(cut(st), stage);
 }
 
 static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -154,20 +139,6 @@ static void source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
     }
 }
 
-/* The sink keeps whatever it has received. */
-static bool is_loss_settled(const struct shuffle_instream *in)
-{
-    (void)in;
-    return true;
-}
-
-static bool reports_loss(struct shuffle_sink *sink, const struct shuffle_instream *in)
-{
-    (void)sink;
-    (void)in;
-    return true;
-}
-
 static bool why_sink_waits(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
 {
@@ -192,13 +163,6 @@ static bool is_input_over(const struct shuffle_sink *sink)
     return (has_enough || sink->placement.is_removed) && !shuffle_sink_has_open_stream(sink);
 }
 
-/* Nothing of a run outlives its sink. */
-static void ignore_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    (void)st;
-    (void)sink;
-}
-
 /* The other workers continue, but a checkpoint that the worker has not confirmed fails. */
 static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker *worker)
 {
@@ -219,31 +183,22 @@ const struct shuffle_mode shuffle_at_most_once = {
         .needs_mark = needs_mark,
         .stream_mark = stream_mark,
         .mark_sink = shuffle_cut_mark_sink,
-        .before_sink_mark = proceed,
         .sink_echoed = sink_echoed,
         .stream_opened = shuffle_cut_on_stream_opened,
         .source_grant = source_grant,
         .source_established = source_established,
         .done_received = done_received,
-        .sink_lost = sink_lost,
         .source_failed = shuffle_barriers_on_source_failed,
         .laminar_source_lost = laminar_source_lost,
         .defers_open = defers_open,
-        .defers_new_stream = defers_new_stream,
         .admit = admit,
         .stream_added = shuffle_barriers_on_new_stream,
         .first_records = first_records,
         .source_finished = source_finished,
         .stream_drained = stream_drained,
         .source_lost = source_lost,
-        .is_loss_settled = is_loss_settled,
-        .reports_loss = reports_loss,
-        .review_sink = proceed,
         .why_sink_waits = why_sink_waits,
         .is_input_over = is_input_over,
-        .before_sink_end = ignore_sink,
-        .sink_evicted = ignore_sink,
         .sink_left = shuffle_barriers_on_sink_left,
-        .sink_detached = ignore_sink,
         .worker_lost = worker_lost,
 };

@@ -126,8 +126,10 @@ static bool needs_mark(const struct shuffle_outstream *out)
 
 static void mark_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
+    const struct shuffle_mode *mode = out->source->mode;
+
     if (!shuffle_source_is_uncut(out->source) &&
-            out->source->mode->marks_node(st, out->sink.node)) {
+            (mode->marks_node == NULL || mode->marks_node(st, out->sink.node))) {
         out->cut_mark = SHUFFLE_CUT_MARK_DUE;
         shuffle_outstream_mark_cut(st, out);
     }
@@ -406,7 +408,7 @@ bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink
 
     if (sink->cut.state != SHUFFLE_SINK_CUT_PENDING || st->is_fenced || sink->own_mark != 0 ||
             shuffle_pending_echoes_is_full(&sink->cut.echoes) || !are_delivered(st, sink) ||
-            !sink->mode->before_sink_mark(st, sink)) {
+            (sink->mode->before_sink_mark != NULL && !sink->mode->before_sink_mark(st, sink))) {
         return false;
     }
     shuffle_cut_send_mark(st, sink, &mark);

@@ -5,7 +5,8 @@
  * events through its callbacks. The mode decides when a cut begins, what its outcome means, and
  * when the input of a sink is over.
  *
- * None of the callbacks runs per record or per DATA frame. */
+ * None of the callbacks runs per record or per DATA frame. An *optional* callback is NULL in a mode
+ * that has nothing to do, or that never gives the exceptional answer. */
 #pragma once
 
 #include "shuffle/wire/wire.h"
@@ -70,7 +71,7 @@ struct shuffle_mode {
     /* Returns the local state of this mode's current cut. */
     const struct shuffle_cut *(*cut)(const struct shuffle_streams *st);
 
-    /* True if the running cut sends a MARK on the streams to `node`. */
+    /* True if the running cut sends a MARK on the streams to `node`. Optional. */
     bool (*marks_node)(const struct shuffle_streams *st, uint64_t node);
 
     /* True if the running cut must send a MARK on this open stream. */
@@ -84,7 +85,8 @@ struct shuffle_mode {
      * true if the MARK was sent, which allows later records to be delivered. */
     bool (*mark_sink)(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-    /* Called just before the sink is sent its MARK. Returns false to withhold the MARK. */
+    /* Called just before the sink is sent its MARK. Returns false to withhold the MARK.
+     * Optional. */
     bool (*before_sink_mark)(struct shuffle_streams *st, struct shuffle_sink *sink);
 
     /* The sink's client has echoed a MARK. Returns false if that MARK was never sent. */
@@ -95,7 +97,7 @@ struct shuffle_mode {
 
     /* A sink has accepted the stream for the first time. */
     void (*stream_opened)(struct shuffle_streams *st, struct shuffle_outstream *out);
-    /* Returns true if the stream must not send its OPEN yet. May be NULL. */
+    /* Returns true if the stream must not send its OPEN yet. Optional. */
     bool (*withholds_open)(struct shuffle_streams *st, struct shuffle_outstream *out);
 
     /* A sink has refused the stream, because it does not list the source. These two callbacks are
@@ -113,10 +115,12 @@ struct shuffle_mode {
     bool (*done_received)(struct shuffle_streams *st, struct shuffle_outstream *out,
             const struct shuffle_wire_done *done);
 
-    /* The stream's sink is gone. Returns true if the source survives that. */
+    /* The stream's sink is gone. Returns true if the source survives that. NULL if
+     * `retains_records` is false. */
     bool (*sink_lost)(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-    /* The source is about to fail. `culprit` is the stream that caused the failure, or NULL. */
+    /* The source is about to fail. `culprit` is the stream that caused the failure, or NULL.
+     * Optional. */
     void (*source_failed)(struct shuffle_streams *st, const struct shuffle_source *source,
             const struct shuffle_outstream *culprit, const char *why);
 
@@ -130,12 +134,11 @@ struct shuffle_mode {
 
     /* --- events at a sink --- */
 
-    /* True if this OPEN must wait for the outcome of the cut, even if it resumes a stream. */
-    bool (*defers_open)(
-            const struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_open *open);
-
-    /* True if a new stream of the stage must wait for the outcome of the cut. */
-    bool (*defers_new_stream)(const struct shuffle_streams *st, const struct shuffle_stage *stage);
+    /* True if this OPEN must wait for the outcome of the cut. `is_new` is false if it resumes a
+     * stream. Optional: an exactly-once sink refuses such an OPEN instead, and its source
+     * retries. */
+    bool (*defers_open)(const struct shuffle_streams *st, uint64_t node,
+            const struct shuffle_wire_open *open, bool is_new);
 
     /* Decides whether the sink accepts a new stream, given the placement in its OPEN frame. */
     enum shuffle_opened_code (*admit)(const struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -144,7 +147,7 @@ struct shuffle_mode {
     /* A stream was added to the sink. */
     void (*stream_added)(struct shuffle_streams *st, struct shuffle_instream *in);
 
-    /* The first records of a stream are about to be stored. */
+    /* The first records of a stream are about to be stored. Optional. */
     void (*first_records)(struct shuffle_streams *st, struct shuffle_instream *in);
 
     /* The last record of the stream has arrived. */
@@ -156,35 +159,36 @@ struct shuffle_mode {
     void (*source_lost)(struct shuffle_streams *st, struct shuffle_instream *in);
 
     /* True if a lost stream may be ended now. It may not be ended while the outcome of a cut could
-     * still change which of its records the sink keeps. */
+     * still change which of its records the sink keeps. Optional. */
     bool (*is_loss_settled)(const struct shuffle_instream *in);
 
-    /* True if the sink's client must be told that the stream's source is lost. */
+    /* True if the sink's client must be told that the stream's source is lost. Optional. */
     bool (*reports_loss)(struct shuffle_sink *sink, const struct shuffle_instream *in);
 
     /* --- the run of a sink --- */
 
-    /* Called at the start of the sink's turn. Returns false if that has freed the sink. */
+    /* Called at the start of the sink's turn. Returns false if that has freed the sink.
+     * Optional. */
     bool (*review_sink)(struct shuffle_streams *st, struct shuffle_sink *sink);
     /* If the sink's client should be told that it is waiting, fills in `why` and returns true. */
     bool (*why_sink_waits)(
             struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why);
     /* True if the sink will receive no more records. */
     bool (*is_input_over)(const struct shuffle_sink *sink);
-    /* Called just before the client is sent MARK DRAIN. */
+    /* Called just before the client is sent MARK DRAIN. Optional. */
     void (*before_sink_end)(struct shuffle_streams *st, struct shuffle_sink *sink);
-    /* The node is about to detach the sink, and expects its program to attach again. */
+    /* The node is about to detach the sink, and expects its program to attach again. Optional. */
     void (*sink_evicted)(struct shuffle_streams *st, struct shuffle_sink *sink);
     /* The sink is leaving before the end of its run. */
     void (*sink_left)(struct shuffle_streams *st, const struct shuffle_sink *sink);
-    /* The sink's streams are about to be ended, because it has finished or is leaving. */
+    /* The sink's streams are about to be ended, because it has finished or is leaving. Optional. */
     void (*sink_detached)(struct shuffle_streams *st, struct shuffle_sink *sink);
 
     /* --- workers --- */
 
     /* A worker has exited. Returns false if the sink cannot continue without it. */
     bool (*worker_lost)(struct shuffle_streams *st, const struct shuffle_worker *worker);
-    /* Sends a new worker what the mode has already told the others. May be NULL. */
+    /* Sends a new worker what the mode has already told the others. Optional. */
     void (*greet_worker)(struct shuffle_streams *st, const struct shuffle_worker *worker);
     /* A worker with a fixed partition has attached, or has finished (`is_done`) or exited. Removing
      * the worker may free the sink. Only the exactly-once mode has fixed partitions. */

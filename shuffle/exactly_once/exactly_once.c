@@ -51,14 +51,6 @@ static const struct shuffle_cut *cut(const struct shuffle_streams *st)
     return &st->commit->cut;
 }
 
-/* A stage with a stream to a node that takes no part is blocked, and is not cut at all. */
-static bool marks_node(const struct shuffle_streams *st, uint64_t node)
-{
-    (void)st;
-    (void)node;
-    return true;
-}
-
 /* The mark of the final cut also tells the sink that the input is complete. */
 static struct shuffle_wire_mark stream_mark(
         const struct shuffle_streams *st, const struct shuffle_outstream *out)
@@ -112,16 +104,6 @@ static bool done_received(struct shuffle_streams *st, struct shuffle_outstream *
     return true;
 }
 
-/* The cut need not fail here: its checksum reveals any records that are missing. */
-static void source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
-        const struct shuffle_outstream *culprit, const char *why)
-{
-    (void)st;
-    (void)source;
-    (void)culprit;
-    (void)why;
-}
-
 /* The stage may no longer be blocked, so the list of blocked stages is rebuilt at once. */
 static void review_blocked_stages(struct shuffle_streams *st)
 {
@@ -135,23 +117,6 @@ static void stream_opened(struct shuffle_streams *st, struct shuffle_outstream *
 }
 
 /* ---- sinks ---- */
-
-/* An OPEN that comes at the wrong time is refused by admit(), and its source retries. */
-static bool defers_open(
-        const struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_open *open)
-{
-    (void)st;
-    (void)node;
-    (void)open;
-    return false;
-}
-
-static bool defers_new_stream(const struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    (void)st;
-    (void)stage;
-    return false;
-}
 
 /* Refuses the stream for now if one end has an outdated placement. The same holds while a cut
  * moves the stage: the new stream would have no mark, and its records would stay at a sink that
@@ -171,13 +136,6 @@ static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct s
 static void stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     in->exactly_once.first_epoch = cut(st)->epoch + 1;
-}
-
-/* A new stream needs no implicit mark, because its source marks it. */
-static void ignore_stream(struct shuffle_streams *st, struct shuffle_instream *in)
-{
-    (void)st;
-    (void)in;
 }
 
 /* The stream ends only when the client has published its records. The client proves that by
@@ -245,7 +203,6 @@ const struct shuffle_mode shuffle_exactly_once = {
         .owns_stage = owns_stage,
         .open_source = shuffle_opening_try,
         .cut = cut,
-        .marks_node = marks_node,
         .needs_mark = shuffle_commit_needs_mark,
         .stream_mark = stream_mark,
         .mark_sink = shuffle_cut_mark_sink,
@@ -259,13 +216,9 @@ const struct shuffle_mode shuffle_exactly_once = {
         .source_established = shuffle_cut_hold_new_source,
         .done_received = done_received,
         .sink_lost = shuffle_commit_on_sink_lost,
-        .source_failed = source_failed,
         .replay_finished = review_blocked_stages,
-        .defers_open = defers_open,
-        .defers_new_stream = defers_new_stream,
         .admit = admit,
         .stream_added = stream_added,
-        .first_records = ignore_stream,
         .source_finished = shuffle_job_on_source_finished,
         .stream_drained = stream_drained,
         .source_lost = shuffle_commit_on_source_lost,

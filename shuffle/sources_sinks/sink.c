@@ -234,7 +234,9 @@ static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
 {
     shuffle_ack_page_read(st, sink);
     shuffle_spare_end(sink);
-    sink->mode->sink_detached(st, sink);
+    if (sink->mode->sink_detached != NULL) {
+        sink->mode->sink_detached(st, sink);
+    }
     while (sink->streams != NULL) {
         if (sink->streams->state == SHUFFLE_IN_LOST) {
             shuffle_instream_free(st, sink->streams);
@@ -338,7 +340,9 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
 
     (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", sink->stage->name,
             (unsigned long long)st->options.id, why);
-    sink->mode->sink_evicted(st, sink);
+    if (sink->mode->sink_evicted != NULL) {
+        sink->mode->sink_evicted(st, sink);
+    }
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
@@ -423,7 +427,7 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
     char count[FORMAT_TEXT_BYTES];
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    if (!sink->mode->reports_loss(sink, in)) {
+    if (sink->mode->reports_loss != NULL && !sink->mode->reports_loss(sink, in)) {
         return;
     }
     if (shuffle_sink_is_handle(sink)) {
@@ -490,7 +494,8 @@ static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
         is_ack_awaited |= in->waiting.blocks.head != NULL || !shuffle_instream_can_wait(st, in);
         shuffle_instream_flush(st, in);
         if (in->state == SHUFFLE_IN_LOST && in->waiting.blocks.head == NULL) {
-            if (in->predecessors == 0 && sink->mode->is_loss_settled(in)) {
+            if (in->predecessors == 0 &&
+                    (sink->mode->is_loss_settled == NULL || sink->mode->is_loss_settled(in))) {
                 shuffle_sink_notify_lost(st, sink, in, loss_reason(in));
                 shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
             }
@@ -537,7 +542,9 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
             (!shuffle_sink_has_partitions(sink) || sink->cut.echoes.count == 0) &&
             shuffle_sink_has_delivered_all(sink)) {
         sink->state = SHUFFLE_SINK_END_SENT;
-        sink->mode->before_sink_end(st, sink);
+        if (sink->mode->before_sink_end != NULL) {
+            sink->mode->before_sink_end(st, sink);
+        }
         shuffle_notify(st, sink->program.client, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.records_before = sink->output.delivered_records,
                         .flags = SHUFFLE_FLAG_DRAIN});
@@ -547,7 +554,7 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     review_spare(st, sink);
-    if (!sink->mode->review_sink(st, sink)) {
+    if (sink->mode->review_sink != NULL && !sink->mode->review_sink(st, sink)) {
         return;
     }
     if (sink->departure == SHUFFLE_DEPARTURE_LEAVE) {
