@@ -463,7 +463,7 @@ void shuffle_claims_on_mark(const struct shuffle_streams *st, const struct shuff
     for (size_t i = 0; shuffle_claims_of(sink) != NULL && i < sink->workers->active_count; i++) {
         struct shuffle_worker *w = sink->workers->active[i];
 
-        w->claim->cut_records = w->delivered_records;
+        w->claim->cut_records = w->output.delivered_records;
         if (w->claim->cut_records > w->claim->committed_records) {
             struct shuffle_partition partition = claim_of(st, sink, w->partition);
 

@@ -92,8 +92,7 @@ static void update_interval(struct shuffle_streams *st, struct shuffle_sink *sin
 /* True if the client has received and written all records that have arrived. */
 static bool is_empty(const struct shuffle_sink *sink)
 {
-    return shuffle_sink_has_delivered_all(sink) &&
-           sink->output.acked_records == sink->output.delivered_records &&
+    return shuffle_sink_has_delivered_all(sink) && shuffle_output_is_acked(&sink->output) &&
            sink->cut.echoes.count == 0;
 }
 

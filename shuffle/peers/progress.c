@@ -65,7 +65,7 @@ static void note_reading(
     }
     /* A program that is blocked in a library call counts as responsive as long as its handle
      * acknowledges delivered records, which a healthy handle does even during the call. */
-    if (sink->output.acked_records == sink->output.delivered_records) {
+    if (shuffle_output_is_acked(&sink->output)) {
         p->responsive_ms = now_ms;
     } else {
         p->responsive_ms = MAX(p->responsive_ms, sink->output.progress_ms);
@@ -175,7 +175,7 @@ uint64_t shuffle_progress_silent_ms(const struct shuffle_sink *sink, uint64_t no
     if (sink->progress.is_reported && !has_read_all(sink)) {
         return now_ms - sink->progress.responsive_ms;
     }
-    if (sink->output.acked_records < sink->output.delivered_records) {
+    if (!shuffle_output_is_acked(&sink->output)) {
         return now_ms - sink->output.progress_ms;
     }
     return 0;

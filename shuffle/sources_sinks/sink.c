@@ -399,10 +399,9 @@ void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, b
 {
     bool is_finishing =
             shuffle_sink_is_ending(sink) && sink->departure != SHUFFLE_DEPARTURE_NODE_STOP;
-    bool is_idle = !is_finishing && sink->streams == NULL &&
-                   sink->output.acked_records == sink->output.delivered_records &&
-                   sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
-                   shuffle_sink_is_fully_committed(sink);
+    bool is_idle =
+            !is_finishing && sink->streams == NULL && shuffle_output_is_acked(&sink->output) &&
+            sink->cut.state == SHUFFLE_SINK_CUT_NONE && shuffle_sink_is_fully_committed(sink);
 
     if (shuffle_sink_is_handle(sink) && sink->departure == SHUFFLE_DEPARTURE_NONE) {
         shuffle_leave_announce(st, sink, SHUFFLE_DEPARTURE_NODE_STOP);
@@ -601,7 +600,7 @@ void shuffle_sink_check(const struct shuffle_sink *sink)
     }
     assert(sink->output.acked_records + unconfirmed == sink->output.delivered_records);
     assert(sink->output.delivered_bytes <= sink->output.credit_limit ||
-            sink->output.acked_records < sink->output.delivered_records);
+            !shuffle_output_is_acked(&sink->output));
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         assert(in->sink == sink);
         assert(in->lists.due_at != NULL ||

@@ -23,7 +23,7 @@ static void count_delivered(
         const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records, size_t bytes)
 {
     /* The time in which the sink had nothing to do does not count as a lack of progress. */
-    if (sink->output.acked_records == sink->output.delivered_records) {
+    if (shuffle_output_is_acked(&sink->output)) {
         sink->output.progress_ms = st->now_ms;
     }
     sink->output.delivered_records += records;
@@ -50,13 +50,6 @@ static struct block *split_block(struct shuffle_streams *st, const struct shuffl
     block_skip(block, bytes);
     block->records -= count;
     return front;
-}
-
-static uint64_t credit_of(const struct shuffle_sink *sink)
-{
-    return sink->output.credit_limit > sink->output.delivered_bytes
-                   ? sink->output.credit_limit - sink->output.delivered_bytes
-                   : 0;
 }
 
 /* True if the block holds a large record. Such a record is delivered without credit once all
@@ -155,7 +148,7 @@ static void hand_over_unwrapped(struct shuffle_streams *st, struct shuffle_sink 
 static bool deliver(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
 {
-    uint64_t credit = credit_of(sink);
+    uint64_t credit = shuffle_output_credit(&sink->output);
     uint64_t records_max = in->park_at - in->delivered_records;
     struct block *block = in->waiting.blocks.head;
 
@@ -167,7 +160,7 @@ static bool deliver(
     if (in->is_held && in->extra_bytes == 0) {
         return false;
     }
-    if (is_large(block) && sink->output.acked_records == sink->output.delivered_records) {
+    if (is_large(block) && shuffle_output_is_acked(&sink->output)) {
         credit = block->size;
     }
     if (shuffle_sink_has_partitions(sink)) {
@@ -220,7 +213,7 @@ static bool deliver_round(struct shuffle_streams *st, struct shuffle_sink *sink)
 static bool deliver_laminar(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct block *block = st->laminar->waiting.head;
-    bool is_all_acked = sink->output.acked_records == sink->output.delivered_records;
+    bool is_all_acked = shuffle_output_is_acked(&sink->output);
     size_t bytes;
 
     if (block == NULL || sink->output.credit_limit == 0 ||

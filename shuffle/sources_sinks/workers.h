@@ -48,17 +48,9 @@ struct shuffle_worker {
     uint32_t partition;
     struct shuffle_worker_claim *claim;
     size_t slots_count;
-    uint64_t delivered_records;
-    uint64_t delivered_bytes;
-    uint64_t acked_records;
-    /* When the client last acknowledged records, or was sent some while none were outstanding. */
-    uint64_t progress_ms;
-    uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
-    uint32_t record_max;
-    uint32_t separators; /* The flags of SHUFFLE_GRANT_SEPARATORS in its latest GRANT. */
+    struct shuffle_sink_output output; /* Its `header_hash` is not used. */
     uint32_t interval_ms; /* the commit interval in its latest GRANT */
     struct shuffle_pending_echoes echoes;
-    struct shuffle_wire_sender sender; /* The latest SENDER that the worker was sent. */
     struct block *part; /* this worker's records from the block that is being divided */
     /* The value of `delivered_records` at the end of each span. */
     uint64_t ends[SHUFFLE_WORKER_SPANS];

@@ -16,6 +16,8 @@
  * with the same nodes share it. Routing a record costs one hash and one look-up. */
 #pragma once
 
+#include "base/hash.h"
+#include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
 
 enum {
@@ -72,6 +74,15 @@ size_t shuffle_placement_find(const struct shuffle_placement *p, uint64_t node);
 /* Returns the largest share of the vnodes that any sink owns, where 100 means an equal share. The
  * result is rounded up. */
 uint64_t shuffle_placement_fullest_percent(const struct shuffle_placement *p);
+
+/* Returns the hash of the record's key. If `is_hashed` is set, the record contains the hash in
+ * place of the key. */
+static inline uint64_t shuffle_key_hash(const struct shuffle_record *record, bool is_hashed)
+{
+    struct reader key = reader_of(record->key);
+
+    return is_hashed ? reader_u64le(&key) : hash_xxh3(record->key);
+}
 
 /* Returns the vnode that a key's hash belongs to. */
 static inline uint32_t shuffle_placement_vnode(const struct shuffle_placement *p, uint64_t hash)
