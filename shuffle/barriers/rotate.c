@@ -164,19 +164,6 @@ static bool has_unplaced_sink(const struct shuffle_streams *st,
     return is_missing;
 }
 
-static bool is_exactly_once(const struct shuffle_streams *st, struct bytes stage,
-        const struct shuffle_wire_sinks *sinks)
-{
-    for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
-        struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
-
-        if (shuffle_sink_is_committing(st, stage, &id)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Lists the stage as stale if the placement differs from its present sinks. */
 static void check_placement(
         struct search *s, struct bytes stage, const struct shuffle_wire_sinks *sinks)
@@ -184,7 +171,8 @@ static void check_placement(
     struct shuffle_wire_sinks present;
 
     /* Exactly-once sinks with finite input also publish their placement. */
-    if (s->count == s->max || is_checked(s, stage, sinks) || is_exactly_once(s->st, stage, sinks)) {
+    if (s->count == s->max || is_checked(s, stage, sinks) ||
+            shuffle_sinks_have_committing(s->st, stage, sinks)) {
         return;
     }
     present = shuffle_open_send_list_sinks(s->st, stage, s->excluded);

@@ -44,6 +44,11 @@ static bool is_in_job(const struct shuffle_stage *stage, struct bytes name, uint
     return first != 0 && epoch >= first && bytes_equal_text(name, stage->name);
 }
 
+static bool is_in_job_of(const struct shuffle_sink *sink, const struct shuffle_name *entry)
+{
+    return entry != NULL && is_in_job(sink->stage, entry->stage, entry->began);
+}
+
 static bool has_enough_sources(const struct shuffle_job *job)
 {
     return job->listed == NULL && job->want > 0 && job->ended_count + job->named_count >= job->want;
@@ -193,13 +198,6 @@ uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names)
     return sum;
 }
 
-bool shuffle_job_is_held_by(
-        const struct shuffle_name *entry, const struct shuffle_source_id *source)
-{
-    return entry->node == source->node && entry->generation == source->generation &&
-           entry->number == source->number;
-}
-
 enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_source_id *source)
 {
@@ -209,7 +207,7 @@ enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
     for (size_t i = 0; i < st->commit->names->count; i++) {
         const struct shuffle_name *entry = &st->commit->names->items[i];
 
-        if (!shuffle_job_is_held_by(entry, source)) {
+        if (!shuffle_name_is_held_by(entry, source)) {
             continue;
         }
         if (shuffle_name_is_generated(entry) ||
@@ -368,8 +366,7 @@ void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffl
         if (in->mark.is_final && entry != NULL && entry->node != 0) {
             note.ended = in->mark.epoch;
             shuffle_names_set(list, &note);
-        } else if (!in->mark.is_final &&
-                   (entry == NULL || !is_in_job(sink->stage, entry->stage, entry->began))) {
+        } else if (!in->mark.is_final && !is_in_job_of(sink, entry)) {
             shuffle_names_set(list, &note);
             room--;
         }
@@ -390,7 +387,7 @@ bool shuffle_job_has_unrecorded_name(
         }
         note = shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
         entry = shuffle_unfinished_find(st->commit->unfinished, st->commit->names, &note);
-        if (entry == NULL || !is_in_job(sink->stage, entry->stage, entry->began)) {
+        if (!is_in_job_of(sink, entry)) {
             return true;
         }
     }
@@ -426,8 +423,7 @@ static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_
 {
     const struct shuffle_name *entry = find(st->commit->unfinished, note);
 
-    return tracks_sources(in->sink) && in->commits_count <= 1 && entry != NULL &&
-           is_in_job(in->sink->stage, entry->stage, entry->began) &&
+    return tracks_sources(in->sink) && in->commits_count <= 1 && is_in_job_of(in->sink, entry) &&
            entry->began < in->sink->stage->commit->job.first_epoch;
 }
 
@@ -736,11 +732,6 @@ static void add_to_survey(const struct shuffle_streams *st, const struct shuffle
     } else if (name->ended == 0) {
         survey->awaited = entry;
     }
-}
-
-static bool is_in_job_of(const struct shuffle_sink *sink, const struct shuffle_name *entry)
-{
-    return entry != NULL && is_in_job(sink->stage, entry->stage, entry->began);
 }
 
 struct shuffle_job_survey shuffle_job_survey(

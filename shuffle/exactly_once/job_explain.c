@@ -34,7 +34,7 @@ bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuff
 static bool is_sending(const struct shuffle_sink *sink, const struct shuffle_name *entry)
 {
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->state == SHUFFLE_IN_OPEN && shuffle_job_is_held_by(entry, &in->source)) {
+        if (in->state == SHUFFLE_IN_OPEN && shuffle_name_is_held_by(entry, &in->source)) {
             return true;
         }
     }

@@ -24,6 +24,3 @@ struct shuffle_job_survey shuffle_job_survey(
 /* Returns the listed source that has the same stage and name as `entry`, or NULL. */
 struct shuffle_job_name *shuffle_job_find_listed(
         const struct shuffle_stage *stage, const struct shuffle_name *entry);
-
-bool shuffle_job_is_held_by(
-        const struct shuffle_name *entry, const struct shuffle_source_id *source);

@@ -232,9 +232,7 @@ static void end_streams(struct shuffle_streams *st, const struct shuffle_name *f
     struct shuffle_instream *in = NULL;
 
     while ((in = shuffle_instream_next(st, in)) != NULL) {
-        if (in->state == SHUFFLE_IN_OPEN && in->source.node == former->node &&
-                in->source.generation == former->generation &&
-                in->source.number == former->number) {
+        if (in->state == SHUFFLE_IN_OPEN && shuffle_name_is_held_by(former, &in->source)) {
             shuffle_instream_abort(st, in, "another source has taken over its name");
         }
     }
@@ -247,15 +245,14 @@ void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms
 
     shuffle_streams_enter(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
-        struct shuffle_name own;
+        const struct shuffle_source_id id = {st->options.id, st->options.generation, s->number};
 
         next = s->next;
         if (s->name == NULL || !bytes_equal_text(name->name, s->name->text) ||
                 !bytes_equal_text(name->stage, s->stage->name)) {
             continue;
         }
-        own = name_of(st, s);
-        if (shuffle_name_has_same_source(&own, name)) {
+        if (shuffle_name_is_held_by(name, &id)) {
             grant_name(st, s, name);
         } else if (s->name->is_granted && !shuffle_source_is_lingering(s)) {
             fail_former_holder(st, s, name);

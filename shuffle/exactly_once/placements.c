@@ -57,12 +57,5 @@ const struct shuffle_wire_sinks *shuffle_placements_in_force(
                        ? &placement->sinks
                        : NULL;
     }
-    for (size_t i = 0; i < shuffle_wire_sinks_count(&placement->sinks); i++) {
-        struct shuffle_sink_id id = shuffle_wire_sink_at(&placement->sinks, i);
-
-        if (shuffle_sink_is_committing(st, stage, &id)) {
-            return &placement->sinks;
-        }
-    }
-    return NULL;
+    return shuffle_sinks_have_committing(st, stage, &placement->sinks) ? &placement->sinks : NULL;
 }

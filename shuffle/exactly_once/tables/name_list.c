@@ -4,12 +4,18 @@
 
 #include "base/array.h"
 #include "base/xmalloc.h"
-#include "shuffle/tables/member_table.h"
 
 bool shuffle_name_has_same_source(const struct shuffle_name *a, const struct shuffle_name *b)
 {
     return a->node == b->node &&
            (a->node == 0 || (a->generation == b->generation && a->number == b->number));
+}
+
+bool shuffle_name_is_held_by(
+        const struct shuffle_name *name, const struct shuffle_source_id *source)
+{
+    return name->node == source->node && name->generation == source->generation &&
+           name->number == source->number;
 }
 
 bool shuffle_name_is_generated(const struct shuffle_name *name)

@@ -1,7 +1,7 @@
 /* A list of source names, each with what has been committed under it. */
 #pragma once
 
-#include "base/bytes.h"
+#include "shuffle/wire/wire.h"
 
 struct shuffle_name {
     struct bytes stage;
@@ -36,6 +36,9 @@ struct shuffle_names {
 
 /* True if both names are held by the same source, or if neither has a source. */
 bool shuffle_name_has_same_source(const struct shuffle_name *a, const struct shuffle_name *b);
+
+bool shuffle_name_is_held_by(
+        const struct shuffle_name *name, const struct shuffle_source_id *source);
 
 /* True for names of 32 hexadecimal digits, which pipes and `send --from` generate. */
 bool shuffle_name_is_generated(const struct shuffle_name *name);
