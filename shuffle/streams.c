@@ -33,7 +33,6 @@
 #include "shuffle/tables/actions.h"
 #include "shuffle/tables/member_table.h"
 #include "shuffle/tables/stage_reasons.h"
-#include "shuffle/turn.h"
 #include "shuffle/wire/record.h"
 
 enum {

@@ -16,7 +16,6 @@
 #include "shuffle/exactly_once/job.h"
 #include "shuffle/exactly_once/named_source.h"
 #include "shuffle/exactly_once/opening.h"
-#include "shuffle/exactly_once/own_mark.h"
 #include "shuffle/exactly_once/pace.h"
 #include "shuffle/exactly_once/placements.h"
 #include "shuffle/exactly_once/severed.h"
@@ -62,22 +61,6 @@ static struct shuffle_wire_mark stream_mark(
     mark.flags = SHUFFLE_FLAG_COMMIT | (is_end ? SHUFFLE_FLAG_DRAIN : 0) |
                  (source->cut.marks == SHUFFLE_MARKS_SHARED ? SHUFFLE_FLAG_SHARED : 0);
     return mark;
-}
-
-static bool sink_echoed(
-        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
-{
-    if (!shuffle_cut_take_echo(sink, mark)) {
-        return false;
-    }
-    if (shuffle_cut_on_echo(st, sink, mark)) {
-        shuffle_pace_on_cut_echo(st, sink);
-    }
-    if (shuffle_own_mark_on_echo(st, sink, mark)) {
-        shuffle_pace_on_own_mark_echo(st, sink);
-    }
-    shuffle_pace_on_any_echo(st, sink);
-    return true;
 }
 
 /* ---- sources ---- */
@@ -145,7 +128,7 @@ static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *
     if (in->exactly_once.is_published) {
         shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
     } else if (!shuffle_job_is_over(in->sink)) {
-        (void)shuffle_own_mark_send(st, in->sink);
+        (void)shuffle_pace_send_own_mark(st, in->sink);
     }
 }
 
@@ -207,7 +190,7 @@ const struct shuffle_mode shuffle_exactly_once = {
         .stream_mark = stream_mark,
         .mark_sink = shuffle_cut_mark_sink,
         .before_sink_mark = shuffle_commit_subtract_sink_marks,
-        .sink_echoed = sink_echoed,
+        .sink_echoed = shuffle_pace_on_echo,
         .withholds_open = shuffle_severed_withholds_open,
         .stream_opened = stream_opened,
         .stream_unlisted = shuffle_opening_on_unlisted,

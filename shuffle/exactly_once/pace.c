@@ -1,7 +1,9 @@
 /* The state machine that throttles slow exactly-once sinks. pace.h lists its states. */
 #include "shuffle/exactly_once/pace.h"
 
+#include "base/hash.h"
 #include "base/macros.h"
+#include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/programs.h"
@@ -9,7 +11,6 @@
 #include "shuffle/data_path/sink_streams.h"
 #include "shuffle/exactly_once/blocked.h"
 #include "shuffle/exactly_once/commit_cut.h"
-#include "shuffle/exactly_once/own_mark.h"
 #include "shuffle/exactly_once/stage_state.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/workers.h"
@@ -137,7 +138,52 @@ void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *
     }
 }
 
-void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
+/* The mark's number is a hash, so that it matches no real cut. If the client crashes and later asks
+ * for its outcome, the answer is "aborted" once the epoch is decided. */
+bool shuffle_pace_send_own_mark(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    const uint64_t parts[] = {st->options.id, st->options.generation, sink->number,
+            sink->output.delivered_records, st->now_ms};
+    const struct shuffle_wire_mark mark = {.records_before = sink->output.delivered_records,
+            .cut_id = hash_words(parts, 5),
+            .epoch = st->commit->cut.epoch + 1};
+
+    if (st->is_fenced || sink->own_mark != 0 || sink->cut.echoes.count > 0 ||
+            sink->cut.outcomes.count > 0 || sink->cut.state != SHUFFLE_SINK_CUT_NONE) {
+        return false;
+    }
+    sink->own_mark = mark.cut_id;
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        in->exactly_once.is_end_marked = in->state == SHUFFLE_IN_DRAINED;
+    }
+    shuffle_cut_send_mark(st, sink, &mark);
+    return true;
+}
+
+/* Handles an echo. Returns true if it belongs to the node's own mark. */
+static bool take_own_echo(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    const struct shuffle_wire_outcome aborted = {.cut_id = mark->cut_id,
+            .epoch = mark->epoch,
+            .code = SHUFFLE_OUTCOME_ABORTED,
+            .text = bytes_text("this checkpoint only flushed the sink's records to disk")};
+
+    if (sink->own_mark == 0 || mark->cut_id != sink->own_mark) {
+        return false;
+    }
+    sink->own_mark = 0;
+    (void)shuffle_cut_notify_sink(st, sink, &aborted, false);
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->exactly_once.is_end_marked) {
+            in->exactly_once.is_published = true;
+            shuffle_sink_wake_stream(in);
+        }
+    }
+    return true;
+}
+
+static void on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t network_ms = shuffle_blocked_network_ms(st, sink);
     uint64_t took_ms = st->now_ms - st->commit->begun_ms - network_ms;
@@ -159,7 +205,7 @@ void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *s
     }
 }
 
-void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
+static void on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t wrote_ms = st->now_ms - sink->pace.emptying_ms;
 
@@ -174,12 +220,27 @@ void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_si
     }
 }
 
-void shuffle_pace_on_any_echo(const struct shuffle_streams *st, struct shuffle_sink *sink)
+bool shuffle_pace_on_echo(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    /* One delay can hold up the echoes of several aborted cuts, and must count only once. */
-    if (sink->stage->commit->slow_marks == 0 && st->now_ms >= sink->cut.awaited_ms + SLOW_MS) {
-        sink->stage->commit->slow_marks = 1;
+    struct shuffle_stage_commit *stage = sink->stage->commit;
+
+    if (!shuffle_cut_take_echo(sink, mark)) {
+        return false;
     }
+    if (shuffle_cut_on_echo(st, sink, mark)) {
+        on_cut_echo(st, sink);
+    }
+    if (take_own_echo(st, sink, mark)) {
+        on_own_mark_echo(st, sink);
+    }
+    /* The first node whose sink is late aborts the cut, so the other nodes have only this echo to
+     * learn that their sinks are slow too. One delay can hold up the echoes of several aborted
+     * cuts, and must count only once. */
+    if (stage->slow_marks == 0 && st->now_ms >= sink->cut.awaited_ms + SLOW_MS) {
+        stage->slow_marks = 1;
+    }
+    return true;
 }
 
 /* --- time --- */
@@ -208,7 +269,7 @@ static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (st->now_ms < sink->pace.paused_ms + PAUSE_MS) {
         shuffle_streams_arm(st, sink->pace.paused_ms + PAUSE_MS);
-    } else if (is_empty(sink) && shuffle_own_mark_send(st, sink)) {
+    } else if (is_empty(sink) && shuffle_pace_send_own_mark(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_SYNCING);
     }
 }

@@ -6,9 +6,14 @@
  *   state     the sink                             next state
  *   PROMPT    takes part in every cut              EMPTYING when it is late for a cut
  *   EMPTYING  writes the records that have come    SYNCING when all are written
- *   SYNCING   syncs them to disk (own_mark.h)      READY, or PROMPT if that was quick
+ *   SYNCING   syncs them to disk, for an own mark  READY, or PROMPT if that was quick
  *   READY     has nothing left to write            FILLING when it is sent the next cut's MARK
  *   FILLING   receives records for one second      EMPTYING, or PROMPT if it received none
+ *
+ * An *own mark* is a MARK that the node sends between two cuts, at most one at a time. A client
+ * echoes a MARK only when all earlier records are on disk and all earlier outcomes are handled, so
+ * the node can use one to wait for both. Its outcome is always "aborted", which leaves its records
+ * to the next epoch.
  *
  * Some programs take a long time for every mark, even without new records. The leader cuts
  * their stages less often (agreement/commit/policy/proposal.h).
@@ -34,15 +39,13 @@ bool shuffle_pace_is_blocking(const struct shuffle_streams *st, const struct shu
 /* Called when the client is sent the MARK of a cut. */
 void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Called when the client has echoed the MARK of the running cut. */
-void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink);
+/* Sends the node's own mark if that is possible now, and returns true if it did. The echo will also
+ * prove that the streams that have drained by now are published. */
+bool shuffle_pace_send_own_mark(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Called when the client has echoed the node's own mark. */
-void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink);
-
-/* Called last for every echo, even if its cut was aborted. The first node whose sink is late aborts
- * the cut, so the other nodes have only this echo to learn that their sinks are slow too. */
-void shuffle_pace_on_any_echo(const struct shuffle_streams *st, struct shuffle_sink *sink);
+/* Handles the echo of any mark. Returns false if that mark was never sent. */
+bool shuffle_pace_on_echo(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_mark *mark);
 
 /* Advances the states that end after a time, evicts sinks that are stuck, and passes a changed
  * commit interval on to the sources. Called at the end of each turn. */
