@@ -6,11 +6,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-static void store_failure(struct shuffle_remote *remote, const char *format, ...)
-        __attribute__((format(printf, 2, 3)));
-
 /* Records the error message for a connection attempt that failed before any address was tried. */
-static void store_failure(struct shuffle_remote *remote, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void store_failure(
+        struct shuffle_remote *remote, const char *format, ...)
 {
     va_list args;
 
@@ -241,7 +239,6 @@ static void begin_connecting(
         struct shuffle_pool *pool, struct shuffle_remote *remote, const struct addr *address)
 {
     struct shuffle_link *link;
-    struct shuffle_pool_event *event;
 
     if (!shuffle_connect_may_connect(pool, remote)) {
         store_failure(
@@ -260,18 +257,16 @@ static void begin_connecting(
     remote->link = link->number;
     remote->tried = *address;
     shuffle_remote_set_state(remote, SHUFFLE_REMOTE_CONNECTING);
-    event = shuffle_pool_emit(pool, SHUFFLE_POOL_CONNECT);
-    event->action.link = link->number;
-    event->action.node = remote->id;
-    event->action.address = *address;
+    (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_CONNECT, NULL);
 }
 
+/* The registered address is preferred to the discovered one. */
 void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    const struct addr *address = shuffle_remote_candidate(remote);
-
-    if (address != NULL) {
-        begin_connecting(pool, remote, address);
+    if (remote->is_registered && !remote->registered_failed) {
+        begin_connecting(pool, remote, &remote->registered_addr);
+    } else if (remote->discovered.family != ADDR_NONE) {
+        begin_connecting(pool, remote, &remote->discovered);
     } else if (remote->is_member) {
         begin_resolving(pool, remote);
     } else {
@@ -365,9 +360,7 @@ static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *rem
  * from gossip, and tries the remote's next address. */
 static void address_failed(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    if (remote->is_registered && !remote->registered_failed) {
-        remote->registered_failed = true;
-    }
+    remote->registered_failed |= remote->is_registered;
     if (addr_equal(&remote->discovered, &remote->tried)) {
         remote->discovered = (struct addr){.family = ADDR_NONE};
     }

@@ -17,7 +17,6 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
     if (link->outgoing) {
         struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
-        up->address = remote->tried;
         up->is_first_contact = !addr_equal(&remote->tried, &remote->reached);
         up->is_registered = remote->is_registered && !remote->registered_failed;
         remote->reached = remote->tried;
@@ -310,33 +309,6 @@ void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t node)
     }
 }
 
-static int check_protocol(const struct shuffle_wire_greet *ours,
-        const struct shuffle_wire_greet *theirs, struct error *err)
-{
-    if (theirs->version != SHUFFLE_VERSION) {
-        return error_set(err, SHUFFLE_CLOSE_VERSION,
-                "this node uses protocol version %u, and the other node uses %u", SHUFFLE_VERSION,
-                theirs->version);
-    }
-    if (!bytes_equal(theirs->cluster, ours->cluster)) {
-        return error_set(err, SHUFFLE_CLOSE_CLUSTER, "this node belongs to cluster \"%.*s\"",
-                ours->cluster.size < 64 ? (int)ours->cluster.size : 64,
-                (const char *)ours->cluster.data);
-    }
-    if (theirs->hash != SHUFFLE_HASH_XXH3) {
-        return error_set(err, SHUFFLE_CLOSE_HASH,
-                "this node uses partitioning hash %u, and the other node uses %u",
-                SHUFFLE_HASH_XXH3, theirs->hash);
-    }
-    if (theirs->vnodes != ours->vnodes) {
-        return error_set(err, SHUFFLE_CLOSE_VNODES,
-                "shuffle.vnodes is %" PRIu32 " on node %" PRIu64 ", and %" PRIu32
-                " on node %" PRIu64,
-                ours->vnodes, ours->own_id, theirs->vnodes, theirs->own_id);
-    }
-    return SHUFFLE_CLOSE_NONE;
-}
-
 static int check_identity(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {
@@ -364,22 +336,32 @@ static int check_identity(const struct shuffle_wire_greet *ours,
 
 /* Checks that the remote's greeting is compatible with ours. The remote must have the id
  * `ours->remote_id`, and a generation of at least `ours->remote_generation`. Returns
- * SHUFFLE_CLOSE_NONE on success. On failure, returns the close reason and stores a message in
- * `err`. */
-static enum shuffle_close_reason check_compatible(const struct shuffle_wire_greet *ours,
+ * SHUFFLE_CLOSE_NONE, or the close reason with a message in `err`. */
+static int check_compatible(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {
-    int code = check_protocol(ours, theirs, err);
-    enum shuffle_close_reason reason;
-
-    if (code == SHUFFLE_CLOSE_NONE) {
-        code = check_identity(ours, theirs, err);
+    if (theirs->version != SHUFFLE_VERSION) {
+        return error_set(err, SHUFFLE_CLOSE_VERSION,
+                "this node uses protocol version %u, and the other node uses %u", SHUFFLE_VERSION,
+                theirs->version);
     }
-    reason = (enum shuffle_close_reason)code;
-    if (reason != SHUFFLE_CLOSE_NONE) {
-        (void)error_prefix(err, code, "%s: ", shuffle_close_reason_word(reason));
+    if (!bytes_equal(theirs->cluster, ours->cluster)) {
+        return error_set(err, SHUFFLE_CLOSE_CLUSTER, "this node belongs to cluster \"%.*s\"",
+                ours->cluster.size < 64 ? (int)ours->cluster.size : 64,
+                (const char *)ours->cluster.data);
     }
-    return reason;
+    if (theirs->hash != SHUFFLE_HASH_XXH3) {
+        return error_set(err, SHUFFLE_CLOSE_HASH,
+                "this node uses partitioning hash %u, and the other node uses %u",
+                SHUFFLE_HASH_XXH3, theirs->hash);
+    }
+    if (theirs->vnodes != ours->vnodes) {
+        return error_set(err, SHUFFLE_CLOSE_VNODES,
+                "shuffle.vnodes is %" PRIu32 " on node %" PRIu64 ", and %" PRIu32
+                " on node %" PRIu64,
+                ours->vnodes, ours->own_id, theirs->vnodes, theirs->own_id);
+    }
+    return check_identity(ours, theirs, err);
 }
 
 /* Closes the link if gossip has shown that the generation at its other end is too old, and returns
@@ -421,8 +403,9 @@ bool shuffle_handshake_check_greeting(
         shuffle_link_reject_frame(pool, link, SHUFFLE_DROP_MALFORMED, tag, payload.size);
         return false;
     }
-    ending.reason = check_compatible(&ours, &greet, &err);
+    ending.reason = (enum shuffle_close_reason)check_compatible(&ours, &greet, &err);
     if (ending.reason != SHUFFLE_CLOSE_NONE) {
+        (void)error_prefix(&err, 0, "%s: ", shuffle_close_reason_word(ending.reason));
         shuffle_link_close(pool, link, &ending);
         return false;
     }

@@ -74,7 +74,7 @@ static inline struct shuffle_link *shuffle_link_find(
 struct shuffle_remote *shuffle_link_remote(
         const struct shuffle_pool *pool, const struct shuffle_link *link);
 
-/* Queues and returns an UP or DOWN action for the link. `ending` is NULL for UP. */
+/* Queues and returns an action that describes the link. `ending` is NULL unless the link ends. */
 struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_pool_action_type type, const struct shuffle_ending *ending);
 

@@ -49,7 +49,7 @@ void shuffle_introduction_start(struct shuffle_pool *pool, uint64_t now_ms, uint
     attempt->pause_ms = MAX(attempt->pause_ms * 2, pool->options.reconnect_min_ms);
     attempt->pause_ms = MIN(attempt->pause_ms, pool->options.reconnect_max_ms);
     attempt->next_ms = now_ms + attempt->pause_ms;
-    shuffle_link_emit(pool, link, SHUFFLE_POOL_CONNECT, NULL)->address = link->address;
+    (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_CONNECT, NULL);
 }
 
 bool shuffle_introduction_push(
@@ -75,7 +75,7 @@ void shuffle_introduction_ended(
     shuffle_link_remote(pool, link)->introduction.is_running = false;
     pool->introductions.count--;
     if (shuffle_close_reason_advice(ending->reason) != SHUFFLE_ADVICE_WAIT) {
-        shuffle_link_emit(pool, link, SHUFFLE_POOL_NOT_INTRODUCED, ending)->address = link->address;
+        (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_NOT_INTRODUCED, ending);
     }
 }
 

@@ -139,6 +139,8 @@ struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct 
     event->action.node = link->node;
     event->action.outgoing = link->outgoing;
     event->action.dialect = link->dialect;
+    event->action.address = link->address;
+    event->action.scouted = link->scouted;
     if (ending != NULL) {
         add_loss(link, &event->action);
         event->action.reason = ending->reason;
@@ -271,7 +273,6 @@ void shuffle_link_update_reading(struct shuffle_pool *pool, struct shuffle_link 
                              link->state == SHUFFLE_LINK_UP;
     bool is_read_stopped = link->waits_for_memory || link->is_paused || has_reply_backlog(link) ||
                            (pool->laminar_paused && is_laminar_source);
-    struct shuffle_pool_event *event;
 
     if (is_read_stopped == link->is_read_stopped) {
         return;
@@ -283,9 +284,7 @@ void shuffle_link_update_reading(struct shuffle_pool *pool, struct shuffle_link 
         link->sample.frames_in = UINT64_MAX;
         shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_UNFINISHED_MAX_MS);
     }
-    event = shuffle_pool_emit(pool, SHUFFLE_POOL_READ);
-    event->action.link = link->number;
-    event->action.on = !is_read_stopped;
+    shuffle_link_emit(pool, link, SHUFFLE_POOL_READ, NULL)->on = !is_read_stopped;
 }
 
 /* --- endings with a reason --- */
@@ -309,14 +308,14 @@ void shuffle_link_end_insecure(
 {
     char text[SHUFFLE_TEXT_BYTES];
     struct shuffle_ending ending = {SHUFFLE_CLOSE_LOST, drop, text};
-    struct shuffle_pool_event *event;
 
     (void)snprintf(text, sizeof(text), "encryption failed: %s", shuffle_drop_name(drop));
     if (!link->outgoing) {
-        event = shuffle_pool_emit(pool, SHUFFLE_POOL_REFUSED);
-        event->action.address = link->address;
-        event->action.key = link->secure == NULL ? 0 : link->secure->key;
-        event->action.code = (int)drop;
+        struct shuffle_pool_action *action =
+                shuffle_link_emit(pool, link, SHUFFLE_POOL_REFUSED, NULL);
+
+        action->key = link->secure == NULL ? 0 : link->secure->key;
+        action->code = (int)drop;
     }
     shuffle_link_end(pool, link, &ending);
 }

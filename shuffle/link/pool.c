@@ -439,14 +439,6 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t n
     }
 }
 
-/* Returns the remote, or NULL if it is unknown or does not speak Weft's dialect. */
-static const struct shuffle_remote *weft_remote(const struct shuffle_pool *pool, uint64_t id)
-{
-    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
-
-    return remote != NULL && remote->speaks_weft ? remote : NULL;
-}
-
 bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t number)
 {
     const struct shuffle_link *link = shuffle_link_find(pool, number);
@@ -464,6 +456,7 @@ static bool will_encrypt(const struct shuffle_pool *pool, const struct shuffle_r
 int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         enum shuffle_control_kind kind, struct bytes text, struct error *err)
 {
+    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, node);
     const uint8_t head[] = {(uint8_t)kind};
     const struct outbox_frame frame = {
             .kind = OUTBOX_URGENT,
@@ -474,11 +467,11 @@ int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t no
 
     assert(text.size < SHUFFLE_FRAME_MAX - sizeof(head));
     pool->now_ms = now_ms;
-    if (weft_remote(pool, node) == NULL) {
+    if (remote == NULL || !remote->speaks_weft) {
         return error_set(
                 err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown, or is not a Weft node", node);
     }
-    if (kind == SHUFFLE_CONTROL_KEYS && !will_encrypt(pool, weft_remote(pool, node))) {
+    if (kind == SHUFFLE_CONTROL_KEYS && !will_encrypt(pool, remote)) {
         return error_set(
                 err, ERR_DENIED, "the connection to node %" PRIu64 " is not encrypted", node);
     }

@@ -77,14 +77,6 @@ bool shuffle_remote_is_known(const struct shuffle_remote *remote)
     return remote->is_member || remote->is_registered;
 }
 
-const struct addr *shuffle_remote_candidate(const struct shuffle_remote *remote)
-{
-    if (remote->is_registered && !remote->registered_failed) {
-        return &remote->registered_addr;
-    }
-    return remote->discovered.family == ADDR_NONE ? NULL : &remote->discovered;
-}
-
 /* For each state, a bit mask of the states that may follow it (see remote.h). */
 static const uint8_t next_states[] = {
         [SHUFFLE_REMOTE_IDLE] = 1 << SHUFFLE_REMOTE_RESOLVING | 1 << SHUFFLE_REMOTE_CONNECTING |

@@ -140,9 +140,5 @@ void shuffle_remotes_remove(struct shuffle_remotes *remotes, struct shuffle_remo
 /* True if the remote is a member or is registered. Frames can be sent only to such remotes. */
 bool shuffle_remote_is_known(const struct shuffle_remote *remote);
 
-/* Returns the address to try next, preferring the registered address to the discovered one. Returns
- * NULL if there is none. */
-const struct addr *shuffle_remote_candidate(const struct shuffle_remote *remote);
-
 /* Changes the state, and asserts that the diagram at the top of this file allows the transition. */
 void shuffle_remote_set_state(struct shuffle_remote *remote, enum shuffle_remote_state state);

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/addr_posix.h"
+#include "base/list.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/link/congestion.h"
@@ -67,6 +68,21 @@ static uint64_t now_ms(const struct shuffle_tcp *self)
     return uv_now(self->loop);
 }
 
+/* Returns the connection's socket, or -1 if it has none. System calls then fail harmlessly. */
+static int fd_of(const struct shuffle_tcp_conn *conn)
+{
+    int fd = -1;
+
+    (void)uv_fileno((const uv_handle_t *)&conn->tcp, &fd);
+    return fd;
+}
+
+/* Sets a socket option that only tunes the connection, so that a failure does not matter. */
+static void set_option(int fd, int level, int name, int value)
+{
+    (void)setsockopt(fd, level, name, &value, sizeof(value));
+}
+
 static void on_before_poll(uv_prepare_t *prepare);
 static void on_after_poll(uv_check_t *check);
 
@@ -102,13 +118,8 @@ static void on_conn_closed(uv_handle_t *handle)
 
 static void remove_pending(struct shuffle_tcp_conn *conn)
 {
-    struct shuffle_tcp_conn **at = &conn->self->pending;
-
     if (conn->is_pending) {
-        while (*at != conn) {
-            at = &(*at)->next_pending;
-        }
-        *at = conn->next_pending;
+        LIST_UNLINK(shuffle_tcp_conn, &conn->self->pending, conn, next_pending);
         conn->is_pending = false;
     }
 }
@@ -142,21 +153,16 @@ static void close_conn(struct shuffle_tcp_conn *conn)
     }
 }
 
-static void stop_listening(struct shuffle_tcp *self)
-{
-    if (self->is_listening) {
-        self->is_listening = false;
-        shuffle_accept_close(&self->accept);
-    }
-}
-
 void shuffle_tcp_close(struct shuffle_tcp *self)
 {
     if (self->closing) {
         return;
     }
     self->closing = true;
-    stop_listening(self);
+    if (self->is_listening) {
+        self->is_listening = false;
+        shuffle_accept_close(&self->accept);
+    }
     for (uint32_t slot = 0; slot < SHUFFLE_LINKS_MAX; slot++) {
         if (self->conns[slot] != NULL) {
             close_conn(self->conns[slot]);
@@ -197,10 +203,9 @@ static void report_unsent(const struct shuffle_tcp_conn *conn)
     size_t unreported = conn->writing_bytes > waiting ? conn->writing_bytes - waiting : 0;
     int unsent;
     int unacked;
-    int fd;
+    int fd = fd_of(conn);
 
-    if (uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0 &&
-            ioctl(fd, SIOCOUTQNSD, &unsent) == 0 && ioctl(fd, SIOCOUTQ, &unacked) == 0) {
+    if (ioctl(fd, SIOCOUTQNSD, &unsent) == 0 && ioctl(fd, SIOCOUTQ, &unacked) == 0) {
         shuffle_pool_unsent(conn->self->pool, conn->link, subtract_unreported(unsent, unreported),
                 subtract_unreported(unacked, unreported));
     }
@@ -331,28 +336,19 @@ static unsigned gather(struct shuffle_tcp_conn *conn, uv_buf_t buffers[], size_t
 
 static void set_unsent_limit(struct shuffle_tcp_conn *conn, size_t limit)
 {
-    const int bytes = (int)limit;
-    int fd;
-
-    if (limit == conn->unsent_limit ||
-            !shuffle_congestion_needs_limit(conn->self->pool, conn->link)) {
-        return;
+    if (limit != conn->unsent_limit &&
+            shuffle_congestion_needs_limit(conn->self->pool, conn->link)) {
+        set_option(fd_of(conn), IPPROTO_TCP, TCP_NOTSENT_LOWAT, (int)limit);
+        conn->unsent_limit = limit;
     }
-    if (uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0) {
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof(bytes));
-    }
-    conn->unsent_limit = limit;
 }
 
 /* Returns how many bytes the kernel has yet to send, or 0 if it does not tell. */
 static size_t count_unsent(const struct shuffle_tcp_conn *conn)
 {
     int bytes = 0;
-    int fd;
 
-    if (uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0) {
-        (void)ioctl(fd, SIOCOUTQNSD, &bytes);
-    }
+    (void)ioctl(fd_of(conn), SIOCOUTQNSD, &bytes);
     return (size_t)bytes;
 }
 
@@ -466,13 +462,11 @@ static int try_write(const struct shuffle_tcp_conn *conn, uv_buf_t buffers[], un
     /* The count is a size_t in glibc and an int in musl. */
     const struct msghdr message = {.msg_iov = (void *)buffers, .msg_iovlen = (uint16_t)count};
     ssize_t size;
-    int fd = -1;
 
     if (!conn->is_connected || conn->writing_bytes > 0) {
         return UV_EAGAIN;
     }
-    (void)uv_fileno((const uv_handle_t *)&conn->tcp, &fd);
-    size = sendmsg(fd, &message, MSG_NOSIGNAL);
+    size = sendmsg(fd_of(conn), &message, MSG_NOSIGNAL);
     if (size < 0) {
         return errno == EINTR || errno == ENOBUFS ? UV_EAGAIN : uv_translate_sys_error(errno);
     }
@@ -599,35 +593,24 @@ static void bind_to_link(struct shuffle_tcp_conn *conn, uint32_t link)
  * sender, which sets TCP_NODELAY. */
 static void delay_acks(int fd)
 {
-    const int is_quick = 0;
-
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &is_quick, sizeof(is_quick));
+    set_option(fd, IPPROTO_TCP, TCP_QUICKACK, 0);
 }
 
 /* Keeps TCP from doubling its pause after each loss while only a few packets are in flight. With a
  * deep queue on the path, the second pause would otherwise outlast every timeout. */
 static void shorten_pauses(const struct shuffle_tcp_conn *conn)
 {
-    const int is_linear = 1;
-    uv_os_fd_t fd;
-
-    if (uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0) {
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, &is_linear, sizeof(is_linear));
-    }
+    set_option(fd_of(conn), IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, 1);
 }
 
 /* Returns 0 if the owner admits the remote, and otherwise a libuv error code. */
 static int check_remote(const struct shuffle_tcp_conn *conn, bool is_outgoing)
 {
     const struct shuffle_tcp *self = conn->self;
-    uv_os_fd_t fd = -1;
-    int code;
+    int code = self->check_remote == NULL
+                       ? 0
+                       : self->check_remote(self->owner, fd_of(conn), is_outgoing);
 
-    if (self->check_remote == NULL) {
-        return 0;
-    }
-    (void)uv_fileno((const uv_handle_t *)&conn->tcp, &fd);
-    code = self->check_remote(self->owner, fd, is_outgoing);
     if (code == 0) {
         return 0;
     }
@@ -745,11 +728,9 @@ static void report_retransmissions(const struct shuffle_tcp *self, uint32_t link
     const struct shuffle_tcp_conn *conn = self->conns[shuffle_link_slot(link)];
     struct tcp_info info;
     socklen_t size = sizeof(info);
-    int fd;
 
     if (conn != NULL && conn->link == link &&
-            uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0 &&
-            getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0) {
+            getsockopt(fd_of(conn), IPPROTO_TCP, TCP_INFO, &info, &size) == 0) {
         shuffle_pool_retransmitted(
                 self->pool, now_ms(self), link, MAX(info.tcpi_retransmits, info.tcpi_probes));
     }
@@ -791,7 +772,6 @@ static void bind_source(struct shuffle_tcp_conn *conn, const struct addr *to)
 {
     const struct addr *from = &conn->self->source;
     struct sockaddr_storage address;
-    const int on = 1;
     socklen_t size;
     int fd;
 
@@ -805,7 +785,7 @@ static void bind_source(struct shuffle_tcp_conn *conn, const struct addr *to)
         return;
     }
     /* Without this option, connections to different remotes could not share a local port. */
-    (void)setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof(on));
+    set_option(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1);
     if (bind(fd, (struct sockaddr *)&address, size) != 0 || uv_tcp_open(&conn->tcp, fd) != 0) {
         (void)close(fd);
         return;
@@ -863,8 +843,7 @@ static void on_finished(uv_shutdown_t *request, int status)
 
 void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_action *action)
 {
-    struct shuffle_tcp_conn *conn =
-            self->closing ? NULL : self->conns[shuffle_link_slot(action->link)];
+    struct shuffle_tcp_conn *conn = self->conns[shuffle_link_slot(action->link)];
 
     if (self->closing) {
         return;

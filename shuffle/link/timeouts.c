@@ -57,7 +57,6 @@ static void tick_scout(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = shuffle_congestion_timeout_ms(pool, link);
     uint64_t due_ms = MAX(silent_from_ms(link, timeout_ms), link->next_scout_ms);
-    struct shuffle_pool_event *event;
     struct shuffle_link *scout;
 
     if (pool->now_ms < due_ms) {
@@ -72,10 +71,7 @@ static void tick_scout(struct shuffle_pool *pool, struct shuffle_link *link)
     }
     scout->scouted = link->number;
     scout->deadline_ms = link->next_scout_ms;
-    event = shuffle_pool_emit(pool, SHUFFLE_POOL_CONNECT);
-    event->action.link = scout->number;
-    event->action.scouted = link->number;
-    event->action.address = scout->address;
+    (void)shuffle_link_emit(pool, scout, SHUFFLE_POOL_CONNECT, NULL);
 }
 
 void shuffle_pool_retransmitted(
@@ -117,6 +113,21 @@ static void end_timed_out(struct shuffle_pool *pool, struct shuffle_link *link,
 
     (void)snprintf(text, sizeof(text), "%s within %" PRIu64 " ms", what, ms);
     shuffle_link_end(pool, link, &ending);
+}
+
+/* Ends the link and returns true if `peer_timeout` has passed since `since_ms`. Otherwise requests
+ * a tick for that time. */
+static bool end_if_overdue(struct shuffle_pool *pool, struct shuffle_link *link, uint64_t since_ms,
+        enum shuffle_drop drop, const char *what)
+{
+    uint64_t timeout_ms = pool->options.peer_timeout_ms;
+
+    if (pool->now_ms - since_ms >= timeout_ms) {
+        end_timed_out(pool, link, drop, what, timeout_ms);
+        return true;
+    }
+    shuffle_pool_arm(pool, since_ms + timeout_ms);
+    return false;
 }
 
 /* For each state, the counter to increment and the message to report when its deadline passes. */
@@ -198,17 +209,8 @@ static bool tick_superseded(struct shuffle_pool *pool, struct shuffle_link *link
 /* Ends a link whose output has made no progress for `peer_timeout`. Returns true if it did. */
 static bool tick_stalled(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    uint64_t timeout_ms = pool->options.peer_timeout_ms;
-
-    if (!shuffle_link_has_output(link)) {
-        return false;
-    }
-    if (pool->now_ms - link->progress_ms >= timeout_ms) {
-        end_timed_out(pool, link, SHUFFLE_DROP_STALLED, "nothing could be sent", timeout_ms);
-        return true;
-    }
-    shuffle_pool_arm(pool, link->progress_ms + timeout_ms);
-    return false;
+    return shuffle_link_has_output(link) && end_if_overdue(pool, link, link->progress_ms,
+                                                    SHUFFLE_DROP_STALLED, "nothing could be sent");
 }
 
 /* Returns true if an incomplete frame arrives too slowly. Memory for the whole frame has already
@@ -252,19 +254,12 @@ static bool tick_unfinished(struct shuffle_pool *pool, struct shuffle_link *link
  * connects when it has a message, so the message should follow immediately. */
 static bool tick_after_hello(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    uint64_t timeout_ms = pool->options.peer_timeout_ms;
-
     if (link->state != SHUFFLE_LINK_NAMED || link->is_read_stopped ||
             shuffle_input_held_bytes(link) > 0) {
         return false;
     }
-    if (pool->now_ms - link->received_ms >= timeout_ms) {
-        end_timed_out(
-                pool, link, SHUFFLE_DROP_HELLO_LATE, "nothing arrived after Hello", timeout_ms);
-        return true;
-    }
-    shuffle_pool_arm(pool, link->received_ms + timeout_ms);
-    return false;
+    return end_if_overdue(
+            pool, link, link->received_ms, SHUFFLE_DROP_HELLO_LATE, "nothing arrived after Hello");
 }
 
 /* True if the link needs keepalives. Any link with open streams does. So does an outgoing link that
