@@ -65,14 +65,13 @@ struct shuffle_streams_options shuffle_streams_defaults(void)
  * records. */
 static uint32_t record_max(const struct shuffle_streams_options *options)
 {
-    size_t most = options->budget->max_bytes / RECORD_SHARE;
+    size_t most = MIN(options->budget->max_bytes / RECORD_SHARE,
+            options->max_frame_bytes - SHUFFLE_DATA_HEAD_BYTES);
 
-    if (most > options->max_frame_bytes - SHUFFLE_DATA_HEAD_BYTES) {
-        most = options->max_frame_bytes - SHUFFLE_DATA_HEAD_BYTES;
+    if (most >= SHUFFLE_BODY_MAX) {
+        return SHUFFLE_RECORD_MAX;
     }
-    return most >= SHUFFLE_BODY_MAX           ? SHUFFLE_RECORD_MAX
-           : most > SHUFFLE_RECORD_COMMON_MAX ? (uint32_t)most
-                                              : 0;
+    return most > SHUFFLE_RECORD_COMMON_MAX ? (uint32_t)most : 0;
 }
 
 void shuffle_streams_init(
@@ -330,18 +329,34 @@ static void send_postponed_acks(struct shuffle_streams *st)
     shuffle_instream_send_postponed(st);
 }
 
-static void ask_clients_to_finish(struct shuffle_streams *st)
+/* True if the clients of the stage are out of time. Otherwise schedules a tick for that time. */
+static bool is_grace_over(struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    uint64_t deadline_ms = MIN(stage->drain_until_ms, st->drain_at_ms);
+
+    if (st->now_ms < deadline_ms) {
+        shuffle_streams_arm(st, deadline_ms);
+    }
+    return st->now_ms >= deadline_ms;
+}
+
+/* At the beginning of a shutdown, asks all clients to finish. Later, fails those that are late. */
+static void drain_clients(struct shuffle_streams *st, bool is_beginning)
 {
     struct shuffle_source *next_source;
     struct shuffle_sink *next;
 
     for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
         next_source = s->next;
-        shuffle_source_drain(st, s, false);
+        if (is_beginning || is_grace_over(st, s->stage)) {
+            shuffle_source_drain(st, s, !is_beginning);
+        }
     }
     for (struct shuffle_sink *s = st->sinks; s != NULL; s = next) {
         next = s->next;
-        shuffle_sink_drain(st, s, false);
+        if (is_beginning || is_grace_over(st, s->stage)) {
+            shuffle_sink_drain(st, s, !is_beginning);
+        }
     }
 }
 
@@ -357,7 +372,7 @@ void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t
         stage->drain_until_ms = until_ms;
     }
     send_postponed_acks(st);
-    ask_clients_to_finish(st);
+    drain_clients(st, true);
     shuffle_network_begin_drain(st);
     shuffle_laminar_end(st, SHUFFLE_FAIL_DRAINING, "the node is shutting down");
 }
@@ -427,39 +442,6 @@ void shuffle_streams_set_generation(struct shuffle_streams *st, uint64_t generat
     st->is_fenced = false;
 }
 
-/* True if the clients of the stage are out of time. Otherwise schedules a tick for that time. */
-static bool is_grace_over(struct shuffle_streams *st, const struct shuffle_stage *stage)
-{
-    uint64_t deadline_ms = MIN(stage->drain_until_ms, st->drain_at_ms);
-
-    if (st->now_ms < deadline_ms) {
-        shuffle_streams_arm(st, deadline_ms);
-    }
-    return st->now_ms >= deadline_ms;
-}
-
-static void tick_drain(struct shuffle_streams *st)
-{
-    struct shuffle_source *next_source;
-    struct shuffle_sink *next;
-
-    if (st->drain_at_ms == 0) {
-        return;
-    }
-    for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
-        next_source = s->next;
-        if (is_grace_over(st, s->stage)) {
-            shuffle_source_drain(st, s, true);
-        }
-    }
-    for (struct shuffle_sink *s = st->sinks; s != NULL; s = next) {
-        next = s->next;
-        if (is_grace_over(st, s->stage)) {
-            shuffle_sink_drain(st, s, true);
-        }
-    }
-}
-
 /* This needs no timer, because the node ticks at least once in each gossip interval. */
 static void return_unused_credit(struct shuffle_streams *st)
 {
@@ -491,7 +473,9 @@ void shuffle_streams_tick(struct shuffle_streams *st, uint64_t now_ms)
     }
     st->deadline_ms = UINT64_MAX;
     shuffle_programs_make_all_due(st);
-    tick_drain(st);
+    if (st->drain_at_ms != 0) {
+        drain_clients(st, false);
+    }
     shuffle_streams_recheck(st);
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         next = s->next;

@@ -64,7 +64,7 @@ static bool owes_frame(const struct shuffle_instream *in)
 {
     return shuffle_instream_is_grant_due(in) || in->needed_limit != 0 ||
            (in->state == SHUFFLE_IN_LOST && in->waiting.blocks.head == NULL) ||
-           (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records);
+           shuffle_instream_is_delivered(in);
 }
 
 static bool has_busy_stream(const struct shuffle_sink *sink)

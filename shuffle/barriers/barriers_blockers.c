@@ -31,10 +31,9 @@ struct description {
 };
 
 /* Appends an item, separated by a semicolon. An item that does not fit is omitted entirely. */
-static void add_blocker(struct description *desc, const char *format, ...)
-        __attribute__((format(printf, 2, 3)));
 
-static void add_blocker(struct description *desc, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void add_blocker(
+        struct description *desc, const char *format, ...)
 {
     char part[SHUFFLE_CUT_TEXT_BYTES];
     const char *separator = desc->size == 0 ? "" : "; ";

@@ -146,7 +146,6 @@ static bool is_checked(
 static bool has_unplaced_sink(const struct shuffle_streams *st,
         const struct shuffle_wire_sinks *placed, const struct shuffle_wire_sinks *present)
 {
-    bool is_missing = false;
 
     for (size_t i = 0; i < shuffle_wire_sinks_count(placed); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(placed, i);
@@ -156,12 +155,7 @@ static bool has_unplaced_sink(const struct shuffle_streams *st,
             return false;
         }
     }
-    for (size_t i = 0; i < shuffle_wire_sinks_count(present); i++) {
-        struct shuffle_sink_id id = shuffle_wire_sink_at(present, i);
-
-        is_missing |= !shuffle_wire_has_sink(placed, &id);
-    }
-    return is_missing;
+    return !shuffle_wire_has_all_sinks(placed, present);
 }
 
 /* Lists the stage as stale if the placement differs from its present sinks. */

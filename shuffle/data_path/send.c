@@ -5,6 +5,7 @@
 
 #include "base/frames/frame.h"
 #include "base/macros.h"
+#include "base/text/format.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/tables/actions.h"
@@ -303,17 +304,16 @@ const char *shuffle_nodes_text(
         const struct shuffle_wire_sinks *sinks, char text[static SHUFFLE_MESSAGE_BYTES])
 {
     size_t count = shuffle_wire_sinks_count(sinks);
-    size_t named = count <= NODES_NAMED_MAX ? count : NODES_NAMED_MAX;
-    size_t at = (size_t)snprintf(text, SHUFFLE_MESSAGE_BYTES, "node%s ", count == 1 ? "" : "s");
 
-    for (size_t i = 0; i < named; i++) {
-        const char *separator = i == 0 ? "" : i + 1 == named && named == count ? " and " : ", ";
+    (void)snprintf(text, SHUFFLE_MESSAGE_BYTES, "node%s ", count == 1 ? "" : "s");
+    for (size_t i = 0; i < MIN(count, NODES_NAMED_MAX); i++) {
+        const char *separator = i + 1 == count ? " and " : ", ";
 
-        at += (size_t)snprintf(text + at, SHUFFLE_MESSAGE_BYTES - at, "%s%llu", separator,
+        format_append(text, SHUFFLE_MESSAGE_BYTES, "%s%llu", i == 0 ? "" : separator,
                 (unsigned long long)shuffle_wire_sink_at(sinks, i).node);
     }
-    if (named < count) {
-        (void)snprintf(text + at, SHUFFLE_MESSAGE_BYTES - at, " and %zu more", count - named);
+    if (count > NODES_NAMED_MAX) {
+        format_append(text, SHUFFLE_MESSAGE_BYTES, " and %zu more", count - NODES_NAMED_MAX);
     }
     return text;
 }

@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/list.h"
 #include "base/macros.h"
+#include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/tables/stage_reasons.h"
@@ -106,15 +107,10 @@ void shuffle_stage_forget(struct shuffle_streams *st, struct bytes name)
 
 void shuffle_stage_close_all(struct shuffle_streams *st)
 {
-    /* Skip the last stage, `laminar`, because it is embedded in another struct. */
     while (st->stages->next != NULL) {
-        struct shuffle_stage *stage = st->stages;
-
-        st->stages = stage->next;
-        st->exactly_once->stage_removed(stage);
-        shuffle_pairs_close(&stage->pairs);
-        free(stage);
+        shuffle_stage_remove(st, st->stages);
     }
+    /* The last stage, `laminar`, is embedded in another struct. */
     st->exactly_once->stage_removed(st->stages);
 }
 
@@ -182,8 +178,6 @@ bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
         const struct shuffle_stage *stage, enum shuffle_reason_code code, uint64_t node,
         struct shuffle_reason *why)
 {
-    char *text = why->text;
-    size_t size = 0;
 
     if (code == SHUFFLE_WAIT_NETWORK_FULL) {
         return shuffle_network_describe(st, SHUFFLE_PATH_FULL, node, why);
@@ -192,19 +186,15 @@ bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
     why->code = (uint8_t)code;
     /* Do not blame a node for a missing connection, because either end may be at fault. */
     why->node = code == SHUFFLE_WAIT_DISCONNECTED ? 0 : node;
-    for (const char *at = texts[code]; *at != '\0' && size < STAGE_REASON_BYTES; at++) {
-        size_t room = STAGE_REASON_BYTES - size;
-
+    why->text[0] = '\0';
+    for (const char *at = texts[code]; *at != '\0'; at++) {
         if (*at != '$') {
-            size += (size_t)snprintf(text + size, room, "%c", *at);
-            continue;
-        }
-        at++;
-        if (*at == 'S') {
-            size += (size_t)snprintf(text + size, room, "%s", stage->name);
+            format_append(why->text, STAGE_REASON_BYTES, "%c", *at);
+        } else if (*++at == 'S') {
+            format_append(why->text, STAGE_REASON_BYTES, "%s", stage->name);
         } else {
-            size += (size_t)snprintf(
-                    text + size, room, "%" PRIu64, *at == 'N' ? node : st->options.id);
+            format_append(
+                    why->text, STAGE_REASON_BYTES, "%" PRIu64, *at == 'N' ? node : st->options.id);
         }
     }
     return true;

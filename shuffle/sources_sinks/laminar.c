@@ -573,9 +573,7 @@ void shuffle_laminar_flush(struct shuffle_streams *st)
 
 void shuffle_laminar_end(struct shuffle_streams *st, enum shuffle_fail_code code, const char *text)
 {
-    struct shuffle_laminar *laminar = st->laminar;
-
-    while (laminar->sources_count > 0) {
-        fail_source(st, &laminar->sources[0], code, text);
+    while (st->laminar->sources_count > 0) {
+        fail_source(st, &st->laminar->sources[0], code, text);
     }
 }
