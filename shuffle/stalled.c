@@ -3,7 +3,6 @@
 
 #include <inttypes.h>
 
-#include "base/macros.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/network.h"

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "shuffle/data_path/context.h"
-#include "shuffle/exactly_once/tables/unfinished.h"
 
 bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why)
 {

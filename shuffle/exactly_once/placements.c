@@ -5,9 +5,7 @@
 
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
-#include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/commit_cut.h"
-#include "shuffle/tables/member_table.h"
 
 void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
 {

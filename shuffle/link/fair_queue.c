@@ -1,6 +1,5 @@
 #include "shuffle/link/fair_queue.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 #include "base/list.h"
