@@ -28,7 +28,8 @@ ORDER = ["connect", "Node", "Peers", "Message", "Barrier", "Group", "Producer", 
 # The same for the members of a class.
 MEMBER_ORDER = ["peers", "group", "source", "batches", "sink", "send", "send_to", "send_many",
                 "fan_out_barrier", "recv", "drain", "barrier", "finish", "wait_for_commit", "text",
-                "table", "csv", "lines", "get", "set", "delete", "list", "close"]
+                "table", "csv", "lines", "get", "set", "delete", "list", "close", "committed",
+                "position", "skip", "sent", "set_position"]
 INTRODUCTION = """\
 <!-- Do not edit this page. `./dev reference` generates it from the library's docstrings. -->
 
@@ -43,7 +44,7 @@ def public_members(parent: griffe.Object) -> list[griffe.Object]:
     """Returns the members to describe. Attributes other than properties are omitted, because
     the docstring of their class describes them."""
     members = [member.final_target if member.is_alias else member
-               for name, member in parent.members.items()
+               for name, member in parent.all_members.items()
                if member.is_public and not name.startswith("_") and not member.is_module]
     if parent.is_module:
         return sorted(members, key=lambda member: (ORDER + [member.name]).index(member.name))

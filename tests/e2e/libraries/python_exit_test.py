@@ -61,7 +61,7 @@ class Finalizers(ClusterTest):
             sink, group = node.sink("words"), node.group("one", 1)
             batches = node.batches("orders", {self.path("batches")!r}, 0)
             source, peers, changes = node.source("words"), node.peers("mesh"), node.events()
-            objects = [sink._steps._connection.native, group._group, batches._reader._batches,
+            objects = [sink._steps.connection.native, group._group, batches._reader._batches,
                        source._native, changes._steps._requests.native]
             calls = [*(each.poll for each in objects), peers._native.status]
             is_done = False

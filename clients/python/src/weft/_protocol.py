@@ -50,6 +50,22 @@ class LeftOutError(StreamError):
     sends its uncommitted records to other sinks. Open a new sink."""
 
 
+def text_of(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:  # The program's exception has a faulty __str__.
+        return ""
+
+
+def describe(error: BaseException) -> str:
+    """Returns a program's error on one line, for a report to the node. The node keeps only its
+    beginning. Weft's own errors need no type."""
+    text = " ".join(text_of(error)[:1000].replace("\0", " ").split())
+    if not (text and isinstance(error, WeftError)):
+        text = f"{type(error).__name__}: {text}".removesuffix(": ")
+    return text.encode(errors="replace").decode()
+
+
 @dataclasses.dataclass(frozen=True)
 class Mark:
     """The argument of `on_mark`. The numbers `checkpoint` and `epoch` identify a checkpoint or

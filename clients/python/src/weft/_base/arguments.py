@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import operator
+from typing import SupportsIndex
+
 MAX_BYTES = 4 << 30  # The default limit for the size of the unprocessed batches.
 # The default commit interval. Commits that follow each other without a pause take the processor
 # away from the programs, whose batches then wait longer than this pause.
@@ -15,6 +18,16 @@ def check_number(name: str, value: object, least: int) -> int:
     if value < least:
         raise ValueError(f"{name} is {value}, and must be {least} or more")
     return value
+
+
+def check_range(name: str, value: SupportsIndex, least: int = 0, most: int = 2**64 - 1) -> int:
+    try:
+        number = operator.index(value)
+    except TypeError:
+        raise TypeError(f"{name} is {value!r}, and must be an integer") from None
+    if not least <= number <= most:
+        raise ValueError(f"{name} is {number}, and must be between {least} and {most}")
+    return number
 
 
 def interval_ms_of(seconds: object) -> int:

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import os
-import sys
 import threading
-import weakref
-from typing import Callable, Iterable, Optional, Union
+from typing import Callable, Optional
 
 from .._streams.blocking import deadline_of
 from .._streams.looping import run
 from .batch import Batch
-from .reader import BatchReader
+from .reader import BaseBatches, BatchReader
 
 
 async def _result_of(function: Callable[[], object]) -> object:
@@ -21,18 +18,11 @@ async def _result_of(function: Callable[[], object]) -> object:
     return await result if inspect.isawaitable(result) else result
 
 
-class Batches:
+class Batches(BaseBatches):
     """The asyncio version of [`weft.Batches`](#weftbatches). Only one task may iterate."""
 
-    def __init__(self, path: str, stage: str, directory: Union[str, os.PathLike[str]],
-                 after: Union[int, Callable[[], object], None], sources: Union[int, Iterable[str]],
-                 max_bytes: int, partition: Optional[tuple[int, int]], commit_interval: float,
-                 timeout: Optional[float]) -> None:
-        reader = BatchReader(path, stage, directory, after, sources, max_bytes, partition,
-                             commit_interval)
-        self.timeout = timeout
-        self._reader = reader
-        self._finalizer = weakref.finalize(self, reader.close)
+    def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
+        super().__init__(reader, timeout)
         self._calls = 0  # The number of calls that have requested a batch or closed the sink.
         self._in_thread = threading.Lock()
 
@@ -47,11 +37,6 @@ class Batches:
                     function()
 
         await asyncio.get_running_loop().run_in_executor(None, perform)
-
-    @property
-    def lost(self) -> list[str]:
-        """The asyncio version of [`weft.Batches.lost`](#weftbatches)."""
-        return self._reader.take_events()
 
     def __aiter__(self) -> Batches:
         self._reader.is_new_loop = True
@@ -72,9 +57,7 @@ class Batches:
 
     async def close(self) -> None:
         """The asyncio version of [`weft.Batches.close`](#weftbatchesclose)."""
-        if sys.exc_info()[1] is None:
-            self._reader.note_exit(None)
-        self._finalizer.detach()
+        self._prepare_close()
         await self._run_in_thread(self._reader.close, is_optional=False)
 
     async def __aenter__(self) -> Batches:

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import os
-import sys
-import weakref
-from typing import Callable, Iterable, Optional, Union
+from typing import Optional
 
 from .._streams.blocking import deadline_of, run
 from .batch import Batch
-from .reader import BatchReader
+from .reader import BaseBatches
 
 
-class Batches:
+class Batches(BaseBatches):
     """An iterator that yields each [`Batch`](#weftbatch) of a stage.
 
     **Requesting the next batch deletes the previous batch**, so your transaction must be
@@ -28,23 +25,6 @@ class Batches:
     The command `weft stages` shows your main thread's uncaught exception. It also shows any
     `Exception` that escapes from a `with node.batches(...)` block while you process a batch.
     """
-
-    def __init__(self, path: str, stage: str, directory: Union[str, os.PathLike[str]],
-                 after: Union[int, Callable[[], object], None], sources: Union[int, Iterable[str]],
-                 max_bytes: int, partition: Optional[tuple[int, int]], commit_interval: float,
-                 timeout: Optional[float]) -> None:
-        reader = BatchReader(path, stage, directory, after, sources, max_bytes, partition,
-                             commit_interval)
-        self.timeout = timeout
-        self._reader = reader
-        self._finalizer = weakref.finalize(self, reader.close)
-
-    @property
-    def lost(self) -> list[str]:
-        """One message for each source that has failed, and whose records may be missing. The list
-        grows whenever you request a batch or read this property, and keeps the latest 1,000
-        messages. You may remove the messages that you have handled."""
-        return self._reader.take_events()
 
     def __iter__(self) -> Batches:
         self._reader.is_new_loop = True
@@ -64,9 +44,7 @@ class Batches:
 
     def close(self) -> None:
         """Closes the sink without deleting the latest batch, so you can retry that batch."""
-        if sys.exc_info()[1] is None:
-            self._reader.note_exit(None)
-        self._finalizer.detach()
+        self._prepare_close()
         self._reader.close()
 
     def __enter__(self) -> Batches:

@@ -11,31 +11,15 @@ import os
 
 from .. import _native
 from .._base.threads import uncaught_exception
-from .._protocol import WeftError
+from .._protocol import describe
 
 WATCHED_MAX = 256  # Beyond this many directories, the one that was opened first is forgotten.
-ERROR_CHARACTERS = 1000  # The node keeps only the beginning of an error anyway.
 
 _watched: dict[str, _native.Batches] = {}  # The latest batches of each directory.
 
 
-def text_of(error: BaseException) -> str:
-    try:
-        return str(error)
-    except Exception:  # The program's exception has a faulty __str__.
-        return ""
-
-
-def describe(error: BaseException) -> str:
-    """Returns the text of an error on one line. Weft's own errors need no type."""
-    text = " ".join(text_of(error)[:ERROR_CHARACTERS].replace("\0", " ").split())
-    if isinstance(error, WeftError):
-        return text
-    return f"{type(error).__name__}: {text}".removesuffix(": ")
-
-
 def report(batches: _native.Batches, error: BaseException) -> None:
-    batches.report_failure(describe(error).encode(errors="replace"))
+    batches.report_failure(describe(error).encode())
 
 
 def watch(directory: str, batches: _native.Batches) -> None:

@@ -9,6 +9,8 @@ from __future__ import annotations
 import itertools
 import operator
 import os
+import sys
+import weakref
 from typing import Callable, Iterable, Optional, Union
 
 from .. import _native
@@ -206,3 +208,22 @@ class BatchReader(BoundToProcess):
         call this method, even while another call is in progress."""
         self._is_closed = True
         self._release()
+
+
+class BaseBatches:
+    def __init__(self, reader: BatchReader, timeout: Optional[float]) -> None:
+        self.timeout = timeout
+        self._reader = reader
+        self._finalizer = weakref.finalize(self, reader.close)
+
+    @property
+    def lost(self) -> list[str]:
+        """One message for each source that has failed, and whose records may be missing. The list
+        grows whenever you request a batch or read this property, and keeps the latest 1,000
+        messages. You may remove the messages that you have handled."""
+        return self._reader.take_events()
+
+    def _prepare_close(self) -> None:
+        if sys.exc_info()[1] is None:
+            self._reader.note_exit(None)
+        self._finalizer.detach()

@@ -7,7 +7,7 @@ import operator
 import os
 import sys
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
-from typing import Any, Callable, Optional, SupportsIndex
+from typing import Any, Callable, Optional
 
 from .._base.buffers import view_of
 
@@ -16,16 +16,6 @@ RECORD_BYTES = 64 * 1024  # The size of the longest record.
 _ARGUMENTS = sys.argv[1:]  # The program may remove its arguments before it opens a group.
 # The values of enum weft_type, by the type code and the size of an array's items.
 _TYPES = {("q", 8): 1, ("l", 8): 1, ("f", 4): 2, ("d", 8): 3}
-
-
-def check_range(name: str, value: SupportsIndex, least: int, most: int) -> int:
-    try:
-        number = operator.index(value)
-    except TypeError:
-        raise TypeError(f"{name} is {value!r}, and must be an int") from None
-    if not least <= number <= most:
-        raise ValueError(f"{name} is {number}, and must be between {least} and {most}")
-    return number
 
 
 def launch_arguments() -> bytes:

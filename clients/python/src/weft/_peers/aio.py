@@ -6,6 +6,7 @@ import asyncio
 import builtins
 from typing import Iterable, Optional, SupportsIndex, Union
 
+from .._base.arguments import check_range
 from .._native import HASTY
 from .._native import owner as quick_owner
 from .._peer_messages import (
@@ -16,7 +17,6 @@ from .._peer_messages import (
     node_ids,
     owner_of,
     to_barrier,
-    to_u64,
 )
 from .._protocol import WeftError
 from .tasks import Limit, TaskHandle
@@ -46,7 +46,7 @@ class Peers:
     async def list(self, wait: SupportsIndex = 0,
                    timeout: Optional[float] = None) -> builtins.list[int]:
         """The asyncio version of [`weft.Peers.list`](#weftpeerslist)."""
-        return await self._handle.list(to_u64("wait", wait), self._limit(timeout))
+        return await self._handle.list(check_range("wait", wait), self._limit(timeout))
 
     @staticmethod
     def owner(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:

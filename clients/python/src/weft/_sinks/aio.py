@@ -3,38 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from typing import AsyncIterator, Callable, Optional
+from typing import AsyncIterator
 
 from .. import _native
-from .._protocol import Mark, Outcome
 from .._streams.blocking import deadline_of
 from .._streams.looping import run
-from .._streams.processes import BoundToProcess
-from .steps import SinkSteps
+from .steps import BaseSink
 
 
-class Sink(BoundToProcess):
+class Sink(BaseSink):
     """The asyncio version of [`weft.Sink`](#weftsink). Tasks may share a sink."""
-
-    def __init__(self, path: str, stage: str, sources: int,
-                 on_mark: Optional[Callable[[Mark], None]],
-                 on_outcome: Optional[Callable[[Outcome], None]], timeout: Optional[float], *,
-                 workers: int = 1, is_committing: bool = False,
-                 on_header: Optional[Callable[[str], None]] = None,
-                 since: Optional[int] = None) -> None:
-        self.timeout = timeout
-        self._steps = SinkSteps(path, stage, sources, workers, is_committing, since, on_mark,
-                                on_outcome, on_header)
-
-    @property
-    def lost(self) -> list[str]:
-        """The asyncio version of [`weft.Sink.lost`](#weftsink)."""
-        return self._steps.lost
-
-    @property
-    def sender(self) -> Optional[int]:
-        """The asyncio version of [`weft.Sink.sender`](#weftsink)."""
-        return self._steps.sender
 
     async def _fill(self) -> _native.Sink:
         await asyncio.sleep(0)  # Let other tasks run, even if records are waiting.

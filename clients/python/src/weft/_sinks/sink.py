@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Callable, Iterator, Optional
+from typing import Iterator, Optional
 
 from .. import _native
 from .._base.threads import Lock, Locked
-from .._protocol import Mark, Outcome
 from .._streams.blocking import deadline_of, run
-from .._streams.processes import BoundToProcess
-from .steps import SinkSteps
+from .steps import BaseSink, SinkSteps
 
 
-class Sink(BoundToProcess, _native.SinkIterator):
+class Sink(BaseSink, _native.SinkIterator):
     """An iterator over the records that a sink receives. If several loops or threads share it, each
     record goes to only one of them. Requesting more records acknowledges the earlier ones.
 
@@ -20,28 +18,10 @@ class Sink(BoundToProcess, _native.SinkIterator):
     input never ends, so check `lost`.
     """
 
-    def __init__(self, path: str, stage: str, sources: int,
-                 on_mark: Optional[Callable[[Mark], None]],
-                 on_outcome: Optional[Callable[[Outcome], None]], timeout: Optional[float], *,
-                 workers: int = 1, is_committing: bool = False,
-                 on_header: Optional[Callable[[str], None]] = None,
-                 since: Optional[int] = None) -> None:
-        self.timeout = timeout
-        self._steps = steps = SinkSteps(path, stage, sources, workers, is_committing, since,
-                                        on_mark, on_outcome, on_header)
+    def __init__(self, steps: SinkSteps, timeout: Optional[float]) -> None:
+        super().__init__(steps, timeout)
         self._lock = Lock(steps.note_reentry)
         run(steps.open(), deadline_of(timeout), steps.describe_timeout)
-
-    @property
-    def lost(self) -> list[str]:
-        """One message for each source that has failed, and whose records may be incomplete."""
-        return self._steps.lost
-
-    @property
-    def sender(self) -> Optional[int]:
-        """The id of the node that sent the latest record, or None on an exactly-once stage. It is
-        reliable only if a single thread or task reads the sink."""
-        return self._steps.sender
 
     def _fill(self) -> Optional[_native.Sink]:
         steps, deadline = self._steps, deadline_of(self.timeout)

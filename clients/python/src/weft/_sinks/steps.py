@@ -12,17 +12,18 @@ from .. import _native
 from .._base.arguments import check_text
 from .._protocol import LeftOutError, Mark, Outcome, StreamError, WeftError
 from .._streams.connection import Connection, Steps, error_of, report_event
-from .._streams.processes import left_to_parent
+from .._streams.processes import BoundToProcess, left_to_parent
 from .._streams.requests import wait_for_restart
 
 _NO_EPOCH = 2**64 - 1
 
 
 class SinkSteps:
-    def __init__(self, path: str, stage: str, sources: int, workers: int, is_committing: bool,
-                 since: Optional[int], on_mark: Optional[Callable[[Mark], None]],
-                 on_outcome: Optional[Callable[[Outcome], None]],
-                 on_header: Optional[Callable[[str], None]]) -> None:
+    def __init__(self, path: str, stage: str, sources: int,
+                 on_mark: Optional[Callable[[Mark], None]],
+                 on_outcome: Optional[Callable[[Outcome], None]], *, workers: int = 1,
+                 is_committing: bool = False, on_header: Optional[Callable[[str], None]] = None,
+                 since: Optional[int] = None) -> None:
         if isinstance(sources, Iterable):
             raise TypeError(f"sources is {sources!r}, but this sink needs their number; only "
                             "batches() accepts a list of names")
@@ -36,27 +37,23 @@ class SinkSteps:
         self._path = path
         self._arguments = stage, sources, int(workers), since
         self._on_mark, self._on_outcome, self._on_header = on_mark, on_outcome, on_header
-        self._connection: Optional[Connection[_native.Sink]] = None
+        self.connection: Optional[Connection[_native.Sink]] = None
         self._failure: Optional[tuple[type[StreamError], str]] = None
         self._has_ended = False
         self.lost: list[str] = []
         self.records: Iterable[bytes] = ()  # The records that can be taken without `fill`.
 
-    @property
-    def sender(self) -> Optional[int]:
-        return self._connection and self._connection.native.sender or None
-
     def _status(self) -> tuple[str, int, bool]:
-        if self._connection is None:
+        if self.connection is None:
             return "the node has not answered yet", 0, False
-        return self._connection.native.status()
+        return self.connection.native.status()
 
     def describe_timeout(self) -> str:
         return f"timed out: {self._status()[0]}"
 
     def check(self) -> None:
         left_to_parent.detect_fork()
-        if self._connection is not None and self._connection.is_inherited:
+        if self.connection is not None and self.connection.is_inherited:
             raise WeftError("this sink belongs to the process that opened it; open another one "
                             "after the fork")
         if self._failure is not None:
@@ -64,26 +61,26 @@ class SinkSteps:
             raise kind(text, self._status()[1])
 
     def note_reentry(self) -> None:
-        if self._connection is not None:
-            self._connection.was_reentered = True
+        if self.connection is not None:
+            self.connection.was_reentered = True
 
     def open(self) -> Steps[Connection[_native.Sink]]:
-        if self._connection is None:
+        if self.connection is None:
             yield from wait_for_restart(self._path)
-        while self._connection is None:
+        while self.connection is None:
             self.check()
             native = _native.Sink(os.fsencode(self._path), *self._arguments)
             if native.poll()[0] >= 0:
-                self.records, self._connection = native, Connection(native)
+                self.records, self.connection = native, Connection(native)
             elif (result := native.fill(self._on_event)) == -errno.EAGAIN:
                 yield None
             else:
                 raise error_of(-(result or 0), native.status()[0])
-        return self._connection
+        return self.connection
 
     def fill(self) -> Steps[Optional[_native.Sink]]:
         """Waits until the sink has records, and returns it, or None at the end of the input."""
-        connection = self._connection or (yield from self.open())
+        connection = self.connection or (yield from self.open())
         while True:
             self.check()
             if self._has_ended:
@@ -129,6 +126,23 @@ class SinkSteps:
         """Acknowledges the records that the program has processed, and ends all waits."""
         if not self._has_ended:
             self._failure = self._failure or (StreamError, reason)
-        if self._connection is not None:
-            self._connection.native.stop()
-            self._connection.close()
+        if self.connection is not None:
+            self.connection.native.stop()
+            self.connection.close()
+
+
+class BaseSink(BoundToProcess):
+    def __init__(self, steps: SinkSteps, timeout: Optional[float]) -> None:
+        self.timeout = timeout
+        self._steps = steps
+
+    @property
+    def lost(self) -> list[str]:
+        """One message for each source that has failed, and whose records may be incomplete."""
+        return self._steps.lost
+
+    @property
+    def sender(self) -> Optional[int]:
+        """The id of the node that sent the latest record, or None on an exactly-once stage. It is
+        reliable only if a single thread or task reads the sink."""
+        return self._steps.connection and self._steps.connection.native.sender or None

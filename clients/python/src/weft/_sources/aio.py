@@ -8,17 +8,9 @@ import math
 import os
 import time
 from types import TracebackType
-from typing import (
-    Any,
-    AsyncIterable,
-    AsyncIterator,
-    Callable,
-    Iterable,
-    Optional,
-    Union,
-)
+from typing import Any, AsyncIterable, AsyncIterator, Iterable, Optional, Union
 
-from .._protocol import KeyOf, Mark, Outcome, Record, WeftError
+from .._protocol import Record
 from .._streams.blocking import deadline_of
 from .._streams.connection import Steps
 from .._streams.looping import (
@@ -28,11 +20,9 @@ from .._streams.looping import (
     setter_for_threads,
     wait_for_event,
 )
-from .._streams.processes import BoundToProcess
+from .base import BaseSource
 from .producer import Call, SenderPerProcess
 from .steps import ENDED, FAILED, SourceSteps
-from .unclosed import Unclosed
-from .unfinished import Unfinished
 
 
 def _until_closed(steps: SourceSteps) -> Steps[None]:
@@ -82,56 +72,17 @@ class Producer:
                                 self.timeout if timeout is None else timeout, AioTimeoutError)
 
 
-class Source(BoundToProcess):
+class Source(BaseSource):
     """The asyncio version of [`weft.Source`](#weftsource). Tasks may share a source."""
 
-    def __init__(self, path: str, stage: str, key: Optional[KeyOf], sinks: int,
-                 on_mark: Optional[Callable[[Mark], None]],
-                 on_outcome: Optional[Callable[[Outcome], None]], name: Optional[str],
-                 to: Union[int, str, None], timeout: Optional[float]) -> None:
-        self.timeout: Optional[float] = None
+    def _open(self, timeout: Optional[float]) -> None:
         self._attach_timeout = timeout
-        self._steps = SourceSteps(path, stage, key, sinks, on_mark, on_outcome, name, to)
-        self._unfinished = Unfinished(self._steps)
         self._reading: Optional[asyncio.Task[None]] = None
-        self._unclosed = Unclosed(self._steps)
-
-    def _resumption(self, attribute: str) -> tuple[int, bytes, int]:
-        if self._steps.resumption is None:
-            raise WeftError(f"`{attribute}` is not known before the source is attached: use "
-                            "`async with`")
-        return self._steps.resumption
-
-    @property
-    def committed(self) -> int:
-        """The asyncio version of [`weft.Source.committed`](#weftsource). Use it inside
-        `async with`."""
-        return self._resumption("committed")[0]
-
-    @property
-    def position(self) -> Optional[bytes]:
-        """The asyncio version of [`weft.Source.position`](#weftsource). Use it inside
-        `async with`."""
-        return self._resumption("position")[1] or None
-
-    @property
-    def skip(self) -> int:
-        """The asyncio version of [`weft.Source.skip`](#weftsource). Use it inside
-        `async with`."""
-        return self._resumption("skip")[2]
-
-    @property
-    def sent(self) -> int:
-        """The asyncio version of [`weft.Source.sent`](#weftsource)."""
-        return self._steps.native.sent
 
     @property
     def acknowledged(self) -> int:
         """The asyncio version of [`weft.Source.acknowledged`](#weftsource)."""
         return self._steps.native.acknowledged
-
-    def _deadline(self, timeout: Optional[float]) -> float:
-        return deadline_of(self.timeout if timeout is None else timeout)
 
     async def _do(self, steps: Steps[None], deadline: float) -> None:
         await run(steps, deadline, self._steps.timeout_message)
@@ -139,7 +90,7 @@ class Source(BoundToProcess):
     async def _attach(self, deadline: float = math.inf) -> None:
         if self._reading is None:
             await self._do(self._steps.begin(), min(deadline, deadline_of(self._attach_timeout)))
-        if self._reading is None:
+        if self._first_read.acquire(blocking=False):
             self._reading = asyncio.create_task(_read(self._steps))
 
     async def send(self, record: Record, timeout: Optional[float] = None) -> None:
@@ -178,11 +129,6 @@ class Source(BoundToProcess):
             if record is not None:
                 self._unfinished.remember_iterator(iterator, error)
             raise
-
-    def set_position(self, position: bytes) -> None:
-        """The asyncio version of [`weft.Source.set_position`](#weftsourceset_position). It is not a
-        coroutine."""
-        self._steps.set_position(position)
 
     async def _prepare(self, deadline: float) -> None:
         await self._attach(deadline)
@@ -253,7 +199,3 @@ class Source(BoundToProcess):
             raise
         finally:
             self._steps.abort(error)
-
-    def __del__(self) -> None:
-        if hasattr(self, "_unclosed"):  # __init__ may have been interrupted.
-            self._unclosed.drop(self._reading is not None)

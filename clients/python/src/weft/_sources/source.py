@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import contextlib
-import threading
+import math
 import time
 from types import TracebackType
-from typing import Callable, Iterable, Optional, Union
+from typing import Iterable, Optional
 
 from .._base.threads import Abandoned, Lock, Locked, Wakeup, start_daemon
-from .._protocol import KeyOf, Mark, Outcome, Record
-from .._streams.blocking import deadline_of, run, wait_for_input
+from .._protocol import Record
+from .._streams.blocking import deadline_of, run, wait
 from .._streams.connection import Steps
-from .._streams.processes import BoundToProcess, left_to_parent
+from .._streams.processes import left_to_parent
+from .base import BaseSource
 from .steps import ENDED, FAILED, SourceSteps
-from .unclosed import Unclosed
-from .unfinished import Unfinished
 
 # How often a thread that waits for a commit reads from the node itself. With a reading thread, this
 # matters only if an exception from a signal handler has interrupted the handling of a frame.
@@ -23,7 +22,7 @@ _CHECK_WITH_READER_S = 0.5
 _CHECK_WITHOUT_READER_S = 0.002
 
 
-class Source(BoundToProcess):
+class Source(BaseSource):
     """Sends records to a stage.
 
     A `with` block or `close()` ends the input. If the block raises an exception, the sinks are told
@@ -31,23 +30,14 @@ class Source(BoundToProcess):
     records first get ten seconds to be committed. Unless they are, the program exits with 1.
     """
 
-    def __init__(self, path: str, stage: str, key: Optional[KeyOf], sinks: int,
-                 on_mark: Optional[Callable[[Mark], None]],
-                 on_outcome: Optional[Callable[[Outcome], None]], name: Optional[str],
-                 to: Union[int, str, None], timeout: Optional[float]) -> None:
-        self.timeout: Optional[float] = None
-        self._steps = steps = SourceSteps(path, stage, key, sinks, on_mark, on_outcome, name, to)
+    def _open(self, timeout: Optional[float]) -> None:
+        steps = self._steps
         # Only the holder of this lock reads from the node. Adding a record needs no lock.
         self._lock = Lock(steps.note_reentry)
-        self._unfinished = Unfinished(steps)
         self._has_reader = False
-        self._first_wait = threading.Lock()  # The thread that takes it starts the reading thread.
         try:
             self._do(steps.begin(), deadline_of(timeout))
-            assert steps.resumption is not None
-            self._committed, self._position, self._skip = steps.resumption
-            self._native, self._key = steps.native, key
-            self._unclosed = Unclosed(steps)
+            self._native, self._key = steps.native, steps.key
         except BaseException:
             steps.abort()
             raise
@@ -61,28 +51,6 @@ class Source(BoundToProcess):
             raise TimeoutError(message()) from None
 
     @property
-    def committed(self) -> int:
-        """The number of records that earlier sources with this name have committed."""
-        return self._committed
-
-    @property
-    def position(self) -> Optional[bytes]:
-        """The place in your input at which to resume, or None. It is the last committed position
-        that an earlier source with this name passed to `set_position()`."""
-        return self._position or None
-
-    @property
-    def skip(self) -> int:
-        """The number of records to skip when you resume reading at `position`, because they are
-        already committed."""
-        return self._skip
-
-    @property
-    def sent(self) -> int:
-        """The number of records queued so far, including by calls that later failed."""
-        return self._native.sent
-
-    @property
     def acknowledged(self) -> int:
         """The number of this source's committed records. On an at-most-once stage, it is 0 until
         the source ends, and then the number that sinks have accepted."""
@@ -90,9 +58,6 @@ class Source(BoundToProcess):
             with contextlib.suppress(Abandoned):
                 self._receive_now()
         return self._native.acknowledged
-
-    def _deadline(self, timeout: Optional[float]) -> float:
-        return deadline_of(self.timeout if timeout is None else timeout)
 
     def send(self, record: Record, timeout: Optional[float] = None) -> None:
         """Queues a copy of the record, which is sent within 0.1 s. Raises `ValueError` if a sink
@@ -108,12 +73,6 @@ class Source(BoundToProcess):
         with contextlib.closing(self._unfinished.send(records)) as pauses:
             for _ in pauses:
                 self._do(self._steps.prepare(), deadline)
-
-    def set_position(self, position: bytes) -> None:
-        """Declares that you have sent all records before this
-        [position](sources.md#resume-from-a-position) in your input. The call never waits. You may
-        call it after every record, including the records that you skip when resuming."""
-        self._steps.set_position(position)
 
     def flush(self, timeout: Optional[float] = None) -> None:
         """Waits until all records have reached the node. Only `wait_for_commit()` and `close()`
@@ -156,7 +115,7 @@ class Source(BoundToProcess):
         whose thread holds the lock."""
         if self._lock.is_owned():
             return False
-        if self._first_wait.acquire(blocking=False):
+        if self._first_read.acquire(blocking=False):
             with contextlib.suppress(RuntimeError):  # Too many threads, or the program is exiting.
                 start_daemon(_read_until_closed, self._steps, self._lock)
                 self._has_reader = True
@@ -180,15 +139,11 @@ class Source(BoundToProcess):
         finally:
             self._steps.abort(error)
 
-    def __del__(self) -> None:
-        if hasattr(self, "_unclosed"):  # __init__ may have failed.
-            self._unclosed.drop(self._first_wait.locked())
-
 
 def _read_until_closed(steps: SourceSteps, lock: Lock) -> None:
     """Runs in a background thread, and handles the node's frames for the threads that wait for a
     commit. It holds the lock only while it handles frames."""
     while steps.link is not None and not steps.link.is_closed and not steps.has(ENDED | FAILED):
-        wait_for_input(steps.link)
+        wait(steps.link, math.inf, is_bystander=True)
         with lock.gate:
             lock.call(steps.advance, True)

@@ -11,7 +11,7 @@ from typing import Callable, Optional, Union
 
 from .. import _native
 from .._base.arguments import check_number, check_text
-from .._protocol import KeyOf, Mark, Outcome, Record, StreamError, WeftError
+from .._protocol import KeyOf, Mark, Outcome, Record, StreamError, WeftError, describe
 from .._streams.connection import Connection, Steps, error_of, report_event
 from .._streams.processes import left_to_parent
 from .._streams.requests import wait_for_restart
@@ -22,16 +22,6 @@ STARTED, EXACTLY_ONCE, ENDING, ENDED, FAILED, REFUSED, WRONG_FORMAT, NODE_STOPPI
     1 << bit for bit in range(8))
 _POSITION_MAX = 64
 _ERROR_BYTES = 256  # The node keeps no more than this.
-
-
-def _describe(error: BaseException) -> str:
-    try:
-        text = str(error)
-    except Exception:  # The report must not replace the program's own exception.
-        text = ""
-    if not (text and isinstance(error, WeftError)):
-        text = f"{type(error).__name__}: {text}" if text else type(error).__name__
-    return text.encode(errors="replace")[:_ERROR_BYTES].decode(errors="ignore")
 
 
 class SourceSteps:
@@ -183,8 +173,10 @@ class SourceSteps:
         """Closes the connection on purpose, which fails the source unless it has ended. `error` has
         left the source's block. SystemExit, KeyboardInterrupt and a cancellation are clean
         stops."""
-        has_crashed = isinstance(error, Exception) and not self.has(ENDED)
-        self.native.stop(_describe(error) if error is not None and has_crashed else None)
+        reason = None
+        if isinstance(error, Exception) and not self.has(ENDED):
+            reason = describe(error).encode()[:_ERROR_BYTES].decode(errors="ignore")
+        self.native.stop(reason)
         (self.link or self.native).close()
         self._wake()
 

@@ -48,24 +48,9 @@ def await_restart(path: str, deadline: float) -> None:
     run(wait_for_restart(path), deadline, lambda: STILL_STOPPING)
 
 
-def wait_for_input(link: Connection[Any]) -> None:
-    """Waits until the link has input or is closed. Another thread may use the link meanwhile."""
-
-    def waiter() -> None:
-        """Does nothing, because poll() notices a change without being woken."""
-
-    try:
-        link.waiters.add(waiter)
-        if not link.is_closed:
-            poll = select.poll()
-            poll.register(link, select.POLLIN)
-            poll.poll()
-    finally:
-        link.stop_waiting(waiter)
-
-
-def wait(link: Optional[Connection[Any]], seconds: float) -> bool:
-    """Returns False if the link has not become ready in time."""
+def wait(link: Optional[Connection[Any]], seconds: float, is_bystander: bool = False) -> bool:
+    """Returns False if the link has not become ready in time. A bystander waits only for input and
+    without a limit, while other threads may use the link."""
     if link is None:
         time.sleep(min(seconds, PAUSE_S))
         return True
@@ -79,7 +64,11 @@ def wait(link: Optional[Connection[Any]], seconds: float) -> bool:
             return True
         check_can_poll()
         poll = select.poll()  # select() cannot handle descriptors above 1,023.
-        poll.register(link, select.POLLIN | (select.POLLOUT if link.can_send else 0))
+        poll.register(link, select.POLLIN)
+        if is_bystander:
+            return bool(poll.poll())
+        if link.can_send:
+            poll.register(link, select.POLLIN | select.POLLOUT)
         deadline = deadline_of(seconds)
         while not link.was_reentered:
             left = max(deadline - time.monotonic(), 0.0)

@@ -19,8 +19,7 @@ import psycopg
 from psycopg import conninfo, errors, pq
 from psycopg.rows import tuple_row
 
-from .._batches.crashes import text_of
-from .._protocol import WeftError
+from .._protocol import WeftError, text_of
 from .._streams.processes import left_to_parent
 
 if TYPE_CHECKING:
