@@ -24,16 +24,16 @@ RETRYING = "threads=4, on_error='retry', "
 class Corpus(unittest.TestCase):
     def test_worker_reads_the_keys_that_weft_send_reads(self):
         """record_key_test.c checks `weft send` against the same file."""
-        from weft.postgres._record_key import reader_of
+        from weft.postgres._record_key import KeyReader
         corpus = pathlib.Path(ROOT, "tests/unit/connectors/formats/record_keys.jsonl")
         for line in corpus.read_text("utf-8").splitlines():
             name, _, header, record, key = json.loads(line)
             with self.subTest(line):
                 values = header.encode(), record.encode()
                 if key is None:
-                    self.assertRaises(ValueError, reader_of(name), *values)
+                    self.assertRaises(ValueError, KeyReader(name), *values)
                 else:
-                    self.assertEqual(reader_of(name)(*values), key.encode())
+                    self.assertEqual(KeyReader(name)(*values), key.encode())
 
 
 class KeyReading(SharedPostgresTest):

@@ -19,7 +19,7 @@ from .._protocol import KeyOf
 from . import _failed, _inspection
 from ._database import Address, Database
 from ._pace import RECORDS_MAX
-from ._record_key import reader_of
+from ._record_key import KeyReader
 from ._transaction import Function, Rules
 from ._worker import Worker
 
@@ -77,7 +77,7 @@ def process(stage: str, database: Address, function: Function, *,
     kinds = tuple(temporary) if isinstance(temporary, (tuple, list)) else (temporary,)
     if not all(isinstance(kind, type) and issubclass(kind, Exception) for kind in kinds):
         raise TypeError(f"temporary is {temporary!r}, and must be a tuple of exception classes")
-    read_key = None if key is None else reader_of(key)
+    read_key = None if key is None else KeyReader(key)
     if check_number("threads", threads, 1) > _THREADS_MAX:
         raise ValueError(f"threads is {threads}, and must be at most {_THREADS_MAX}, because each "
                          "thread needs a connection")

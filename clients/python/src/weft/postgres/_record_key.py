@@ -21,6 +21,11 @@ _decode_json = json.JSONDecoder(parse_int=str, parse_float=str).decode  # Number
 
 class KeyReader:
     def __init__(self, key: Union[str, KeyOf]) -> None:
+        if not callable(key) and not isinstance(key, str):
+            raise TypeError(f"key is {key!r}, and must be the name of a JSON field or CSV column, "
+                            "or a function that returns the key of a record")
+        if key == "":
+            raise ValueError("key is empty, and must be the name of a JSON field or CSV column")
         self._key = key
 
     def __call__(self, header: bytes, record: bytes) -> bytes:
@@ -39,15 +44,6 @@ class KeyReader:
         return _SEPARATOR.join(
             _value(field, delimiter) if re.fullmatch(rb' *(?:"[^"]*")+ *', field) else field
             for field in map(fields.__getitem__, positions))
-
-
-def reader_of(key: Union[str, KeyOf]) -> KeyReader:
-    if not callable(key) and not isinstance(key, str):
-        raise TypeError(f"key is {key!r}, and must be the name of a JSON field or CSV column, or a "
-                        "function that returns the key of a record")
-    if key == "":
-        raise ValueError("key is empty, and must be the name of a JSON field or CSV column")
-    return KeyReader(key)
 
 
 def _json_key(name: str, record: bytes) -> bytes:
