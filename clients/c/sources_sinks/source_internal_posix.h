@@ -6,7 +6,6 @@
 #include "clients/c/sharing_posix.h"
 #include "clients/c/sources_sinks/source_posix.h"
 #include "clients/c/sources_sinks/source_state.h"
-#include "clients/c/sources_sinks/unfinished_posix.h"
 #include "clients/c/stream_posix.h"
 
 struct weft_source {
@@ -14,7 +13,8 @@ struct weft_source {
     struct linger linger;
     struct sharing sharing;
     struct source_status status;
-    struct unfinished unfinished;
+    bool is_listed; /* The exit awaits the records of this source. */
+    struct weft_source *next; /* The next of those sources. */
     pthread_t opener;
     unsigned calls; /* The program's calls that are in progress. */
     int latest_result; /* The result of the latest call. */

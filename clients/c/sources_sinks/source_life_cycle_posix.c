@@ -1,7 +1,13 @@
-/* Opens and closes a source, and awaits the records of a source that was never finished. */
+/* Opens and closes a source, and awaits the records of a source that was never finished.
+ *
+ * At exit, each open source awaits its records, as a file would be flushed. If records may have been
+ * lost without the program's knowledge, then or earlier, the process prints the reason and exits
+ * with 1. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/list.h"
 #include "base/macros.h"
 #include "clients/c/sources_sinks/source_internal_posix.h"
 #include "clients/c/thread_posix.h"
@@ -9,6 +15,48 @@
 enum {
     UNFINISHED_WAIT_MS = 10000, /* How long a source that was not finished awaits its commit. */
 };
+
+/* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): the exit has no context. */
+static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
+static struct weft_source *list;
+static atomic_bool has_loss;
+static struct error loss;
+/* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
+
+/* A forked child is not responsible for its parent's sources. */
+static void clear_in_child(void)
+{
+    (void)pthread_mutex_init(&list_mutex, NULL);
+    list = NULL;
+    has_loss = false;
+}
+
+static void watch_forks(void)
+{
+    (void)pthread_atfork(NULL, NULL, clear_in_child);
+}
+
+static void add_to_list(struct weft_source *s)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, watch_forks);
+    (void)pthread_mutex_lock(&list_mutex);
+    s->is_listed = true;
+    s->next = list;
+    list = s;
+    (void)pthread_mutex_unlock(&list_mutex);
+}
+
+/* Remembers the first loss for the exit. */
+static void note_loss(const char *stage, const char *cause)
+{
+    if (!atomic_exchange(&has_loss, true)) {
+        (void)error_set(&loss, 0,
+                "a source of stage %s was never finished, and its last records may be lost: %s",
+                stage, cause);
+    }
+}
 
 /* The flush function of `linger`. */
 static bool flush_lingering(void *owner)
@@ -32,7 +80,7 @@ static bool awaits_records(const struct weft_source *s)
 /* True if records are unconfirmed, and the program has no reason to doubt them. */
 static bool is_unconfirmed(const struct weft_source *s)
 {
-    if (s->unfinished.await_at_exit == NULL || (s->options & WEFT_SOURCE_CONFIRMS) != 0 ||
+    if (!s->is_listed || (s->options & WEFT_SOURCE_CONFIRMS) != 0 ||
             s->state.input != SOURCE_INPUT_OPEN || !awaits_records(s)) {
         return false;
     }
@@ -73,7 +121,7 @@ static void await_unconfirmed(struct weft_source *s)
     s->stream.on_event = NULL;
     s->stream.timeout_ms = s->is_abandoned ? 0 : UNFINISHED_WAIT_MS;
     if (hurry_commit(s) != WEFT_OK) {
-        unfinished_note_loss(s->status.stage, s->stream.error.text);
+        note_loss(s->status.stage, s->stream.error.text);
     }
 }
 
@@ -94,19 +142,41 @@ static bool lock_at_exit(struct weft_source *s)
     return true;
 }
 
-static void await_at_exit(void *source)
+static void await_at_exit(struct weft_source *s)
 {
-    struct weft_source *s = source;
-
     if (s->stream.process != getpid() || !is_unconfirmed(s)) {
         return;
     }
     if (!lock_at_exit(s)) {
-        unfinished_note_loss(s->status.stage, "the program has exited while it used the source");
+        note_loss(s->status.stage, "the program has exited while it used the source");
         return;
     }
     await_unconfirmed(s);
     linger_unlock(&s->linger);
+}
+
+int weft_sources_await(void)
+{
+    if (thread_lock_briefly(&list_mutex)) {
+        for (struct weft_source *s = list; s != NULL; s = s->next) {
+            await_at_exit(s);
+        }
+        (void)pthread_mutex_unlock(&list_mutex);
+    }
+    if (!has_loss) {
+        return WEFT_OK;
+    }
+    (void)fprintf(stderr, "weft: %s; call weft_source_finish, or close() in Python\n", loss.text);
+    return WEFT_ERROR;
+}
+
+/* A destructor runs after the program's own exit functions, which may still finish a source. */
+__attribute__((destructor)) static void await_all_at_exit(void)
+{
+    if (weft_sources_await() != WEFT_OK) {
+        (void)fflush(NULL);
+        _exit(1);
+    }
 }
 
 static struct weft_source *open_source(const char *path, int fd, const char *stage, uint32_t sinks,
@@ -122,7 +192,7 @@ static struct weft_source *open_source(const char *path, int fd, const char *sta
         if (fd < 0) {
             source_status_enable(&s->status, path);
             s->opener = pthread_self();
-            unfinished_add(&s->unfinished, await_at_exit, s);
+            add_to_list(s);
         }
         stream_open(&s->stream, path, fd, stage,
                 &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SOURCE,
@@ -222,7 +292,11 @@ static void end_in_own_process(struct weft_source *s)
 {
     bool awaits = s->stream.timeout_ms != 0 && source_state_is_exactly_once(&s->state);
 
-    unfinished_remove(&s->unfinished);
+    if (s->is_listed) {
+        (void)pthread_mutex_lock(&list_mutex);
+        LIST_UNLINK(weft_source, &list, s, next);
+        (void)pthread_mutex_unlock(&list_mutex);
+    }
     linger_lock(&s->linger);
     if ((awaits || s->is_abandoned) && is_unconfirmed(s)) {
         await_unconfirmed(s);
