@@ -4,17 +4,10 @@
 
 #include "clients/c/thread_posix.h"
 
-/* The lock is released during the pause. */
-static void pause_thread(struct linger *l)
-{
-    const struct timespec until = thread_deadline(LINGER_MS);
-
-    (void)pthread_cond_timedwait(&l->changed, &l->mutex, &until);
-}
-
 static void *run_linger_thread(void *context)
 {
     struct linger *l = context;
+    struct timespec until;
 
     (void)pthread_mutex_lock(&l->mutex);
     while (!l->is_closing) {
@@ -22,7 +15,8 @@ static void *run_linger_thread(void *context)
             (void)pthread_cond_wait(&l->changed, &l->mutex);
             continue;
         }
-        pause_thread(l);
+        until = thread_deadline(LINGER_MS);
+        (void)pthread_cond_timedwait(&l->changed, &l->mutex, &until);
         if (!l->is_closing) {
             l->is_due = !l->flush(l->owner);
         }

@@ -24,12 +24,12 @@ static uint64_t score_of(uint64_t key_hash, uint64_t node)
     return XXH3_64bits(pair, sizeof(pair));
 }
 
-/* The larger id wins a tie. A mask selects the winner, because a branch could not be predicted. */
 __attribute__((flatten)) uint64_t weft_hash(const void *key, size_t size)
 {
     return packer_hash(bytes_of(key, size));
 }
 
+/* The larger id wins a tie. A mask selects the winner, because a branch could not be predicted. */
 uint64_t weft_peers_owner(const uint64_t *nodes, size_t count, const void *key, size_t size)
 {
     uint64_t hash = packer_hash(bytes_of(key, size));

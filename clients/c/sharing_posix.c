@@ -9,27 +9,16 @@
 #include "base/files/descriptor_posix.h"
 #include "clients/c/thread_posix.h"
 
-void sharing_init_lazily(struct sharing *sh, pthread_mutex_t *mutex)
+void sharing_init(struct sharing *sh, pthread_mutex_t *mutex)
 {
     thread_init_condition(&sh->leader_returned);
     sh->mutex = mutex;
-    sh->wake_fd = -1;
 }
 
 bool sharing_open_waker(struct sharing *sh)
 {
     sh->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     return sh->wake_fd >= 0;
-}
-
-bool sharing_init(struct sharing *sh, pthread_mutex_t *mutex)
-{
-    if (!sharing_open_waker(sh)) {
-        return false;
-    }
-    thread_init_condition(&sh->leader_returned);
-    sh->mutex = mutex;
-    return true;
 }
 
 void sharing_close(struct sharing *sh, bool is_inherited)
