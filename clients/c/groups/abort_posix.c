@@ -1,9 +1,9 @@
-#include "clients/c/groups/abort_posix.h"
-
+/* The reason for an abort travels on a second connection, because the node does not read a member's
+ * connection while a receiver is behind. */
 #include <poll.h>
 #include <sys/socket.h>
 
-#include "clients/c/stream_posix.h"
+#include "clients/c/groups/group_posix.h"
 
 enum {
     ABORT_MS = 1000,
@@ -31,10 +31,11 @@ static bool is_connected(int fd)
     return true;
 }
 
-void abort_send(const char *path, const char *name, int member_fd, const char *reason)
+void group_send_abort(const struct weft_group *g, const char *reason)
 {
-    struct request request = {
-            .command = REQUEST_ABORT_GROUP, .name = bytes_text(name), .reason = bytes_text(reason)};
+    struct request request = {.command = REQUEST_ABORT_GROUP,
+            .name = bytes_text(g->name),
+            .reason = bytes_text(reason)};
     uint64_t deadline_ms = stream_deadline_ms(ABORT_MS);
     struct client_answer answer;
     struct client client;
@@ -42,7 +43,7 @@ void abort_send(const char *path, const char *name, int member_fd, const char *r
     while (!bytes_is_utf8(request.reason)) {
         request.reason.size--;
     }
-    if (is_connected(member_fd) && stream_connect(&client, path, NULL) == 0) {
+    if (is_connected(g->stream.client.fd) && stream_connect(&client, g->path, NULL) == 0) {
         (void)stream_ask(&client, &request, deadline_ms, &answer);
         client_close(&client);
     }

@@ -85,3 +85,8 @@ int group_add_piece(struct weft_group *g, uint32_t from, const struct piece *pie
 
 /* Fails the group as weft_group_abort does, and returns WEFT_ERROR. */
 int group_fail(struct weft_group *g, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Tells the node why a member that has joined fails, and waits for at most a second. The member's
+ * input is discarded, and the caller must then shut its socket down, which fails the group even if
+ * the node has not received the reason. */
+void group_send_abort(const struct weft_group *g, const char *reason);

@@ -224,6 +224,28 @@ struct weft_sink *sink_open(const char *path, int fd, const struct sink_options 
     return s;
 }
 
+static struct weft_sink *open_sink(const char *path, int fd, const char *stage, uint32_t sources,
+        enum weft_format format, bool is_committing, uint64_t since)
+{
+    return sink_open(path, fd,
+            &(struct sink_options){.kind = is_committing ? SINK_COMMITTING : SINK_AT_MOST_ONCE,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = format,
+                    .since = since});
+}
+
+static struct weft_sink *open_worker(
+        const char *path, int fd, const char *stage, uint32_t sources, uint32_t workers)
+{
+    return sink_open(path, fd,
+            &(struct sink_options){.kind = SINK_FIXED_WORKER,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = WEFT_WHOLE,
+                    .workers = workers});
+}
+
 struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t sources)
 {
     return weft_sink_open_as(path, stage, sources, WEFT_WHOLE, false);
@@ -237,67 +259,37 @@ struct weft_sink *weft_sink_open_committing(const char *path, const char *stage,
 struct weft_sink *weft_sink_open_as(const char *path, const char *stage, uint32_t sources,
         enum weft_format format, int is_committing)
 {
-    return sink_open(path, -1,
-            &(struct sink_options){.kind = is_committing ? SINK_COMMITTING : SINK_AT_MOST_ONCE,
-                    .stage = stage,
-                    .sources = sources,
-                    .format = format,
-                    .since = WEFT_NO_EPOCH});
+    return open_sink(path, -1, stage, sources, format, is_committing, WEFT_NO_EPOCH);
 }
 
 struct weft_sink *weft_sink_open_workers(
         const char *path, const char *stage, uint32_t sources, uint32_t workers)
 {
-    return sink_open(path, -1,
-            &(struct sink_options){.kind = SINK_FIXED_WORKER,
-                    .stage = stage,
-                    .sources = sources,
-                    .format = WEFT_WHOLE,
-                    .workers = workers});
+    return open_worker(path, -1, stage, sources, workers);
 }
 
 struct weft_sink *weft_sink_open_since(
         const char *path, const char *stage, uint32_t sources, uint64_t since)
 {
-    return sink_open(path, -1,
-            &(struct sink_options){.kind = SINK_COMMITTING,
-                    .stage = stage,
-                    .sources = sources,
-                    .format = WEFT_WHOLE,
-                    .since = since});
+    return open_sink(path, -1, stage, sources, WEFT_WHOLE, true, since);
 }
 
 struct weft_sink *weft_sink_attach(
         int fd, const char *stage, uint32_t sources, enum weft_format format, int is_committing)
 {
-    return sink_open(NULL, fd,
-            &(struct sink_options){.kind = is_committing ? SINK_COMMITTING : SINK_AT_MOST_ONCE,
-                    .stage = stage,
-                    .sources = sources,
-                    .format = format,
-                    .since = WEFT_NO_EPOCH});
+    return open_sink(NULL, fd, stage, sources, format, is_committing, WEFT_NO_EPOCH);
 }
 
 struct weft_sink *weft_sink_attach_workers(
         int fd, const char *stage, uint32_t sources, uint32_t workers)
 {
-    return sink_open(NULL, fd,
-            &(struct sink_options){.kind = SINK_FIXED_WORKER,
-                    .stage = stage,
-                    .sources = sources,
-                    .format = WEFT_WHOLE,
-                    .workers = workers});
+    return open_worker(NULL, fd, stage, sources, workers);
 }
 
 struct weft_sink *weft_sink_attach_since(
         int fd, const char *stage, uint32_t sources, enum weft_format format, uint64_t since)
 {
-    return sink_open(NULL, fd,
-            &(struct sink_options){.kind = SINK_COMMITTING,
-                    .stage = stage,
-                    .sources = sources,
-                    .format = format,
-                    .since = since});
+    return open_sink(NULL, fd, stage, sources, format, true, since);
 }
 
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
@@ -391,29 +383,22 @@ static void on_first_source(struct weft_sink *s)
 
 /* The node sends ATTACHED twice: without a text when the sink has attached, and with a text when
  * the first source has attached. That source may have no records for this sink. */
-static void on_sink_state(struct weft_sink *s, struct bytes payload)
+static void on_sink_state(struct weft_sink *s, const union stream_frame *f)
 {
     struct stream *st = &s->stream;
-    struct shuffle_wire_state state;
 
-    if (!shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state) ||
-            state.code != SHUFFLE_STATE_ATTACHED || st->state == STREAM_RUNNING) {
-        stream_on_state(st, payload);
-    } else if (state.text.size > 0) {
+    if (f->state.code != SHUFFLE_STATE_ATTACHED || st->state == STREAM_RUNNING) {
+        stream_on_frame(st, SHUFFLE_TAG_STATE, f);
+    } else if (f->state.text.size > 0) {
         on_first_source(s);
     } else if (st->state == STREAM_ATTACHING) {
         (void)error_set(&st->waiting, 0, "waiting for a source");
-        (void)stream_notify(st, &(struct weft_event){.type = WEFT_ATTACHED}, state.text);
+        (void)stream_notify(st, &(struct weft_event){.type = WEFT_ATTACHED}, f->state.text);
     }
 }
 
-static void on_sink_mark(struct weft_sink *s, struct bytes payload)
+static void on_sink_mark(struct weft_sink *s, struct shuffle_wire_mark mark)
 {
-    struct shuffle_wire_mark mark;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_MARK, payload, &mark)) {
-        return;
-    }
     if ((mark.flags & SHUFFLE_FLAG_DRAIN) != 0) {
         s->is_drained = true;
         s->records = mark.records_before;
@@ -425,14 +410,10 @@ static void on_sink_mark(struct weft_sink *s, struct bytes payload)
 }
 
 /* Handles a FAIL frame. A lost source is only counted, and any other failure ends the sink. */
-static void on_fail(struct weft_sink *s, struct bytes payload)
+static void on_fail(struct weft_sink *s, struct shuffle_wire_fail failed)
 {
     struct stream *st = &s->stream;
-    struct shuffle_wire_fail failed;
 
-    if (!shuffle_wire_decode(SHUFFLE_TAG_FAIL, payload, &failed)) {
-        return;
-    }
     on_first_source(s);
     if (failed.code == SHUFFLE_FAIL_SOURCE_LOST) {
         if (s->lost++ == 0) {
@@ -449,83 +430,53 @@ static void on_fail(struct weft_sink *s, struct bytes payload)
     }
 }
 
-static void on_number(struct weft_sink *s, struct bytes payload)
+static void on_sources(struct weft_sink *s, struct bytes text)
 {
-    struct shuffle_wire_worker worker;
-
-    if (shuffle_wire_decode(SHUFFLE_TAG_WORKER, payload, &worker)) {
-        (void)stream_notify(&s->stream,
-                &(struct weft_event){
-                        .type = WEFT_NUMBER, .epoch = worker.epoch, .records = worker.number},
-                bytes_of(NULL, 0));
-    }
-}
-
-static void on_sources(struct weft_sink *s, struct bytes payload)
-{
-    struct shuffle_wire_sources sources;
     struct error err;
 
-    if (s->list != NULL && shuffle_wire_decode(SHUFFLE_TAG_SOURCES, payload, &sources) &&
-            job_list_update(s->list, sources.text, &err) != 0) {
+    if (s->list != NULL && job_list_update(s->list, text, &err) != 0) {
         s->has_rejected_job = true;
         (void)stream_fail(&s->stream, "%s", err.text);
     }
 }
 
-static void on_sender(struct weft_sink *s, struct bytes payload)
+static void on_frame(struct weft_sink *s, uint8_t tag, const union stream_frame *f)
 {
-    struct shuffle_wire_sender sender;
-
-    if (shuffle_wire_decode(SHUFFLE_TAG_SENDER, payload, &sender)) {
-        s->next_sender = sender.node;
-    }
-}
-
-/* Returns true for a frame of records, and stores it in `data`. */
-static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuffle_wire_data *data)
-{
-    switch (frame->tag) {
-    case SHUFFLE_TAG_REASON:
-        stream_on_reason(&s->stream, frame->payload);
-        break;
+    switch (tag) {
     case SHUFFLE_TAG_STATE:
-        on_sink_state(s, frame->payload);
+        on_sink_state(s, f);
         break;
     case SHUFFLE_TAG_SENDER:
-        on_sender(s, frame->payload);
+        s->next_sender = f->sender.node;
         break;
     case SHUFFLE_TAG_DATA:
         s->sender = s->next_sender;
         on_first_source(s);
-        return shuffle_wire_decode(SHUFFLE_TAG_DATA, frame->payload, data);
-    case SHUFFLE_TAG_MARK:
-        on_sink_mark(s, frame->payload);
         break;
-    case SHUFFLE_TAG_OUTCOME:
-        stream_on_outcome(&s->stream, frame->payload);
+    case SHUFFLE_TAG_MARK:
+        on_sink_mark(s, f->mark);
         break;
     case SHUFFLE_TAG_FAIL:
-        on_fail(s, frame->payload);
-        break;
-    case SHUFFLE_TAG_HEADER:
-        (void)stream_notify(&s->stream, &(struct weft_event){.type = WEFT_HEADER}, frame->payload);
+        on_fail(s, f->fail);
         break;
     case SHUFFLE_TAG_WORKER:
-        on_number(s, frame->payload);
+        (void)stream_notify(&s->stream,
+                &(struct weft_event){
+                        .type = WEFT_NUMBER, .epoch = f->worker.epoch, .records = f->worker.number},
+                bytes_of(NULL, 0));
         break;
     case SHUFFLE_TAG_SOURCES:
-        on_sources(s, frame->payload);
+        on_sources(s, f->sources.text);
         break;
-    default: /* Ignore frames that this version does not know. */
+    default:
+        stream_on_frame(&s->stream, tag, f);
         break;
     }
-    return false;
 }
 
 /* Handles the received frames up to the next frame of records. Returns 1 if there is one, and
  * otherwise 0. */
-static int find_records(struct weft_sink *s, struct shuffle_wire_data *data)
+static int find_records(struct weft_sink *s, union stream_frame *decoded)
 {
     struct stream *st = &s->stream;
     struct error err;
@@ -534,8 +485,13 @@ static int find_records(struct weft_sink *s, struct shuffle_wire_data *data)
 
     while (stream_result(st) == WEFT_OK && !s->is_drained &&
             (rc = client_next_frame(&st->client, &frame, &err)) == 1) {
-        if (on_frame(s, &frame, data)) {
-            return 1;
+        if (frame.tag == SHUFFLE_TAG_HEADER) {
+            (void)stream_notify(st, &(struct weft_event){.type = WEFT_HEADER}, frame.payload);
+        } else if (stream_decode(&frame, decoded)) {
+            on_frame(s, frame.tag, decoded);
+            if (frame.tag == SHUFFLE_TAG_DATA) {
+                return 1;
+            }
         }
     }
     if (rc < 0) {
@@ -603,7 +559,7 @@ static int exchange_sink_frames(struct weft_sink *s, bool waits, uint64_t deadli
 
 int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
 {
-    struct shuffle_wire_data data = {.stream = 0};
+    union stream_frame found = {.data = {.stream = 0}};
     uint64_t deadline_ms = 0;
     bool waits = false;
 
@@ -611,7 +567,7 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
         return WEFT_ERROR;
     }
     s->holds_records = false;
-    while (find_records(s, &data) == 0) {
+    while (find_records(s, &found) == 0) {
         int rc = s->is_drained ? WEFT_END : stream_result(&s->stream);
 
         if (rc != WEFT_OK) {
@@ -630,8 +586,8 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
         waits = true;
     }
     s->holds_records = true;
-    *records = data.records.data;
-    *size = data.records.size;
+    *records = found.data.records.data;
+    *size = found.data.records.size;
     return WEFT_OK;
 }
 

@@ -3,51 +3,20 @@
 
 /* Once the program has failed the source, `waiting` holds its reason and must not be
  * overwritten. */
-static void on_source_state(struct weft_source *s, struct bytes payload)
+static void on_source_state(struct weft_source *s, const union stream_frame *f)
 {
     struct stream *st = &s->stream;
-    struct shuffle_wire_state state;
 
     if (s->state.input == SOURCE_INPUT_FAILING) {
         return;
     }
-    if (st->state != STREAM_ATTACHING || !shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state) ||
-            state.code != SHUFFLE_STATE_ATTACHED) {
-        stream_on_state(st, payload);
+    if (st->state != STREAM_ATTACHING || f->state.code != SHUFFLE_STATE_ATTACHED) {
+        stream_on_frame(st, SHUFFLE_TAG_STATE, f);
         return;
     }
     source_state_on_start(&s->state);
     stream_set_running(st, "the sinks have not accepted the records yet");
-    (void)stream_notify(st, &(struct weft_event){.type = WEFT_STARTED}, state.text);
-}
-
-static void on_result(struct weft_source *s, struct bytes payload)
-{
-    struct shuffle_wire_result result;
-
-    if (shuffle_wire_decode(SHUFFLE_TAG_RESULT, payload, &result) && result.id == 0) {
-        (void)stream_notify(&s->stream, &(struct weft_event){.type = WEFT_REPORT}, result.json);
-    }
-}
-
-static void on_source_mark(struct weft_source *s, struct bytes payload)
-{
-    struct shuffle_wire_mark mark;
-
-    if (shuffle_wire_decode(SHUFFLE_TAG_MARK, payload, &mark)) {
-        marks_add(&s->stream.marks, &mark);
-        (void)stream_notify_mark(&s->stream, &mark);
-    }
-}
-
-static void on_source_outcome(struct weft_source *s, struct bytes payload)
-{
-    struct shuffle_wire_outcome outcome;
-
-    if (shuffle_wire_decode(SHUFFLE_TAG_OUTCOME, payload, &outcome)) {
-        source_state_on_outcome(&s->state, &outcome, &s->stream.marks);
-    }
-    stream_on_outcome(&s->stream, payload);
+    (void)stream_notify(st, &(struct weft_event){.type = WEFT_STARTED}, f->state.text);
 }
 
 /* Handles the node's last frame. */
@@ -68,79 +37,52 @@ static void on_end(struct weft_source *s, uint64_t acked, const struct bytes *re
     st->state = STREAM_ENDED;
 }
 
-static void on_position(struct weft_source *s, struct bytes payload)
+static void on_grant(struct weft_source *s, const struct shuffle_wire_grant *grant)
 {
-    struct shuffle_wire_position position;
-
-    if (shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position)) {
-        source_state_on_position(&s->state, &position);
-    }
-}
-
-static void on_grant(struct weft_source *s, struct bytes payload)
-{
-    struct shuffle_wire_grant grant;
     struct shuffle_wire_grant answer;
 
-    if (!shuffle_wire_decode(SHUFFLE_TAG_GRANT, payload, &grant)) {
-        return;
-    }
-    if (source_state_on_grant(&s->state, &grant, &answer)) {
+    if (source_state_on_grant(&s->state, grant, &answer)) {
         stream_queue(&s->stream, SHUFFLE_TAG_GRANT, &answer);
         client_flush(&s->stream.client);
     }
     source_status_running(&s->status);
 }
 
-static void on_done(struct weft_source *s, struct bytes payload)
+static void on_frame(struct weft_source *s, uint8_t tag, const union stream_frame *f)
 {
-    struct shuffle_wire_done done;
+    struct stream *st = &s->stream;
 
-    if (shuffle_wire_decode(SHUFFLE_TAG_DONE, payload, &done)) {
-        on_end(s, done.taken, NULL);
-    }
-}
-
-static void on_fail(struct weft_source *s, struct bytes payload)
-{
-    struct shuffle_wire_fail failed;
-
-    if (shuffle_wire_decode(SHUFFLE_TAG_FAIL, payload, &failed)) {
-        on_end(s, failed.taken, &failed.text);
-    }
-}
-
-static void on_frame(struct weft_source *s, const struct frame *frame)
-{
-    switch (frame->tag) {
-    case SHUFFLE_TAG_REASON:
-        stream_on_reason(&s->stream, frame->payload);
-        break;
+    switch (tag) {
     case SHUFFLE_TAG_STATE:
-        on_source_state(s, frame->payload);
+        on_source_state(s, f);
         break;
     case SHUFFLE_TAG_RESULT:
-        on_result(s, frame->payload);
+        if (f->result.id == 0) {
+            (void)stream_notify(st, &(struct weft_event){.type = WEFT_REPORT}, f->result.json);
+        }
         break;
     case SHUFFLE_TAG_POSITION:
-        on_position(s, frame->payload);
+        source_state_on_position(&s->state, &f->position);
         break;
     case SHUFFLE_TAG_GRANT:
-        on_grant(s, frame->payload);
+        on_grant(s, &f->grant);
         break;
     case SHUFFLE_TAG_MARK:
-        on_source_mark(s, frame->payload);
+        marks_add(&st->marks, &f->mark);
+        (void)stream_notify_mark(st, &f->mark);
         break;
     case SHUFFLE_TAG_OUTCOME:
-        on_source_outcome(s, frame->payload);
+        source_state_on_outcome(&s->state, &f->outcome, &st->marks);
+        stream_on_frame(st, tag, f);
         break;
     case SHUFFLE_TAG_DONE:
-        on_done(s, frame->payload);
+        on_end(s, f->done.taken, NULL);
         break;
     case SHUFFLE_TAG_FAIL:
-        on_fail(s, frame->payload);
+        on_end(s, f->fail.taken, &f->fail.text);
         break;
-    default: /* Ignore frames that this version does not know. */
+    default:
+        stream_on_frame(st, tag, f);
         break;
     }
 }
@@ -151,12 +93,15 @@ static bool receive_frames(struct weft_source *s)
     struct stream *st = &s->stream;
     struct error err;
     struct frame frame;
+    union stream_frame decoded;
     bool has_frame = false;
     int rc = client_receive(&st->client, &err);
 
     while (rc == 0 && stream_result(st) == WEFT_OK &&
             (rc = client_next_frame(&st->client, &frame, &err)) == 1) {
-        on_frame(s, &frame);
+        if (stream_decode(&frame, &decoded)) {
+            on_frame(s, frame.tag, &decoded);
+        }
         has_frame = true;
         rc = 0;
     }
