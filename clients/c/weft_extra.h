@@ -558,16 +558,13 @@ struct weft_report {
     uint64_t bytes;
     uint64_t oldest_ms;
     const char *fields; /* A JSON object of less than 4 KiB with further fields, or NULL. */
+    /* A worker that finds a backlog repeats its predecessor's error until it has set this. */
+    int has_finished_batch;
 };
 
-/* Sets the contents of the following reports. Call this at least once before weft_storage_run. */
-void weft_storage_report(struct weft_storage *storage, const struct weft_report *report);
-
-/* Returns the number of records that this sink has committed. */
-uint64_t weft_storage_records(struct weft_storage *storage);
-
-/* A worker that finds a backlog repeats its predecessor's error until it has called this. */
-void weft_storage_finish_batch(struct weft_storage *storage);
+/* Sets the contents of the following reports, and returns the number of records that this sink has
+ * committed. Call this at least once before weft_storage_run. */
+uint64_t weft_storage_report(struct weft_storage *storage, const struct weft_report *report);
 
 enum {
     WEFT_FATAL = 0, /* The activity of the error that ends the program. Only the first counts. */

@@ -103,7 +103,7 @@ int weft_storage_ask(struct weft_storage *s, uint64_t epoch, uint64_t checkpoint
 
 /* --- reports --- */
 
-void weft_storage_report(struct weft_storage *s, const struct weft_report *report)
+uint64_t weft_storage_report(struct weft_storage *s, const struct weft_report *report)
 {
     struct status_database database = {
             .worker = report->worker, .destination = report->destination};
@@ -115,21 +115,14 @@ void weft_storage_report(struct weft_storage *s, const struct weft_report *repor
     if (report->fields != NULL && strlen(report->fields) < sizeof(figures.fields)) {
         memcpy(figures.fields, report->fields, strlen(report->fields) + 1);
     }
-    if (s != NULL) {
-        status_set_database(&s->reporter, &database, &figures);
+    if (s == NULL) {
+        return 0;
     }
-}
-
-uint64_t weft_storage_records(struct weft_storage *s)
-{
-    return s == NULL ? 0 : status_add_records(&s->reporter, 0);
-}
-
-void weft_storage_finish_batch(struct weft_storage *s)
-{
-    if (s != NULL) {
+    status_set_database(&s->reporter, &database, &figures);
+    if (report->has_finished_batch) {
         status_finish_batch(&s->reporter);
     }
+    return status_add_records(&s->reporter, 0);
 }
 
 void weft_storage_add_failure(

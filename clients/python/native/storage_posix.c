@@ -202,23 +202,11 @@ static PyObject *set_report(struct native_storage *s, PyObject *arguments)
 {
     struct weft_report r;
 
-    if (!PyArg_ParseTuple(arguments, "yKKKKKy", &r.name, &r.worker, &r.destination, &r.batches,
-                &r.bytes, &r.oldest_ms, &r.fields)) {
+    if (!PyArg_ParseTuple(arguments, "yKKKKKyp", &r.name, &r.worker, &r.destination, &r.batches,
+                &r.bytes, &r.oldest_ms, &r.fields, &r.has_finished_batch)) {
         return NULL;
     }
-    weft_storage_report(s->storage, &r);
-    Py_RETURN_NONE;
-}
-
-static PyObject *count_records(struct native_storage *s, PyObject *Py_UNUSED(nothing))
-{
-    return PyLong_FromUnsignedLongLong(weft_storage_records(s->storage));
-}
-
-static PyObject *finish_batch(struct native_storage *s, PyObject *Py_UNUSED(nothing))
-{
-    weft_storage_finish_batch(s->storage);
-    Py_RETURN_NONE;
+    return PyLong_FromUnsignedLongLong(weft_storage_report(s->storage, &r));
 }
 
 static PyObject *add_failure(struct native_storage *s, PyObject *arguments)
@@ -264,8 +252,6 @@ static PyObject *stop_reports(struct native_storage *s, PyObject *is_final)
 static PyMethodDef methods[] = {{"run", (PyCFunction)run_sink, METH_O, NULL},
         {"ask", (PyCFunction)ask_node, METH_VARARGS, NULL},
         {"report", (PyCFunction)set_report, METH_VARARGS, NULL},
-        {"records", (PyCFunction)count_records, METH_NOARGS, NULL},
-        {"finish_batch", (PyCFunction)finish_batch, METH_NOARGS, NULL},
         {"add_failure", (PyCFunction)add_failure, METH_VARARGS, NULL},
         {"end_failures", (PyCFunction)end_failures, METH_VARARGS, NULL},
         {"flush_failures", (PyCFunction)flush_failures, METH_NOARGS, NULL},

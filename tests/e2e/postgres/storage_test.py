@@ -21,11 +21,14 @@ class Memory:
 
     def __init__(self, node, wanted, latest=(0, 0)):
         self.storage = _native.Storage(os.fsencode(node.socket), STAGE, 7)
-        self.storage.report(b"memory", 1, 1, 0, 0, 0, b"{}")
+        self.report()
         self.wanted, self.latest = wanted, latest
         self.written = self.marked = self.committed = 0
         self.is_attaching = False
         self.deadline = time.monotonic() + 10 * LIMIT_S
+
+    def report(self, has_finished_batch=False):
+        return self.storage.report(b"memory", 1, 1, 0, 0, 0, b"{}", has_finished_batch)
 
     def run(self):
         try:
@@ -90,7 +93,7 @@ class Storage(ClusterTest):
         gc.collect()
         before = memory_kib(Self)
         self.assertIsNone(memory.run())
-        self.assertEqual((memory.committed, memory.storage.records()), (count, count))
+        self.assertEqual((memory.committed, memory.report()), (count, count))
         self.assertEqual(source.wait(LIMIT_S), 0)
         return memory, memory_kib(Self) - before
 
@@ -101,7 +104,7 @@ class Storage(ClusterTest):
         def reopen(count):
             for _ in range(count):
                 memory = Memory(self.node, 0)
-                memory.storage.finish_batch()  # This starts the reporter.
+                memory.report(has_finished_batch=True)  # This starts the reporter.
                 self.assertIsNone(memory.run())
             return memory_kib(Self), len(os.listdir("/proc/self/fd"))
 

@@ -81,7 +81,6 @@ TEST(storage_that_could_not_be_allocated_fails)
     assert_int_equal(weft_storage_run(NULL), WEFT_ERROR);
     assert_int_equal(errno, ENOMEM);
     assert_int_equal(weft_storage_ask(NULL, 0, 0, 0, &verdict), WEFT_AGAIN);
-    assert_int_equal(weft_storage_records(NULL), 0);
-    weft_storage_finish_batch(NULL);
+    assert_int_equal(weft_storage_report(NULL, &(struct weft_report){.name = "db"}), 0);
     weft_storage_close(NULL);
 }

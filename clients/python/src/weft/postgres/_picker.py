@@ -235,7 +235,8 @@ class Picker:
             if attempt.state == "ready":
                 self._pace.succeed(now, attempt.key, attempt.records)
             self.processed += attempt.records
-            return self._reporter.finish_batch()
+            self._reporter.has_finished_batch = True
+            return None
         if isinstance(attempt.error, Failure):
             self._note_failure(attempt, attempt.error)
             if attempt.records > 1:

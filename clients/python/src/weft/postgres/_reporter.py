@@ -30,22 +30,22 @@ class Reporter:
         self._storage = storage
         self._inbox = inbox
         self._progress = progress
+        self._records = 0  # The committed records, as of the previous update.
+        self.has_finished_batch = False  # The next update passes this on.
         self._activities: dict[str, int] = collections.defaultdict(itertools.count(1).__next__)
 
     def update(self) -> None:
         """Sets the figures of the following reports."""
         inbox, backlog = self._inbox, self._inbox.backlog
-        fields, figures = self._progress(self._storage.records()), (-1, 0, 0)
+        fields, figures = self._progress(self._records), (-1, 0, 0)
         if backlog is not None:
             age_s = max(time.monotonic() - backlog.oldest, 0)
             figures = backlog.batches, backlog.size, int(1000 * age_s)
             fields["failed_records"] = backlog.failed
-        self._storage.report(encode(inbox.session.database.name), inbox.worker, inbox.destination,
-                             *figures,
-                             json.dumps(fields, ensure_ascii=False).encode(errors="replace"))
-
-    def finish_batch(self) -> None:
-        self._storage.finish_batch()
+        self._records = self._storage.report(
+            encode(inbox.session.database.name), inbox.worker, inbox.destination, *figures,
+            json.dumps(fields, ensure_ascii=False).encode(errors="replace"),
+            self.has_finished_batch)
 
     def fail(self, text: str) -> None:
         """Reports the error that ends the worker. Later errors are only its consequences."""

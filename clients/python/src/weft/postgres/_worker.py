@@ -330,5 +330,5 @@ class Worker:
         result = self._calls.call()
         self._is_calling = False
         if result is not Result.SEARCHING:
-            self._reporter.finish_batch()
+            self._reporter.has_finished_batch = True
         return result
