@@ -84,6 +84,18 @@ void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored)
     (void)eventfd_write(s->resume_fd, 1);
 }
 
+/* Lowers `earliest` to the epoch of a marked segment. */
+static int note_unfinished(void *context, const char *name)
+{
+    struct batch_sink *s = context;
+    struct commit_file file;
+
+    if (commit_files_parse(&file, s->dir.stage, name) && file.epoch != 0) {
+        s->files.files.earliest = MIN(s->files.files.earliest, file.epoch);
+    }
+    return 0;
+}
+
 /* Removes the batches that were already processed, and finds the batches that are ready. */
 static int remove_processed_batches(struct batch_sink *s)
 {
@@ -104,7 +116,9 @@ static int remove_processed_batches(struct batch_sink *s)
         rc = sink_dir_fail(&s->dir, "sync", "", &s->error);
     }
     if (rc == 0) {
-        rc = batch_files_scan(&found, &files->published, &files->earliest, &s->error);
+        files->published = found.names_count == 0 ? 0 : found.names[found.names_count - 1].epoch;
+        files->earliest = UINT64_MAX;
+        rc = sink_dir_list(&s->dir, note_unfinished, s, &s->error);
     }
     batch_files_close(&found);
     s->committer.lifecycle.settle.readable = s->after;
@@ -128,7 +142,7 @@ int batch_sink_prepare(struct batch_sink *s)
         rc = wait_for_program(s);
     } else if (rc == 0 && s->dir.partition.count != 0) {
         s->after = atomic_load(&s->taken);
-        lease_add_gap(&s->lease);
+        s->lease.gaps++;
     }
     if (rc == 0) {
         rc = remove_processed_batches(s);
@@ -139,7 +153,7 @@ int batch_sink_prepare(struct batch_sink *s)
 /* Lets a standby take over, unless the program is still processing a batch. */
 static void give_up_directory(struct batch_sink *s)
 {
-    if (s->dir.fd < 0 || lease_is_busy(&s->lease)) {
+    if (s->dir.fd < 0 || s->lease.is_busy) {
         return;
     }
     (void)pthread_mutex_lock(&s->mutex);

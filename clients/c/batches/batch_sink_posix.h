@@ -65,8 +65,7 @@ struct batch_sink {
     /* The thread waits in BATCH_SINK_LOCKED whenever it has locked the directory. */
     bool asks_after;
     bool is_after_stored; /* `after` is the result of the program's function. */
-    uint32_t sources; /* The input ends after this many sources, or never if this is 0. */
-    char *names; /* The names of those sources, or NULL. */
+    char *names; /* The names of the sources that end the input, or NULL. */
     atomic_uint_least64_t max_bytes; /* The limit for the size of the directory. */
     uint32_t interval_ms; /* The commit interval that the program wants. */
     bool is_pipe; /* A pipe keeps its lock even while the node is gone, because it then exits. */
@@ -111,12 +110,11 @@ struct batch_sink {
 };
 
 /* Starts the thread, which writes to `subject->batches`. That path, the socket, the stage and
- * `list.names` are copied, and the other strings are borrowed.
- * If `subject->directory` is NULL, the reports name the
- * batch directory. Returns NULL if memory, file descriptors or threads are exhausted. With a
- * partition or with `asks_after`, `after` must be 0. An `interval_ms` of 0 selects the default. */
-struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_t sources,
-        struct job_list list, uint64_t after, bool asks_after, uint32_t interval_ms);
+ * `o->names` are copied, and the other strings are borrowed. If `subject->directory` is NULL, the
+ * reports name the batch directory. Returns NULL if memory, file descriptors or threads are
+ * exhausted. With a partition or with `o->asks_after`, `o->after` must be 0. */
+struct batch_sink *batch_sink_open(
+        const struct status_subject *subject, const struct weft_batches_options *o);
 
 /* Tells the thread that the program has taken the batches up to this number. */
 void batch_sink_note_taken(struct batch_sink *s, uint64_t number);

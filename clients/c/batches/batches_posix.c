@@ -100,15 +100,15 @@ static struct weft_batches *open_batches(
     b->process = getpid();
     b->timeout_ms = -1;
     b->has_partition = has_partition;
-    b->current_number = has_partition || o.asks_after ? 0 : o.after;
+    o.after = has_partition || o.asks_after ? 0 : o.after;
+    b->current_number = o.after;
     b->stores_number = b->current_number != 0;
     b->files = BATCH_FILES_CLOSED;
     if (check_options(subject, has_partition, &o, &b->error) != 0) {
         errno = b->open_error = EINVAL;
         return b;
     }
-    b->sink = batch_sink_open(subject, o.sources, (struct job_list){.names = o.names},
-            b->current_number, o.asks_after, o.interval_ms);
+    b->sink = batch_sink_open(subject, &o);
     if (b->sink == NULL) {
         (void)error_set(
                 &b->error, 0, "cannot start the sink: out of memory, file descriptors or threads");
@@ -397,7 +397,7 @@ static int read_number(struct weft_batches *b, enum question question)
     uint64_t after;
 
     b->question = question;
-    b->asked_gaps = lease_gaps(&b->sink->lease);
+    b->asked_gaps = b->sink->lease.gaps;
     if (b->asks_after) {
         return WEFT_PENDING;
     }
@@ -464,7 +464,7 @@ int batches_check_partition(struct weft_batches *b)
     batch_sink_read_progress(b->sink, &progress);
     is_accepted = !b->has_partition || progress.is_accepted || progress.state == BATCH_SINK_ENDED;
     /* A directory with a lost commit is accepted by a probe, and not by a grant. */
-    lease_set_wanted(&b->sink->lease, !is_accepted);
+    b->sink->lease.is_wanted = !is_accepted;
     return is_accepted ? WEFT_OK : report_no_batch(b, &progress);
 }
 
@@ -499,12 +499,12 @@ static int open_leased(
 {
     int rc;
 
-    if (progress->ready > b->current_number && b->gaps != lease_gaps(&b->sink->lease) &&
+    if (progress->ready > b->current_number && b->gaps != b->sink->lease.gaps &&
             (rc = read_number(b, QUESTION_GAP)) != WEFT_OK) {
         return rc;
     }
     if (progress->ready <= b->current_number) {
-        lease_set_wanted(&b->sink->lease, false);
+        b->sink->lease.is_wanted = false;
         return WEFT_AGAIN;
     }
     if (progress->state != BATCH_SINK_ENDED && !batch_sink_admit(b->sink, b->gaps)) {
@@ -512,7 +512,7 @@ static int open_leased(
     }
     rc = open_next(b, progress->ready, number);
     if (rc != WEFT_OK) {
-        lease_finish_batch(&b->sink->lease);
+        b->sink->lease.is_busy = false;
     }
     return rc;
 }
@@ -607,7 +607,7 @@ int weft_batches_finish(struct weft_batches *b, int is_processed)
         batch_files_rewind(&b->files);
         batch_sink_note_taken(b->sink, b->current_number);
     }
-    lease_finish_batch(&b->sink->lease);
+    b->sink->lease.is_busy = false;
     return WEFT_OK;
 }
 

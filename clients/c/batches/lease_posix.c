@@ -33,16 +33,6 @@ void lease_close(struct lease *l)
 
 /* --- for the program --- */
 
-uint64_t lease_gaps(struct lease *l)
-{
-    uint64_t gaps;
-
-    (void)pthread_mutex_lock(&l->mutex);
-    gaps = l->gaps;
-    (void)pthread_mutex_unlock(&l->mutex);
-    return gaps;
-}
-
 bool lease_admit(struct lease *l, uint64_t gaps)
 {
     bool is_admitted;
@@ -57,20 +47,6 @@ bool lease_admit(struct lease *l, uint64_t gaps)
     }
     (void)pthread_mutex_unlock(&l->mutex);
     return is_admitted;
-}
-
-void lease_set_wanted(struct lease *l, bool is_wanted)
-{
-    (void)pthread_mutex_lock(&l->mutex);
-    l->is_wanted = is_wanted;
-    (void)pthread_mutex_unlock(&l->mutex);
-}
-
-void lease_finish_batch(struct lease *l)
-{
-    (void)pthread_mutex_lock(&l->mutex);
-    l->is_busy = false;
-    (void)pthread_mutex_unlock(&l->mutex);
 }
 
 /* --- for the sink's thread --- */
@@ -100,31 +76,9 @@ void lease_revoke(struct lease *l)
     (void)pthread_mutex_unlock(&l->mutex);
 }
 
-void lease_add_gap(struct lease *l)
+bool lease_needs_probe(const struct lease *l)
 {
-    (void)pthread_mutex_lock(&l->mutex);
-    l->gaps++;
-    (void)pthread_mutex_unlock(&l->mutex);
-}
-
-bool lease_is_busy(struct lease *l)
-{
-    bool is_busy;
-
-    (void)pthread_mutex_lock(&l->mutex);
-    is_busy = l->is_busy;
-    (void)pthread_mutex_unlock(&l->mutex);
-    return is_busy;
-}
-
-bool lease_needs_probe(struct lease *l)
-{
-    bool is_needed;
-
-    (void)pthread_mutex_lock(&l->mutex);
-    is_needed = l->is_wanted && lease_now_ms() >= l->until_ms;
-    (void)pthread_mutex_unlock(&l->mutex);
-    return is_needed;
+    return l->is_wanted && lease_now_ms() >= l->until_ms;
 }
 
 /* --- probes --- */

@@ -21,6 +21,7 @@
 #pragma once
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "clients/c/exactly_once/files/commit_files.h"
 
@@ -28,13 +29,14 @@ enum {
     LEASE_MS = 500,
 };
 
+/* Either thread may use the last three fields directly. */
 struct lease {
-    pthread_mutex_t mutex; /* Protects all other fields. */
-    uint64_t until_ms;
-    uint64_t gaps; /* Counts the periods in which another worker may have processed batches. */
+    pthread_mutex_t mutex; /* Makes each function below one step. */
+    _Atomic uint64_t until_ms;
     bool is_single; /* The lease is valid for one batch. */
-    bool is_wanted; /* The program was refused a batch. */
-    bool is_busy; /* The program is processing a batch. */
+    _Atomic uint64_t gaps; /* Counts the periods in which another worker may have had batches. */
+    atomic_bool is_wanted; /* The program was refused a batch, or asks without taking one. */
+    atomic_bool is_busy; /* The program is processing a batch. */
 };
 
 /* Reads a clock that keeps running while the machine is suspended. */
@@ -45,16 +47,8 @@ void lease_close(struct lease *l);
 
 /* --- for the program --- */
 
-uint64_t lease_gaps(struct lease *l);
-
 /* Returns whether the program may take a batch. It has read its stored number after `gaps` gaps. */
 bool lease_admit(struct lease *l, uint64_t gaps);
-
-/* Asks for the lease without taking a batch, or withdraws the request. */
-void lease_set_wanted(struct lease *l, bool is_wanted);
-
-/* The program has finished its batch, or has found none. */
-void lease_finish_batch(struct lease *l);
 
 /* --- for the sink's thread --- */
 
@@ -65,9 +59,7 @@ void lease_extend(struct lease *l, uint64_t held_ms);
 void lease_allow_one(struct lease *l);
 
 void lease_revoke(struct lease *l);
-void lease_add_gap(struct lease *l);
-bool lease_is_busy(struct lease *l);
-bool lease_needs_probe(struct lease *l);
+bool lease_needs_probe(const struct lease *l);
 
 /* --- probes --- */
 

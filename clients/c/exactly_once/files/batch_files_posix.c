@@ -12,7 +12,6 @@
 #include "api/client_posix.h"
 #include "base/array.h"
 #include "base/files/descriptor_posix.h"
-#include "base/macros.h"
 #include "clients/c/exactly_once/files/epoch_marker_posix.h"
 
 static int fail_batch_file(
@@ -57,60 +56,6 @@ void batch_files_close(struct batch_files *f)
 
 /* --- the directory --- */
 
-/* Calls `visit` with the name of each entry, until it returns a value other than 0. */
-static int each_entry(const struct batch_files *f, int (*visit)(void *context, const char *name),
-        void *context, struct error *err)
-{
-    DIR *list = descriptor_list(f->fd);
-    const struct dirent *entry;
-    int rc = 0;
-
-    if (list == NULL) {
-        return fail_batch_file(f, "list", "", err);
-    }
-    while (rc == 0 && (errno = 0, entry = readdir(list)) != NULL) {
-        rc = visit(context, entry->d_name);
-    }
-    if (rc != 0) {
-        (void)error_set(err, rc, "%s", CLIENT_NO_MEMORY);
-    } else if (errno != 0) {
-        rc = fail_batch_file(f, "list", "", err);
-    }
-    (void)closedir(list);
-    return rc;
-}
-
-struct scan {
-    struct bytes stage;
-    uint64_t highest; /* The highest epoch of a committed file. */
-    uint64_t lowest; /* The lowest epoch of an unfinished file. */
-};
-
-static int scan_entry(void *context, const char *name)
-{
-    struct scan *scan = context;
-    struct commit_file file;
-
-    if (commit_files_parse_final(&file, scan->stage, name)) {
-        scan->highest = MAX(scan->highest, file.epoch);
-    } else if (commit_files_parse(&file, scan->stage, name) && file.epoch != 0 &&
-               file.epoch < scan->lowest) {
-        scan->lowest = file.epoch;
-    }
-    return 0;
-}
-
-int batch_files_scan(
-        const struct batch_files *f, uint64_t *highest, uint64_t *lowest, struct error *err)
-{
-    struct scan scan = {.stage = bytes_text(f->stage), .lowest = UINT64_MAX};
-    int rc = each_entry(f, scan_entry, &scan, err);
-
-    *highest = scan.highest;
-    *lowest = scan.lowest;
-    return rc;
-}
-
 static int compare_batches(const void *a, const void *b)
 {
     const struct batch_name *x = a;
@@ -121,51 +66,53 @@ static int compare_batches(const void *a, const void *b)
                                 : 0;
 }
 
-struct names {
-    struct batch_files *files;
-    struct batch_name latest; /* the last file that is already known */
-    uint64_t epoch_max;
-    size_t capacity;
-};
-
-static int add_entry(void *context, const char *name)
+static bool add_name(struct batch_files *f, struct batch_name name)
 {
-    struct names *n = context;
-    struct batch_files *f = n->files;
-    struct batch_name found;
-    struct commit_file file;
-
-    if (!commit_files_parse_final(&file, bytes_text(f->stage), name)) {
-        return 0;
-    }
-    found = (struct batch_name){file.epoch, file.node};
-    if (compare_batches(&found, &n->latest) <= 0 || found.epoch > n->epoch_max) {
-        return 0;
-    }
-    if (f->names_count == n->capacity) {
-        size_t capacity = 2 * n->capacity + 16;
+    if (f->names_count == f->names_capacity) {
+        size_t capacity = 2 * f->names_capacity + 16;
         void *grown = realloc(f->names, capacity * sizeof(*f->names));
 
         if (grown == NULL) {
-            return ERR_FULL;
+            return false;
         }
         f->names = grown;
-        n->capacity = capacity;
+        f->names_capacity = capacity;
     }
-    f->names[f->names_count++] = found;
-    return 0;
+    f->names[f->names_count++] = name;
+    return true;
+}
+
+/* Appends the files that follow `latest`, up to the epoch, in the order of the listing. */
+static int add_names(struct batch_files *f, DIR *list, struct batch_name latest, uint64_t epoch,
+        struct error *err)
+{
+    const struct dirent *entry;
+    struct commit_file file;
+
+    while ((errno = 0, entry = readdir(list)) != NULL) {
+        if (commit_files_parse_final(&file, bytes_text(f->stage), entry->d_name)) {
+            struct batch_name found = {file.epoch, file.node};
+
+            if (compare_batches(&found, &latest) > 0 && found.epoch <= epoch &&
+                    !add_name(f, found)) {
+                return error_set(err, ERR_FULL, "%s", CLIENT_NO_MEMORY);
+            }
+        }
+    }
+    return errno == 0 ? 0 : fail_batch_file(f, "list", "", err);
 }
 
 int batch_files_list_until(struct batch_files *f, uint64_t epoch, struct error *err)
 {
     size_t known = f->names_count;
-    struct names n = {.files = f, .epoch_max = epoch, .capacity = known};
+    DIR *list = descriptor_list(f->fd);
     int rc;
 
-    if (known > 0) {
-        n.latest = f->names[known - 1];
+    if (list == NULL) {
+        return fail_batch_file(f, "list", "", err);
     }
-    rc = each_entry(f, add_entry, &n, err);
+    rc = add_names(f, list, known > 0 ? f->names[known - 1] : (struct batch_name){0}, epoch, err);
+    (void)closedir(list);
     if (rc != 0) {
         f->names_count = known;
     } else if (f->names_count > known) {

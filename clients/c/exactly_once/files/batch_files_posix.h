@@ -21,6 +21,7 @@ struct batch_files {
     int fd; /* The open directory. */
     struct batch_name *names; /* the known committed files, in order */
     size_t names_count;
+    size_t names_capacity;
     size_t names_first; /* The index of the next file to open. Earlier files are not removed yet. */
     uint64_t listed_epoch; /* batch_files_next has listed the files up to this epoch. */
     struct commit_file removed; /* The marker that the latest removal has left. */
@@ -33,11 +34,6 @@ struct batch_files {
 /* Opens the directory, which must exist. Does not open a batch file yet. */
 int batch_files_open(struct batch_files *f, const char *path, const char *stage, struct error *err);
 void batch_files_close(struct batch_files *f);
-
-/* Finds the highest epoch of a committed file (0 if there is none), and the lowest epoch of an
- * unfinished file (UINT64_MAX if there is none). */
-int batch_files_scan(
-        const struct batch_files *f, uint64_t *highest, uint64_t *lowest, struct error *err);
 
 /* Appends the files that have been committed after the known ones to `names`. */
 int batch_files_list(struct batch_files *f, struct error *err);

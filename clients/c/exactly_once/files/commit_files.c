@@ -362,5 +362,3 @@ void commit_files_end_pass(struct commit_files *f, uint64_t earliest)
         f->waiting = 0;
     }
 }
-
-/* --- headers --- */
