@@ -1,52 +1,28 @@
 #include "conf/ini.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <ini.h>
 
-#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "conf/table.h"
 #include "conf/text.h"
 
 enum {
     FILE_MAX_BYTES = 1 << 20,
+    /* inih gets this in place of a semicolon. No valid line contains a control character. */
+    HIDDEN_SEMICOLON = '\x01',
 };
 
 /* --- the file --- */
 
-static const struct {
-    const char *bytes;
-    size_t size;
-    const char *name;
-} wide_marks[] = {/* UTF-32 first: its mark begins with that of UTF-16 */
-        {"\xff\xfe\0\0", 4, "UTF-32"}, {"\0\0\xfe\xff", 4, "UTF-32"}, {"\xff\xfe", 2, "UTF-16"},
-        {"\xfe\xff", 2, "UTF-16"}};
-
-static const char *wide_encoding(struct bytes text)
-{
-    const uint8_t *b = text.data;
-
-    for (size_t i = 0; i < COUNT_OF(wide_marks); i++) {
-        if (bytes_starts_with(text, bytes_of(wide_marks[i].bytes, wide_marks[i].size))) {
-            return wide_marks[i].name;
-        }
-    }
-    /* In UTF-16 every other byte of ASCII text is zero. */
-    return text.size >= 4 && (b[0] == 0) != (b[1] == 0) && (b[0] == 0) == (b[2] == 0) &&
-                           (b[1] == 0) == (b[3] == 0)
-                   ? "UTF-16"
-                   : NULL;
-}
-
 int conf_ini_check_encoding(struct bytes *text, struct error *err)
 {
-    const char *wide = wide_encoding(*text);
-
-    if (wide != NULL) {
-        return error_set(err, ERR_INVALID, "is encoded in %s; save it as UTF-8", wide);
+    if (text->size > 0 && memchr(text->data, '\0', text->size) != NULL) {
+        return error_set(err, ERR_INVALID, "contains NUL bytes, as UTF-16 does; save it as UTF-8");
     }
     *text = bytes_skip(*text, bytes_has_bom(*text) ? BYTES_BOM_SIZE : 0);
     return 0;
@@ -72,18 +48,7 @@ int conf_ini_load(
     return rc == 0 ? conf_ini_check_encoding(text, err) : rc;
 }
 
-/* --- one line --- */
-
-/* Returns the index of the first `byte` in `b`, or the size of `b` if there is none. */
-static size_t index_of(struct bytes b, char byte)
-{
-    size_t i = 0;
-
-    while (i < b.size && b.data[i] != (uint8_t)byte) {
-        i++;
-    }
-    return i;
-}
+/* --- the lines that inih would misread --- */
 
 static int check_bytes(struct bytes line, struct error *err)
 {
@@ -105,142 +70,140 @@ static int check_bytes(struct bytes line, struct error *err)
     return 0;
 }
 
-/* Validates a section header, and sets `*name` to the text between the brackets. */
-static int check_section(struct bytes line, struct bytes *name, struct error *err)
+static int check_section(struct bytes line, struct error *err)
 {
-    size_t end = index_of(line, ']');
-    struct bytes trailing = end == line.size ? line : conf_text_skip(bytes_skip(line, end + 1));
+    struct bytes trailing = bytes_skip(line, 1);
+    struct bytes name = bytes_cut(&trailing, ']');
 
-    *name = conf_text_trim(bytes_of(line.data + 1, end - 1));
-    if (name->size == 0 || conf_text_before_comment(trailing) > 0 ||
-            conf_text_before_comment(*name) < name->size) {
+    if (conf_text_trim(name).size == 0 || conf_text_before_comment(name) < name.size ||
+            conf_text_uncomment(trailing).size > 0) {
         return conf_text_reject(
                 line, err, "is not a valid section header; write [name] on a line of its own");
     }
-    if (name->size > CONF_SECTION_MAX) {
+    if (name.size > CONF_SECTION_MAX) {
         return conf_text_reject(
                 line, err, "has a section name that is longer than %d bytes", CONF_SECTION_MAX);
     }
     return 0;
 }
 
-/* Validates a `key = value` line, and sets `*value` to the text after the equals sign, including
- * any comment. */
-static int check_pair(struct bytes line, struct bytes *value, struct error *err)
+static int check_pair(struct bytes line, struct error *err)
 {
-    size_t equals = index_of(line, '=');
+    struct bytes value = line;
+    struct bytes key = bytes_cut(&value, '=');
 
-    if (equals == line.size || index_of(line, ':') < equals) {
-        return conf_text_reject(line, err, "must have the form key = value");
-    }
-    if (equals == 0) {
+    if (line.data[0] == '=') {
         return conf_text_reject(line, err, "has no key before the =");
     }
-    *value = conf_text_trim(bytes_skip(line, equals + 1));
+    if (key.size == 0 || memchr(key.data, ':', key.size) != NULL) {
+        return conf_text_reject(line, err, "must have the form key = value");
+    }
     return 0;
 }
 
-/* --- all lines --- */
+/* --- inih --- */
 
 struct reading {
     const struct conf_ini_reader *reader;
-    struct bytes rest;
-    unsigned line;
-    char section[CONF_SECTION_MAX + 1]; /* Empty before the first section header. */
-    bool is_wanted; /* The reader has accepted the current section. */
+    const char *file;
+    struct conf_report *report;
+    struct conf_lines lines;
+    enum {
+        BEFORE_SECTIONS,
+        AFTER_HEADER, /* inih has read a section header, but has not reported it yet. */
+        IN_ACCEPTED_SECTION,
+        IN_REJECTED_SECTION,
+    } place;
 };
 
-/* Consumes one line and returns it without its terminator, which is `\n`, `\r\n` or `\r`. */
-static struct bytes take_line(struct reading *r)
+/* Advances to the next valid line, and reports the invalid ones. Returns false at the end. */
+static bool next_valid_line(struct reading *r)
 {
-    size_t size = conf_text_line_size(r->rest);
-    struct bytes end = bytes_skip(r->rest, size);
+    while (conf_text_next_line(&r->lines)) {
+        struct bytes line = r->lines.line;
+        bool is_header = line.data[0] == '[';
+        struct error err;
+        bool is_valid = check_bytes(line, &err) == 0 &&
+                        (is_header ? check_section(line, &err) : check_pair(line, &err)) == 0;
 
-    r->rest = bytes_skip(end, bytes_starts_with(end, bytes_text("\r\n")) ? 2
-                              : end.size > 0                             ? 1
-                                                                         : 0);
-    r->line++;
-    return conf_text_trim(bytes_of(end.data - size, size));
+        if (is_header) {
+            r->place = is_valid ? AFTER_HEADER : IN_REJECTED_SECTION;
+        }
+        if (is_valid) {
+            return true;
+        }
+        conf_report_add(r->report, "%s:%u: %s", r->file, r->lines.number, err.text);
+    }
+    return false;
 }
 
-static void copy(char *to, size_t capacity, struct bytes text)
+/* Copies a line or a part of it, and replaces each byte `from` with `to`. */
+static char *translate(char out[static CONF_LINE_MAX + 1], struct bytes text, char from, char to)
 {
-    (void)snprintf(to, capacity, "%.*s", (int)text.size, (const char *)text.data);
+    for (size_t i = 0; i < text.size; i++) {
+        out[i] = text.data[i] == from ? to : (char)text.data[i];
+    }
+    out[text.size] = '\0';
+    return out;
 }
 
-/* The callback for inih. It ignores the value, which inih truncates at ` ;`. */
-static int copy_key(void *to, const char *section, const char *key, const char *value)
+/* Supplies inih with a line, as fgets would. inih reports only pairs, so each section header is
+ * followed by a pair without a key. */
+static char *supply_line(char *buffer, int capacity, void *reading)
 {
-    (void)section;
-    (void)value;
-    copy(to, CONF_LINE_MAX + 1, bytes_text(key));
+    struct reading *r = reading;
+
+    /* Newer releases of inih use a small buffer to skip the rest of a line of the maximum size. */
+    if (capacity <= CONF_LINE_MAX) {
+        return NULL;
+    }
+    if (r->place == AFTER_HEADER) {
+        return strcpy(buffer, "=");
+    }
+    return next_valid_line(r) ? translate(buffer, r->lines.line, ';', HIDDEN_SEMICOLON) : NULL;
+}
+
+static const char *restore(char out[static CONF_LINE_MAX + 1], const char *text)
+{
+    return translate(out, conf_text_trim(bytes_text(text)), HIDDEN_SEMICOLON, ';');
+}
+
+static int on_pair(void *reading, const char *section, const char *key, const char *value)
+{
+    struct reading *r = reading;
+    unsigned line = r->lines.number;
+    char texts[3][CONF_LINE_MAX + 1];
+
+    section = restore(texts[0], section);
+    key = restore(texts[1], key);
+    if (r->place == AFTER_HEADER) {
+        bool is_accepted = r->reader->section(r->reader->owner, line, section);
+
+        r->place = is_accepted ? IN_ACCEPTED_SECTION : IN_REJECTED_SECTION;
+    } else if (r->place == IN_ACCEPTED_SECTION) {
+        r->reader->pair(r->reader->owner, line, section, key, restore(texts[2], value));
+    } else if (r->place == BEFORE_SECTIONS) {
+        conf_report_add(r->report,
+                "%s:%u: %s: appears before the first section; add a section header such as [node] "
+                "above it",
+                r->file, line, key);
+    }
     return 1;
-}
-
-static int read_pair(struct reading *r, struct bytes line, struct error *err)
-{
-    char text[CONF_LINE_MAX + 1];
-    char key[CONF_LINE_MAX + 1] = "";
-    struct bytes value = {0};
-
-    if (check_pair(line, &value, err) != 0) {
-        return ERR_INVALID;
-    }
-    copy(text, sizeof(text), line);
-    (void)ini_parse_string(text, copy_key, key);
-    copy(text, sizeof(text), value);
-    if (key[0] == '\0') {
-        return error_set(err, ERR_INVALID, "the line cannot be parsed");
-    }
-    if (r->is_wanted) {
-        r->reader->pair(r->reader->owner, r->line, r->section, key, text);
-    } else if (r->section[0] == '\0') {
-        return error_set(err, ERR_INVALID,
-                "%s: appears before the first section; add a section header such as [node] above "
-                "it",
-                key);
-    }
-    return 0;
-}
-
-static int read_section(struct reading *r, struct bytes line, struct error *err)
-{
-    struct bytes name = {0};
-
-    if (check_section(line, &name, err) != 0) {
-        return ERR_INVALID;
-    }
-    copy(r->section, sizeof(r->section), name);
-    r->is_wanted = r->reader->section(r->reader->owner, r->line, r->section);
-    return 0;
 }
 
 bool conf_ini_read(struct bytes text, const char *file, const struct conf_ini_reader *reader,
         struct conf_report *report)
 {
-    struct reading r = {.reader = reader, .rest = text};
+    struct reading r = {.reader = reader, .file = file, .report = report, .lines.rest = text};
     struct error err;
+    int code;
 
-    if (conf_ini_check_encoding(&r.rest, &err) != 0) {
+    if (conf_ini_check_encoding(&r.lines.rest, &err) != 0) {
         conf_report_add(report, "%s: %s", file, err.text);
         return false;
     }
-    while (r.rest.size > 0) {
-        struct bytes line = take_line(&r);
-        bool is_section = line.size > 0 && line.data[0] == '[';
-
-        if (line.size == 0 || line.data[0] == '#' || line.data[0] == ';') {
-            continue;
-        }
-        if (is_section) { /* The pairs in a section with a malformed header are skipped. */
-            copy(r.section, sizeof(r.section), bytes_text("["));
-            r.is_wanted = false;
-        }
-        if (check_bytes(line, &err) != 0 ||
-                (is_section ? read_section(&r, line, &err) : read_pair(&r, line, &err)) != 0) {
-            conf_report_add(report, "%s:%u: %s", file, r.line, err.text);
-        }
-    }
+    code = ini_parse_stream(supply_line, &r, on_pair, &r);
+    assert(code == 0 && r.lines.rest.size == 0); /* inih gets only valid lines. */
     return true;
 }
 

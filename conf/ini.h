@@ -1,14 +1,11 @@
-/* INI files, read line by line with inih.
+/* INI files in UTF-8, which inih parses.
  *
  * On its own, inih would misread some lines: it splits lines of 200 bytes or more, treats an
- * indented line as a continuation, accepts a colon in place of an equals sign, and truncates
- * section names to 49 bytes. Each line is therefore validated first, and inih sees only unindented
- * `key = value` lines. A malformed line is reported with its line number. A comment may follow a
- * section header or a value, and a comment line may have any length.
- *
- * The file is in UTF-8, with or without a byte-order mark. UTF-16 and UTF-32 are
- * recognized by their byte-order mark, or by the zero bytes of a file that begins with
- * an ASCII character. */
+ * indented line as a continuation, accepts a colon in place of an equals sign, ignores the text
+ * after a section header, and truncates section names to 49 bytes. It therefore gets its lines from
+ * conf_text_next_line, and only those that are valid. Every other line is reported with its number.
+ * inih would also truncate a name or a path at ` ;`, so it sees no semicolons, and a value keeps
+ * its comment. */
 #pragma once
 
 #include <stdbool.h>
@@ -40,7 +37,7 @@ bool conf_ini_read(struct bytes text, const char *file, const struct conf_ini_re
 bool conf_ini_read_file(
         const char *file, const struct conf_ini_reader *reader, struct conf_report *report);
 
-/* Strips a UTF-8 byte-order mark. Returns ERR_INVALID if the text is UTF-16 or UTF-32. */
+/* Strips a UTF-8 byte-order mark. Returns ERR_INVALID if the text contains a NUL. */
 int conf_ini_check_encoding(struct bytes *text, struct error *err);
 
 /* Reads a whole UTF-8 file into the `capacity` bytes at `data`, and sets `*text` to its content

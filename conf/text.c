@@ -99,7 +99,8 @@ size_t conf_text_before_comment(struct bytes text)
     return text.size;
 }
 
-size_t conf_text_line_size(struct bytes text)
+/* Returns the length of the first line, which ends at `\n` or `\r`. */
+static size_t line_size(struct bytes text)
 {
     size_t size = 0;
 
@@ -109,13 +110,30 @@ size_t conf_text_line_size(struct bytes text)
     return size;
 }
 
+bool conf_text_next_line(struct conf_lines *lines)
+{
+    while (lines->rest.size > 0) {
+        size_t size = line_size(lines->rest);
+        struct bytes end = bytes_skip(lines->rest, size);
+        size_t end_size = bytes_starts_with(end, bytes_text("\r\n")) ? 2 : MIN(end.size, 1);
+
+        lines->line = conf_text_trim(bytes_of(lines->rest.data, size));
+        lines->rest = bytes_skip(end, end_size);
+        lines->number++;
+        if (conf_text_before_comment(lines->line) > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 struct bytes conf_text_uncomment(struct bytes text)
 {
     size_t size;
 
     text = conf_text_trim(text);
     size = conf_text_before_comment(text);
-    if (size + conf_text_line_size(bytes_skip(text, size)) < text.size) {
+    if (size + line_size(bytes_skip(text, size)) < text.size) {
         return text;
     }
     return conf_text_trim(bytes_of(text.data, size));
@@ -170,8 +188,7 @@ bool conf_text_item(struct bytes *text, struct bytes *item)
     struct bytes rest = conf_text_skip(*text);
 
     while (rest.size > 0 && (rest.data[0] == ',' || conf_text_before_comment(rest) == 0)) {
-        rest = conf_text_skip(
-                bytes_skip(rest, rest.data[0] == ',' ? 1 : conf_text_line_size(rest)));
+        rest = conf_text_skip(bytes_skip(rest, rest.data[0] == ',' ? 1 : line_size(rest)));
     }
     *item = bytes_of(rest.data, 0);
     while (rest.size > 0 && rest.data[0] != ',' && space_size(rest, false) == 0) {

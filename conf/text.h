@@ -32,8 +32,16 @@ int conf_text_reject(struct bytes text, struct error *err, const char *format, .
 struct bytes conf_text_skip(struct bytes text);
 struct bytes conf_text_trim(struct bytes text);
 
-/* Returns the length of the first line, which ends at `\n` or `\r`. */
-size_t conf_text_line_size(struct bytes text);
+/* The lines of an INI file. Set `rest` to the whole text, and leave the other fields zero. */
+struct conf_lines {
+    struct bytes rest;
+    struct bytes line; /* The current line, without surrounding whitespace. */
+    unsigned number; /* The number of the current line, starting at 1. */
+};
+
+/* Advances to the next line that is neither blank nor a comment, or returns false at the end. A
+ * line ends at `\n`, `\r\n` or `\r`. */
+bool conf_text_next_line(struct conf_lines *lines);
 
 /* Returns the offset of the first comment, or the size of `text` if there is none. */
 size_t conf_text_before_comment(struct bytes text);

@@ -9,10 +9,6 @@
 #include "base/edit_distance.h"
 #include "conf/text.h"
 
-enum {
-    LINE_BYTES = 1024, /* longer than any valid line of a configuration file */
-};
-
 static const char system_file[] = "/etc/weft/weft.ini";
 
 /* Copies a value without its quotes or a trailing comment. */
@@ -26,42 +22,44 @@ static void copy_value(char *to, size_t capacity, struct bytes value)
     (void)snprintf(to, capacity, "%.*s", (int)value.size, (const char *)value.data);
 }
 
-static bool is_named(const char *from, const char *to, const char *name)
+static bool is_named(struct bytes text, const char *name)
 {
-    return edit_is_same(conf_text_trim(bytes_of(from, (size_t)(to - from))), bytes_text(name));
+    return edit_is_same(conf_text_trim(text), bytes_text(name));
 }
 
-/* `line` has no leading white space. */
-static void read_line(const char *line, bool *is_node, char path[PATH_MAX])
+static void find_setting(struct bytes text, char path[PATH_MAX])
 {
-    const char *end = strchr(line, *line == '[' ? ']' : '=');
+    struct conf_lines lines = {.rest = text};
+    bool is_node = false;
 
-    if (end == NULL) {
-        return;
-    }
-    if (*line == '[') {
-        *is_node = is_named(line + 1, end, "node");
-    } else if (*is_node && is_named(line, end, "socket")) {
-        copy_value(path, PATH_MAX, bytes_text(end + 1));
+    while (conf_text_next_line(&lines)) {
+        struct bytes rest = lines.line;
+
+        if (rest.data[0] == '[') {
+            rest = bytes_skip(rest, 1);
+            is_node = is_named(bytes_cut(&rest, ']'), "node");
+        } else if (is_node && is_named(bytes_cut(&rest, '='), "socket")) {
+            copy_value(path, PATH_MAX, rest);
+        }
     }
 }
 
 static bool read_file(const char *name, char path[PATH_MAX])
 {
     FILE *file = fopen(name, "re");
-    char line[LINE_BYTES];
-    bool is_node = false;
+    char *text = NULL;
+    size_t capacity = 0;
     bool is_read;
 
     if (file == NULL) {
         return false;
     }
-    while (fgets(line, sizeof(line), file) != NULL) {
-        struct bytes text = conf_text_skip(bytes_text(line));
-
-        read_line((const char *)text.data, &is_node, path);
+    /* A valid file contains no NUL, so this reads all of it. */
+    if (getdelim(&text, &capacity, '\0', file) > 0) {
+        find_setting(bytes_text(text), path);
     }
     is_read = !ferror(file);
+    free(text);
     (void)fclose(file);
     return is_read;
 }

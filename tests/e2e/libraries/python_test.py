@@ -392,8 +392,12 @@ class PythonClientOfFailingNodes(ClusterTest):
         node = self.cluster.node(1).start()
         file = self.path("weft.ini",
                          f'[cluster]\nname = x\n\n[Node]\n  socket = "{node.socket}"  ; its path\n')
+        # The node accepts these line ends, and a comment of any length.
+        unusual = self.path("unusual.ini",
+                            f"[node]\rsocket = {node.socket}\r#{' ' * 2000}socket = /nowhere\r")
         program = "import weft; print(weft.connect().path)"
-        for variable, value in (("WEFT_CONFIG", file), ("WEFT_NODE_SOCKET", node.socket)):
+        for variable, value in (("WEFT_CONFIG", file), ("WEFT_CONFIG", unusual),
+                                ("WEFT_NODE_SOCKET", node.socket)):
             environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY}
             for name in ("WEFT_CONFIG", "WEFT_NODE_SOCKET"):
                 environment.pop(name, None)

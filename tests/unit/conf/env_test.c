@@ -182,18 +182,18 @@ TEST(variables_of_kubernetes_are_ignored)
 }
 
 /* A file with this text; the caller unlinks it. */
-static void write_file(char path[static 32], const char *text)
+static void write_file(char path[static 32], struct bytes text)
 {
     int fd;
 
     (void)snprintf(path, 32, "/tmp/weft-env-XXXXXX");
     fd = mkstemp(path);
     assert_true(fd >= 0);
-    assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+    assert_int_equal(write(fd, text.data, text.size), text.size);
     assert_int_equal(close(fd), 0);
 }
 
-static struct fixture *read_env_file(const char *variable, const char *text)
+static struct fixture *read_env_bytes(const char *variable, struct bytes text)
 {
     char path[32];
     char assignment[128];
@@ -204,6 +204,11 @@ static struct fixture *read_env_file(const char *variable, const char *text)
     f = read_env(assignment, NULL, NULL);
     assert_int_equal(unlink(path), 0);
     return f;
+}
+
+static struct fixture *read_env_file(const char *variable, const char *text)
+{
+    return read_env_bytes(variable, bytes_text(text));
 }
 
 TEST(a_variable_may_name_a_file_with_the_value)
@@ -220,9 +225,10 @@ TEST(a_variable_may_name_a_file_with_the_value)
     assert_string_equal(f->conf.node.name, "alpha");
     fixture_close(f);
 
-    f = read_env_file("WEFT_NODE_NAME_FILE", "\xff\xfe");
+    f = read_env_bytes("WEFT_NODE_NAME_FILE", bytes_of("\xff\xfex\0", 4));
     assert_int_equal(f->report.mistakes, 1);
-    assert_contains(conf_report_text(&f->report), "is encoded in UTF-16; save it as UTF-8");
+    assert_contains(
+            conf_report_text(&f->report), "contains NUL bytes, as UTF-16 does; save it as UTF-8");
     fixture_close(f);
 
     f = read_env_file("WEFT_CLUSTER_SEED_FILE", "a:1 # one\nb:2 c:3\n");

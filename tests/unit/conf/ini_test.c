@@ -157,7 +157,12 @@ static const struct trap traps[] = {
                 "t.ini:1: [scenario]: there is no such section; a scenario is "
                 "a "
                 "file for weft sim\n"},
-        {"UTF-16", "\xff\xfe[", "t.ini: is encoded in UTF-16; save it as UTF-8\n"},
+        {"a section's name would be cut after its spaces",
+                "[                                              node]\n",
+                "t.ini:1: \"[                                              node]\" has a section "
+                "name that is longer than 49 bytes\n"},
+        {"a semicolon would hide the equals sign", "[node]\nid ;x = 7\n",
+                "t.ini:2: node.id ;x: there is no such setting; weft(1) lists them all\n"},
 };
 
 TEST(a_line_that_inih_would_misread_is_rejected)
@@ -214,17 +219,14 @@ TEST(a_wide_encoding_is_one_mistake)
     static const struct {
         const char *text;
         size_t size;
-        const char *name;
-    } rows[] = {{"\xff\xfe[\0x\0]\0\n\0", 10, "UTF-16"}, {"\xfe\xff\0[\0x\0]\0\n", 10, "UTF-16"},
-            {"[\0x\0]\0\n\0", 8, "UTF-16"}, {"\0[\0x\0]\0\n", 8, "UTF-16"},
-            {"\xff\xfe\0\0[\0\0\0", 8, "UTF-32"}, {"\0\0\xfe\xff\0\0\0[", 8, "UTF-32"}};
+    } rows[] = {{"\xff\xfe[\0x\0]\0\n\0", 10}, {"\xfe\xff\0[\0x\0]\0\n", 10}, {"[\0x\0]\0\n\0", 8},
+            {"\0[\0x\0]\0\n", 8}, {"\xff\xfe\0\0[\0\0\0", 8}, {"\0\0\xfe\xff\0\0\0[", 8}};
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct fixture *f = fixture_open();
 
         fixture_parse_bytes(f, rows[i].text, rows[i].size);
-        assert_int_equal(f->report.mistakes, 1);
-        assert_contains(conf_report_text(&f->report), rows[i].name);
+        fixture_expect(f, "t.ini: contains NUL bytes, as UTF-16 does; save it as UTF-8\n");
         fixture_close(f);
     }
 }
@@ -235,9 +237,8 @@ FIXTURE_TEST(a_nul_byte_is_rejected)
     struct fixture *f = *state;
 
     fixture_parse_bytes(f, text, sizeof(text) - 1);
-    fixture_expect(f, "t.ini:2: the line contains the control character 0x00; "
-                      "remove it\n");
-    assert_int_equal(f->conf.node.id, 7);
+    fixture_expect(f, "t.ini: contains NUL bytes, as UTF-16 does; save it as UTF-8\n");
+    assert_string_equal(f->conf.node.name, "");
 }
 
 /* "[node]", then a setting of exactly `size` bytes. */

@@ -54,7 +54,7 @@ TEST(a_key_file_is_read_or_refused_for_its_reason)
     expect("\xff\xfe"
            "0\0"
            "0\0",
-            6, 0600, "is encoded in UTF-16; save it as UTF-8");
+            6, 0600, "contains NUL bytes, as UTF-16 does; save it as UTF-8");
     expect(large, sizeof(large), 0600, "is too large for a key file");
 }
 
