@@ -69,7 +69,7 @@ static void assert_pair(const struct kv_state *s, uint64_t gc, uint64_t max)
     assert_int_equal(s->max_version, max);
 }
 
-/* Applies a node delta as gossip/delta.c does. */
+/* Applies a node delta as gossip/receive.c does. */
 static enum kv_decision apply(struct kv_state *s, const struct kv_delta *delta,
         const struct kv_update *updates, size_t count)
 {
