@@ -33,7 +33,7 @@ CMD ["run"]
 # The executable above uses musl. The C library is compiled for glibc instead, so that a program
 # can also use Debian's other libraries.
 FROM tools AS library
-RUN apt-get update && apt-get install -y --no-install-recommends pkg-config libinih-dev \
+RUN apt-get update && apt-get install -y --no-install-recommends pkg-config libbsd-dev libinih-dev \
         libjson-c-dev libmicrohttpd-dev libsodium-dev libuv1-dev libxxhash-dev libzstd-dev zlib1g-dev
 WORKDIR /weft
 COPY . .

@@ -37,6 +37,7 @@
  * strips the prefix on receipt, including from entries that chitchat has relayed. */
 #pragma once
 
+#include "base/prng.h"
 #include "gossip/members/members.h"
 #include "gossip/wire/encode.h"
 

@@ -45,10 +45,9 @@ static int init_components(struct gossip *g)
 {
     const struct gossip_options *o = &g->options;
 
-    if (gossip_members_init(&g->members, o->members_max, &o->phi, prng_u64(&g->prng)) ||
-            gossip_removed_init(&g->removed, GOSSIP_REMOVED_MAX, prng_u64(&g->prng)) ||
-            gossip_versions_init(
-                    &g->versions, o->protocol, o->members_max + GOSSIP_SEEDS_MAX, o->seed) ||
+    if (gossip_members_init(&g->members, o->members_max, &o->phi) ||
+            gossip_removed_init(&g->removed, GOSSIP_REMOVED_MAX) ||
+            gossip_versions_init(&g->versions, o->protocol, o->members_max + GOSSIP_SEEDS_MAX) ||
             gossip_ranking_init(&g->ranking, o->members_max + 1) ||
             gossip_targets_init(&g->targets, o->members_max) || gossip_decoder_init(&g->decoder) ||
             gossip_encoder_init(&g->encoder) || gossip_sending_init(&g->sending)) {
@@ -77,6 +76,9 @@ int gossip_init(
                 addr_format(&options->self.addr, text));
     }
     prng_init(&g->prng, options->seed);
+    /* Skip two numbers, so that a seed gives the same simulated run as in earlier versions. */
+    (void)prng_u64(&g->prng);
+    (void)prng_u64(&g->prng);
     g->own_budget.max_bytes = options->node_state_max_bytes + options->self.node_id.size +
                               GOSSIP_PUBLISH_RESERVE_BYTES;
     g->remote_budget.max_bytes = options->remote_max_bytes;

@@ -9,12 +9,10 @@
 
 /* --- records ------------------------------------------------------------ */
 
-int gossip_versions_init(
-        struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity, uint64_t seed)
+int gossip_versions_init(struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity)
 {
     assert(capacity > 0);
     *v = (struct gossip_versions){.protocol = protocol, .capacity = capacity};
-    prng_init(&v->prng, seed);
     v->records = calloc(capacity, sizeof(v->records[0]));
     return v->records != NULL ? 0 : ERR_FULL;
 }
@@ -74,7 +72,6 @@ static struct gossip_version_record *find_or_add(struct gossip_versions *v, cons
     record = take_free(v);
     *record = (struct gossip_version_record){.addr = *addr};
     record->node.key = addr_bytes(&record->addr);
-    record->node.priority = prng_u64(&v->prng);
     kv_tree_insert(&v->by_addr, &record->node);
     return record;
 }

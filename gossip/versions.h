@@ -101,14 +101,12 @@ struct gossip_versions {
     size_t high_water; /* How many records, from the start of the array, have ever been used. */
     /* A free list of records that were used and then released. */
     struct gossip_version_record *free;
-    struct kv_tree_node *by_addr;
+    struct kv_tree by_addr;
     uint64_t full_until_ms; /* After a mismatch, all Syns carry full digests until this time. */
-    struct prng prng; /* Generates the treap's priorities. */
 };
 
 /* Allocates room for `capacity` records, which must be at least 1. Returns 0 or ERR_FULL. */
-int gossip_versions_init(
-        struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity, uint64_t seed);
+int gossip_versions_init(struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity);
 
 /* Frees all memory. It is safe to call this twice. */
 void gossip_versions_close(struct gossip_versions *v);

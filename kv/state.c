@@ -7,10 +7,9 @@
 #include "base/macros.h"
 #include "base/writer.h"
 
-void kv_state_init(struct kv_state *s, struct budget *budget, uint64_t seed)
+void kv_state_init(struct kv_state *s, struct budget *budget)
 {
     *s = (struct kv_state){.budget = budget};
-    prng_init(&s->prng, seed);
 }
 
 static struct kv_entry *entry_of(struct kv_tree_node *node)
@@ -31,7 +30,7 @@ static size_t entry_bytes(const struct kv_entry *entry)
 
 /* --- order by version --------------------------------------------------
  *
- * The entries form a linked list in version order. They also form a treap (kv/tree.h) ordered by
+ * The entries form a linked list in version order. They also form a red-black tree ordered by
  * version, in which each node stores the size of its subtree. During a large transfer, the entries
  * above some version must be found and counted for every datagram. The list alone would be too slow
  * for that. */
@@ -41,124 +40,70 @@ static uint32_t count_of(const struct kv_entry *root)
     return root == NULL ? 0 : root->count;
 }
 
-/* Returns the first entry above `version`, and stores the number of such entries in `*count`. */
-static struct kv_entry *first_above(struct kv_entry *root, uint64_t version, uint32_t *count)
+/* Updates the sizes of all subtrees that contain the entry. */
+static void recount(struct kv_entry *entry)
 {
+    for (; entry != NULL; entry = RB_PARENT(entry, version_links)) {
+        entry->count = 1 + count_of(RB_LEFT(entry, version_links)) +
+                       count_of(RB_RIGHT(entry, version_links));
+    }
+}
+
+static int compare_versions(const struct kv_entry *a, const struct kv_entry *b)
+{
+    return (a->version > b->version) - (a->version < b->version);
+}
+
+/* The tree calls RB_AUGMENT for each node whose children have changed. */
+#undef RB_AUGMENT
+#define RB_AUGMENT(entry) recount(entry)
+RB_GENERATE_INTERNAL(
+        kv_versions, kv_entry, version_links, compare_versions, __attribute__((unused)) static)
+
+/* Returns the first entry above `version`, and stores the number of such entries in `*count`. */
+static struct kv_entry *first_above(const struct kv_state *s, uint64_t version, uint32_t *count)
+{
+    struct kv_entry *root = RB_ROOT(&s->by_version);
     struct kv_entry *first = NULL;
 
     *count = 0;
     while (root != NULL) {
         if (root->version > version) {
-            *count += 1 + count_of(root->higher);
+            *count += 1 + count_of(RB_RIGHT(root, version_links));
             first = root;
-            root = root->lower;
+            root = RB_LEFT(root, version_links);
         } else {
-            root = root->higher;
+            root = RB_RIGHT(root, version_links);
         }
     }
     return first;
 }
 
-static struct kv_entry *last_below(struct kv_entry *root, uint64_t version)
+/* Returns the pointer of the list that leads to the entry, which must be in the tree. */
+static struct kv_entry **link_to(struct kv_state *s, struct kv_entry *entry)
 {
-    struct kv_entry *last = NULL;
+    struct kv_entry *before = RB_PREV(kv_versions, &s->by_version, entry);
 
-    while (root != NULL) {
-        if (root->version < version) {
-            last = root;
-            root = root->higher;
-        } else {
-            root = root->lower;
-        }
-    }
-    return last;
-}
-
-/* Splits the subtree at `root` into the entries that are older than `entry` and those that are
- * newer. The two halves become the children of `entry`. */
-static void split(struct kv_entry *root, struct kv_entry *entry)
-{
-    struct kv_entry **lower = &entry->lower;
-    struct kv_entry **higher = &entry->higher;
-    uint32_t above;
-    uint32_t below;
-
-    (void)first_above(root, entry->version, &above);
-    below = count_of(root) - above;
-    entry->count = 1 + count_of(root);
-    while (root != NULL) {
-        if (root->version < entry->version) {
-            *lower = root;
-            root->count = below;
-            below -= 1 + count_of(root->lower);
-            lower = &root->higher;
-            root = root->higher;
-        } else {
-            *higher = root;
-            root->count = above;
-            above -= 1 + count_of(root->higher);
-            higher = &root->lower;
-            root = root->lower;
-        }
-    }
-    *lower = NULL;
-    *higher = NULL;
-}
-
-static void insert(struct kv_entry **root, struct kv_entry *entry)
-{
-    while (*root != NULL && (*root)->node.priority >= entry->node.priority) {
-        (*root)->count++;
-        root = entry->version < (*root)->version ? &(*root)->lower : &(*root)->higher;
-    }
-    split(*root, entry);
-    *root = entry;
-}
-
-static void remove_version(struct kv_entry **root, const struct kv_entry *entry)
-{
-    struct kv_entry *lower = entry->lower;
-    struct kv_entry *higher = entry->higher;
-
-    while (*root != entry) {
-        assert(*root != NULL);
-        (*root)->count--;
-        root = entry->version < (*root)->version ? &(*root)->lower : &(*root)->higher;
-    }
-    while (lower != NULL && higher != NULL) {
-        uint32_t count = lower->count + higher->count;
-
-        if (lower->node.priority > higher->node.priority) {
-            *root = lower;
-            root = &lower->higher;
-            lower->count = count;
-            lower = lower->higher;
-        } else {
-            *root = higher;
-            root = &higher->lower;
-            higher->count = count;
-            higher = higher->lower;
-        }
-    }
-    *root = lower != NULL ? lower : higher;
+    return before != NULL ? &before->after : &s->first;
 }
 
 static void link_entry(struct kv_state *s, struct kv_entry *entry)
 {
-    struct kv_entry *before = last_below(s->by_version, entry->version);
-    struct kv_entry **at = before != NULL ? &before->after : &s->first;
+    const struct kv_entry *duplicate;
+    struct kv_entry **link;
 
-    entry->after = *at;
-    *at = entry;
-    insert(&s->by_version, entry);
+    entry->count = 1;
+    duplicate = RB_INSERT(kv_versions, &s->by_version, entry);
+    assert(duplicate == NULL);
+    link = link_to(s, entry);
+    entry->after = *link;
+    *link = entry;
 }
 
 static void unlink_entry(struct kv_state *s, struct kv_entry *entry)
 {
-    struct kv_entry *before = last_below(s->by_version, entry->version);
-
-    *(before != NULL ? &before->after : &s->first) = entry->after;
-    remove_version(&s->by_version, entry);
+    *link_to(s, entry) = entry->after;
+    (void)RB_REMOVE(kv_versions, &s->by_version, entry);
 }
 
 /* Starting at `entry`, returns the first entry that is a tombstone or has a TTL. */
@@ -216,7 +161,7 @@ static void destroy(struct kv_state *s, struct kv_entry *entry)
 
 /* --- dropped entries --------------------------------------------------- */
 
-/* Disposes of an entry that has been removed from both treaps. If `is_news` is set, the removal has
+/* Disposes of an entry that has been removed from both trees. If `is_news` is set, the removal has
  * yet to be reported, so only the value is freed and the entry moves to `dropped`. */
 static void drop(struct kv_state *s, struct kv_entry *entry, bool is_news)
 {
@@ -232,7 +177,6 @@ static void drop(struct kv_state *s, struct kv_entry *entry, bool is_news)
         entry = shrunk;
     }
     *entry = (struct kv_entry){.node.key = bytes_of(entry + 1, entry->node.key.size),
-            .node.priority = entry->node.priority,
             .version = entry->version,
             .status = KV_DELETE};
     kv_tree_insert(&s->dropped, &entry->node);
@@ -251,9 +195,9 @@ const struct kv_entry *kv_state_next_dropped(struct kv_state *s)
     if (s->last_dropped != NULL) {
         destroy(s, s->last_dropped);
     }
-    s->last_dropped = s->is_catching_up ? NULL : entry_of(s->dropped);
+    s->last_dropped = s->is_catching_up ? NULL : entry_of(RB_ROOT(&s->dropped));
     if (s->last_dropped != NULL) {
-        kv_tree_remove(&s->dropped, s->dropped);
+        kv_tree_remove(&s->dropped, &s->last_dropped->node);
     }
     return s->last_dropped;
 }
@@ -264,7 +208,7 @@ const struct kv_entry *kv_state_peek_dropped(
     if (previous == NULL) {
         return entry_of(kv_tree_lower_bound(s->dropped, bytes_of(NULL, 0)));
     }
-    return entry_of(kv_tree_upper_bound(s->dropped, previous->node.key));
+    return entry_of(kv_tree_next(&previous->node));
 }
 
 /* --- writing ----------------------------------------------------------- */
@@ -306,7 +250,6 @@ static int store(
         return ERR_FULL;
     }
     entry = create_entry(memory, update, now_ms);
-    entry->node.priority = prng_u64(&s->prng);
     if (old != NULL) {
         detach_entry(s, old);
         kv_tree_remove(&s->by_key, &old->node);
@@ -377,41 +320,39 @@ const struct kv_entry *kv_state_get(const struct kv_state *s, struct bytes key)
 }
 
 /* Returns the first visible entry that has the prefix, starting the search at `node`. */
-static const struct kv_entry *visible_from(
-        const struct kv_state *s, struct kv_tree_node *node, struct bytes prefix)
+static const struct kv_entry *visible_from(struct kv_tree_node *node, struct bytes prefix)
 {
     while (node != NULL && bytes_starts_with(node->key, prefix)) {
         if (kv_entry_is_visible(entry_of(node))) {
             return entry_of(node);
         }
-        node = kv_tree_upper_bound(s->by_key, node->key);
+        node = kv_tree_next(node);
     }
     return NULL;
 }
 
 const struct kv_entry *kv_state_first(const struct kv_state *s, struct bytes prefix)
 {
-    return visible_from(s, kv_tree_lower_bound(s->by_key, prefix), prefix);
+    return visible_from(kv_tree_lower_bound(s->by_key, prefix), prefix);
 }
 
-const struct kv_entry *kv_state_next(
-        const struct kv_state *s, const struct kv_entry *entry, struct bytes prefix)
+const struct kv_entry *kv_state_next(const struct kv_entry *entry, struct bytes prefix)
 {
-    return visible_from(s, kv_tree_upper_bound(s->by_key, entry->node.key), prefix);
+    return visible_from(kv_tree_next(&entry->node), prefix);
 }
 
 const struct kv_entry *kv_state_first_newer(const struct kv_state *s, uint64_t floor)
 {
     uint32_t count;
 
-    return first_above(s->by_version, floor, &count);
+    return first_above(s, floor, &count);
 }
 
 size_t kv_state_count_newer(const struct kv_state *s, uint64_t floor)
 {
     uint32_t count;
 
-    (void)first_above(s->by_version, floor, &count);
+    (void)first_above(s, floor, &count);
     return count;
 }
 
@@ -457,7 +398,7 @@ static void remove_entry(struct kv_state *s, struct kv_entry *entry)
     drop(s, entry, kv_entry_is_visible(entry));
 }
 
-/* The treaps are discarded as a whole, which is faster than removing each entry from them. */
+/* The trees are discarded as a whole, which is faster than removing each entry from them. */
 void kv_state_reset(struct kv_state *s, uint64_t last_gc_version)
 {
     struct kv_entry *entry = s->first;
@@ -474,8 +415,7 @@ void kv_state_reset(struct kv_state *s, uint64_t last_gc_version)
             .dropped = s->dropped,
             .last_dropped = s->last_dropped,
             .is_catching_up = true,
-            .budget = s->budget,
-            .prng = s->prng};
+            .budget = s->budget};
 }
 
 void kv_state_end_reset(struct kv_state *s)
@@ -491,11 +431,11 @@ void kv_state_close(struct kv_state *s)
         s->first = entry->after;
         destroy(s, entry);
     }
-    while (s->dropped != NULL) {
-        forget_dropped(s, s->dropped);
+    while (!RB_EMPTY(&s->dropped)) {
+        forget_dropped(s, RB_ROOT(&s->dropped));
     }
     (void)kv_state_next_dropped(s); /* This frees `last_dropped`. */
-    *s = (struct kv_state){.budget = s->budget, .prng = s->prng};
+    *s = (struct kv_state){.budget = s->budget};
 }
 
 int kv_state_receive(

@@ -29,7 +29,6 @@
 #pragma once
 
 #include "base/budget.h"
-#include "base/prng.h"
 #include "kv/tree.h"
 
 /* These values are part of gossip's wire format. */
@@ -41,16 +40,14 @@ enum kv_status {
 };
 
 struct kv_entry {
-    struct kv_tree_node node; /* Holds the key, and links the entry into the treap `by_key`. */
+    struct kv_tree_node node; /* Holds the key, and links the entry into the tree `by_key`. */
     struct kv_entry *after; /* The entry with the next higher version, or NULL. */
-    /* The entry's children in the treap `by_version`. Both treaps use `node.priority`. */
-    struct kv_entry *lower;
-    struct kv_entry *higher;
+    RB_ENTRY(kv_entry) version_links; /* Links the entry into the tree `by_version`. */
     struct bytes value;
     uint64_t version;
     uint64_t status_ms; /* When this copy learned of the deletion or the TTL. */
     enum kv_status status;
-    uint32_t count; /* The size of this entry's subtree in the treap `by_version`. */
+    uint32_t count; /* The size of this entry's subtree in the tree `by_version`. */
 };
 
 enum {
@@ -60,8 +57,8 @@ enum {
 };
 
 struct kv_state {
-    struct kv_tree_node *by_key;
-    struct kv_entry *by_version;
+    struct kv_tree by_key;
+    RB_HEAD(kv_versions, kv_entry) by_version;
     struct kv_entry *first; /* The entry with the lowest version. */
     /* The next entry to be garbage-collected: the oldest that is a tombstone or has a TTL. */
     struct kv_entry *next_to_collect;
@@ -72,12 +69,11 @@ struct kv_state {
     size_t visible; /* The number of entries, excluding tombstones. */
     size_t tombstone_bytes; /* The part of the budget that tombstones use. */
     /* A tree of the removed entries that kv_state_next_dropped has yet to report. */
-    struct kv_tree_node *dropped;
+    struct kv_tree dropped;
     /* The entry that kv_state_next_dropped returned last. The next call frees it. */
     struct kv_entry *last_dropped;
     bool is_catching_up; /* True from kv_state_reset until kv_state_end_reset. */
     struct budget *budget;
-    struct prng prng;
 };
 
 /* The header of a node delta, which is the part of a gossip message that carries the entries of one
@@ -97,9 +93,8 @@ struct kv_update {
     enum kv_status status;
 };
 
-/* Initializes an empty state. `budget` is borrowed until kv_state_close. `seed` determines the
- * random priorities in the treaps. */
-void kv_state_init(struct kv_state *s, struct budget *budget, uint64_t seed);
+/* Initializes an empty state. `budget` is borrowed until kv_state_close. */
+void kv_state_init(struct kv_state *s, struct budget *budget);
 
 /* Frees the entries and releases their share of the budget. */
 void kv_state_close(struct kv_state *s);
@@ -127,8 +122,7 @@ const struct kv_entry *kv_state_get(const struct kv_state *s, struct bytes key);
 /* Iterate over the visible entries whose keys start with `prefix`, in byte order. Both functions
  * return NULL at the end. */
 const struct kv_entry *kv_state_first(const struct kv_state *s, struct bytes prefix);
-const struct kv_entry *kv_state_next(
-        const struct kv_state *s, const struct kv_entry *entry, struct bytes prefix);
+const struct kv_entry *kv_state_next(const struct kv_entry *entry, struct bytes prefix);
 
 /* Returns the entry with the lowest version above `floor`, or NULL. The entry may be a tombstone.
  * Follow `after` to reach the newer entries. */

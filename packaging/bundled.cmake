@@ -18,6 +18,7 @@ This executable contains Weft and libsodium. It also uses the system's shared li
 ${system_libraries_notice}")
 add_notice(Weft ${PROJECT_SOURCE_DIR}/LICENSE)
 add_notice("libsodium ${sodium_version}" ${WEFT_BUNDLED_SODIUM}/copyright)
+add_notice("sys/tree.h of libbsd" ${PROJECT_BINARY_DIR}/tree-license.txt)
 write_notices(bundled/NOTICES.txt)
 weft_embed(bundled/NOTICES.txt ${PROJECT_BINARY_DIR}/bundled/NOTICES.txt)
 

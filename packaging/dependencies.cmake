@@ -18,6 +18,7 @@ endmacro()
 
 weft_require(UV libuv libuv1-dev)
 weft_require(INIH inih libinih-dev)
+weft_require(BSD libbsd libbsd-dev) # Only its header sys/tree.h is used, so it is not linked.
 weft_require(ZSTD libzstd libzstd-dev)
 weft_require(ZLIB zlib zlib1g-dev)
 weft_require(XXHASH libxxhash libxxhash-dev)

@@ -44,7 +44,7 @@ Zstandard is used under its BSD license.
 ")
 else()
     set(notices "\
-This executable contains only Weft. It uses the system's shared libraries,
+This executable contains only Weft and a header of libbsd. It uses the system's shared libraries,
 ${system_libraries_notice}")
 endif()
 add_notice(Weft ${PROJECT_SOURCE_DIR}/LICENSE)
@@ -64,6 +64,11 @@ if(WEFT_STATIC)
             add_notice(${library} ${root}/usr/share/doc/${name}-dev/copyright)
         endif()
     endforeach()
+else()
+    file(READ ${WEFT_BSD_INCLUDEDIR}/bsd/sys/tree.h tree)
+    string(REGEX MATCH " \\* Copyright.*SUCH DAMAGE\\.\n" tree_license "${tree}")
+    file(CONFIGURE OUTPUT tree-license.txt CONTENT "${tree_license}" @ONLY)
+    add_notice("sys/tree.h of libbsd" ${PROJECT_BINARY_DIR}/tree-license.txt)
 endif()
 
 write_notices(NOTICES.txt)

@@ -5,7 +5,7 @@
 cmake_min=3.25
 # gcc needs make to link on several cores.
 compile_packages=(gcc make libc6-dev cmake ninja-build pkg-config libuv1-dev libinih-dev libzstd-dev
-    zlib1g-dev libxxhash-dev libjson-c-dev libsodium-dev libmicrohttpd-dev)
+    zlib1g-dev libxxhash-dev libjson-c-dev libsodium-dev libmicrohttpd-dev libbsd-dev)
 # Without these packages, ./dev install has to use the system's libsodium.
 libsodium_packages=(debian-archive-keyring dpkg-dev)
 unit_packages=("${compile_packages[@]}" libcmocka-dev)

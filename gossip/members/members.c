@@ -65,14 +65,13 @@ bool gossip_member_node_id(const struct gossip_member *m, uint64_t *node_id)
 
 /* --- table -------------------------------------------------------------- */
 
-int gossip_members_init(struct gossip_members *t, size_t members_max,
-        const struct gossip_phi_options *phi_options, uint64_t seed)
+int gossip_members_init(
+        struct gossip_members *t, size_t members_max, const struct gossip_phi_options *phi_options)
 {
     t->capacity = members_max + 1;
     t->phi_options = phi_options;
     t->next_check_ms = DEADLINE_NEVER;
     t->suspended_until_ms = t->now_ms;
-    prng_init(&t->prng, seed);
     t->list = calloc(t->capacity, sizeof(struct gossip_member *));
     t->newest = calloc(1, sizeof(struct gossip_member *));
     return t->list != NULL && t->newest != NULL ? 0 : ERR_FULL;
@@ -244,8 +243,8 @@ void gossip_members_clear_cache(struct gossip_members *t)
     *t->newest = NULL;
 }
 
-static struct gossip_member *create(const struct gossip_members *t, const struct gossip_id *id,
-        struct budget *budget, uint64_t seed)
+static struct gossip_member *create(
+        const struct gossip_members *t, const struct gossip_id *id, struct budget *budget)
 {
     size_t ring_bytes = t->phi_options->window * sizeof(uint32_t);
     size_t ring_at =
@@ -264,7 +263,7 @@ static struct gossip_member *create(const struct gossip_members *t, const struct
         memcpy(name, id->node_id.data, id->node_id.size);
     }
     member->id.node_id = bytes_of(name, id->node_id.size);
-    kv_state_init(&member->state, budget, seed);
+    kv_state_init(&member->state, budget);
     return member;
 }
 
@@ -293,8 +292,7 @@ static void remove_from_list(struct gossip_members *t, const struct gossip_membe
 struct gossip_member *gossip_members_add(
         struct gossip_members *t, const struct gossip_id *id, struct budget *budget)
 {
-    struct gossip_member *member =
-            gossip_members_is_full(t) ? NULL : create(t, id, budget, prng_u64(&t->prng));
+    struct gossip_member *member = gossip_members_is_full(t) ? NULL : create(t, id, budget);
 
     if (member != NULL) {
         member->added_ms = t->now_ms;

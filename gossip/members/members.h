@@ -149,7 +149,6 @@ struct gossip_members {
      * can be updated through a const table. */
     struct gossip_member **newest;
     const struct gossip_phi_options *phi_options;
-    struct prng prng; /* Generates the seed of each member's kv_state. */
     /* When the failure detector must next run. No live member's phi can exceed the threshold before
      * this time. */
     uint64_t next_check_ms;
@@ -172,8 +171,8 @@ struct gossip_members {
 /* Allocates room for this node and `members_max` others. The caller must first zero the struct and
  * set `now_ms`, `dead_grace_ms` and `counters`. `phi_options` is borrowed until the table is
  * closed. Returns 0, or ERR_FULL if memory runs out. */
-int gossip_members_init(struct gossip_members *t, size_t members_max,
-        const struct gossip_phi_options *phi_options, uint64_t seed);
+int gossip_members_init(
+        struct gossip_members *t, size_t members_max, const struct gossip_phi_options *phi_options);
 void gossip_members_close(struct gossip_members *t);
 
 /* Returns the member with exactly this identity, or NULL. */

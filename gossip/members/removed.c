@@ -5,11 +5,10 @@
 
 #include "base/error.h"
 
-int gossip_removed_init(struct gossip_removed *r, size_t capacity, uint64_t seed)
+int gossip_removed_init(struct gossip_removed *r, size_t capacity)
 {
     assert(capacity > 0);
     *r = (struct gossip_removed){.capacity = capacity};
-    prng_init(&r->prng, seed);
     r->entries = calloc(capacity, sizeof(r->entries[0]));
     return r->entries != NULL ? 0 : ERR_FULL;
 }
@@ -23,7 +22,7 @@ void gossip_removed_close(struct gossip_removed *r)
 struct gossip_removed_entry *gossip_removed_find(
         const struct gossip_removed *r, const struct gossip_id *id)
 {
-    uint64_t id_hash = r->count == 0 ? 0 : gossip_id_hash(id);
+    uint64_t id_hash = RB_EMPTY(&r->by_hash) ? 0 : gossip_id_hash(id);
 
     /* The cast is valid because the tree node is the first field of the entry. */
     return (struct gossip_removed_entry *)(void *)kv_tree_find(
@@ -35,7 +34,6 @@ void gossip_removed_drop(struct gossip_removed *r, struct gossip_removed_entry *
     if (entry != NULL && entry->is_used) {
         kv_tree_remove(&r->by_hash, &entry->node);
         entry->is_used = false;
-        r->count--;
     }
 }
 
@@ -50,9 +48,7 @@ void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id, ui
             .addr = id->addr,
             .is_used = true};
     entry->node.key = bytes_of(&entry->id_hash, sizeof(entry->id_hash));
-    entry->node.priority = prng_u64(&r->prng);
     kv_tree_insert(&r->by_hash, &entry->node);
-    r->count++;
     r->next = (r->next + 1) % r->capacity;
 }
 

@@ -13,7 +13,6 @@
  * time lets them reunite without seeds. */
 #pragma once
 
-#include "base/prng.h"
 #include "gossip/wire/id.h"
 #include "kv/tree.h"
 
@@ -29,13 +28,11 @@ struct gossip_removed {
     struct gossip_removed_entry *entries; /* A ring buffer with room for `capacity` entries. */
     size_t capacity;
     size_t next; /* The index of the oldest entry, which is replaced next. */
-    size_t count; /* The number of entries in use. */
-    struct kv_tree_node *by_hash;
-    struct prng prng; /* Generates the treap's priorities. */
+    struct kv_tree by_hash;
 };
 
 /* Allocates room for `capacity` entries, which must be at least 1. Returns 0 or ERR_FULL. */
-int gossip_removed_init(struct gossip_removed *r, size_t capacity, uint64_t seed);
+int gossip_removed_init(struct gossip_removed *r, size_t capacity);
 void gossip_removed_close(struct gossip_removed *r);
 
 /* Records that a member was removed when it had this heartbeat. */

@@ -456,7 +456,7 @@ void node_destinations_read_member(struct node *n, const struct gossip_member *m
     struct bytes prefix = bytes_text("weft:");
 
     for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL && !m->is_self;
-            e = kv_state_next(&m->state, e, prefix)) {
+            e = kv_state_next(e, prefix)) {
         node_destinations_read_entry(n, e);
     }
 }
@@ -507,7 +507,7 @@ void node_restore_destinations(struct node *n)
         restore(n, stage, item);
     }
     for (const struct kv_entry *e = kv_state_first(own, prefix); e != NULL;
-            e = kv_state_next(own, e, prefix)) {
+            e = kv_state_next(e, prefix)) {
         restore(n, node_destination_stage_of(e->node.key), bytes_of(NULL, 0));
     }
     for (size_t i = 0; i < n->destinations.count; i++) {

@@ -110,7 +110,7 @@ static void withdraw_stale_bids(struct node *n)
         const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
         char key[NODE_STAGE_KEY_BYTES];
 
-        next = kv_state_next(own, e, prefix);
+        next = kv_state_next(e, prefix);
         if (stage == NULL || !shuffle_job_wants_turn(&n->streams, stage)) {
             node_unpublish(n, node_stage_key(NODE_JOB_PREFIX, name, key));
         }

@@ -525,7 +525,7 @@ static bool is_copy_of(const struct gossip_member *owner, const struct gossip_me
         return false;
     }
     for (const struct kv_entry *e = kv_state_first(&owner->state, all); e != NULL;
-            e = kv_state_next(&owner->state, e, all)) {
+            e = kv_state_next(e, all)) {
         const struct kv_entry *known = kv_state_get(&copy->state, e->node.key);
 
         if (known == NULL || !bytes_equal(known->value, e->value)) {

@@ -112,6 +112,7 @@ LIBRARIES = {
     r"sanitizer/asan_interface\.h": r"base/frames/block\.c",
     r"stdatomic\.h": r"shuffle/wire/area_frames\.h|.*_(posix|uv)\.[ch]",
     r"Python\.h": r"clients/python/native/stable_abi_posix\.h",
+    r"bsd/sys/tree\.h": r"kv/tree\.h",
     r"ini\.h": r"conf/ini\.c",
     r"json-c/.*|json\.h": r".*_json\.[ch]|cli/run/cmd_version_uv\.c",
     r"sodium\.h|sodium/.*": r".*_sodium\.[ch]|cli/run/cmd_version_uv\.c",

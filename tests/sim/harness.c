@@ -890,8 +890,8 @@ static bool harness_is_equal(const struct kv_state *a, const struct kv_state *b)
 
     while (x != NULL && y != NULL && bytes_equal(x->node.key, y->node.key) &&
             bytes_equal(x->value, y->value)) {
-        x = kv_state_next(a, x, all);
-        y = kv_state_next(b, y, all);
+        x = kv_state_next(x, all);
+        y = kv_state_next(y, all);
     }
     return a->max_version == b->max_version && x == NULL && y == NULL;
 }

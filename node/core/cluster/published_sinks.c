@@ -137,7 +137,7 @@ size_t node_read_placements(struct node *n, const struct gossip_member *m)
     size_t count = 0;
 
     for (const struct kv_entry *e = kv_state_first(&m->state, prefix);
-            e != NULL && count < NODE_PLACES_MAX; e = kv_state_next(&m->state, e, prefix)) {
+            e != NULL && count < NODE_PLACES_MAX; e = kv_state_next(e, prefix)) {
         struct shuffle_member_placement *place = &n->scratch->placements[count];
         const uint8_t *packed = w.data + w.size;
 

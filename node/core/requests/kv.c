@@ -99,7 +99,7 @@ static int restore(struct node *n, struct bytes stored, uint8_t *buffer, struct 
 void node_values_init(struct node *n)
 {
     n->values.budget.max_bytes = SIZE_MAX;
-    kv_state_init(&n->values.names, &n->values.budget, 1);
+    kv_state_init(&n->values.names, &n->values.budget);
 }
 
 int node_values_restore(struct node *n, struct error *err)
@@ -128,7 +128,7 @@ static size_t bytes_without(const struct node *n, struct bytes key)
     size_t bytes = 0;
 
     for (const struct kv_entry *e = kv_state_first(&n->values.names, ALL); e != NULL;
-            e = kv_state_next(&n->values.names, e, ALL)) {
+            e = kv_state_next(e, ALL)) {
         const struct kv_entry *value = value_of(n, e->node.key);
 
         if (value != NULL && !bytes_equal(e->node.key, key)) {
@@ -147,7 +147,7 @@ static char *format_values(const struct node *n)
     const char *before = "{";
 
     for (const struct kv_entry *e = kv_state_first(&n->values.names, ALL); e != NULL;
-            e = kv_state_next(&n->values.names, e, ALL)) {
+            e = kv_state_next(e, ALL)) {
         const struct kv_entry *value = value_of(n, e->node.key);
 
         if (value != NULL) {
@@ -441,7 +441,7 @@ void node_notify_liveness(struct node *n, const struct gossip_member *m)
     }
     newest = node_member(n, id);
     for (const struct kv_entry *e = kv_state_first(&m->state, ALL); e != NULL;
-            e = kv_state_next(&m->state, e, ALL)) {
+            e = kv_state_next(e, ALL)) {
         struct report_kv_entry key = describe_entry(id, e);
 
         key.has_value = is_listed(n, id, key.key);
@@ -468,7 +468,7 @@ static void send_entries(struct node *n, uint32_t client, struct bytes prefix)
         const struct gossip_member *m = node_member(n, found_id);
 
         for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;
-                e = kv_state_next(&m->state, e, prefix)) {
+                e = kv_state_next(e, prefix)) {
             struct report_kv_entry key = describe_entry(found_id, e);
 
             send_entry(n, client, &key);

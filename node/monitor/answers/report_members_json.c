@@ -212,7 +212,7 @@ static void list_entries(
     struct report_kv_entry key = {.node = node_member_id(m), .has_value = true};
 
     for (const struct kv_entry *e = kv_state_first(&m->state, filter->prefix); e != NULL;
-            e = kv_state_next(&m->state, e, filter->prefix)) {
+            e = kv_state_next(e, filter->prefix)) {
         if (filter->is_exact && e->node.key.size > filter->prefix.size) {
             break;
         }

@@ -102,31 +102,28 @@ static const char *liveness_of(const struct gossip_member *m)
     return m->is_dead ? "dead" : "known";
 }
 
-static void print_tree(const struct kv_tree_node *node, const char **comma)
+static void print_tree(struct kv_tree tree)
 {
-    const struct kv_entry *e = (const struct kv_entry *)node;
+    const struct kv_tree_node *node = kv_tree_lower_bound(tree, bytes_of(NULL, 0));
 
-    if (node == NULL) {
-        return;
+    for (const char *comma = ""; node != NULL; node = kv_tree_next(node), comma = ",") {
+        const struct kv_entry *e = (const struct kv_entry *)node;
+
+        printf("%s", comma);
+        print_entry(node->key, e->value, e->version, e->status);
     }
-    print_tree(node->left, comma);
-    printf("%s", *comma);
-    print_entry(node->key, e->value, e->version, e->status);
-    *comma = ",";
-    print_tree(node->right, comma);
 }
 
 static void print_member(const struct gossip_members *t, const struct gossip_member *m)
 {
     const struct kv_state *s = &m->state;
-    const char *comma = "";
 
     putchar('[');
     print_id(&m->id);
     printf(",%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",\"%s\",%s,[", m->heartbeat, s->last_gc_version,
             s->max_version, liveness_of(m),
             gossip_member_is_scheduled_for_removal(t, m) ? "true" : "false");
-    print_tree(s->by_key, &comma);
+    print_tree(s->by_key);
     printf("]]");
 }
 

@@ -15,7 +15,7 @@ static int setup(void **context)
     static struct fixture fixture;
 
     fixture.budget = (struct budget){.max_bytes = 64 << 20};
-    kv_state_init(&fixture.state, &fixture.budget, 7);
+    kv_state_init(&fixture.state, &fixture.budget);
     *context = &fixture;
     return 0;
 }
@@ -247,9 +247,9 @@ FIXTURE_TEST(prefix_lists_its_keys_in_order)
     kv_state_delete(s, bytes_text("Europe:UK"), 0);
     entry = kv_state_first(s, prefix);
     assert_true(bytes_equal_text(entry->node.key, "Europe:"));
-    entry = kv_state_next(s, entry, prefix);
+    entry = kv_state_next(entry, prefix);
     assert_true(bytes_equal_text(entry->node.key, "Europe:Italy"));
-    assert_null(kv_state_next(s, entry, prefix));
+    assert_null(kv_state_next(entry, prefix));
 }
 
 FIXTURE_TEST(empty_prefix_lists_every_visible_key)
@@ -263,7 +263,7 @@ FIXTURE_TEST(empty_prefix_lists_every_visible_key)
     set(s, "b", "2");
     kv_state_delete(s, bytes_text("a"), 0);
     for (entry = kv_state_first(s, bytes_text("")); entry != NULL;
-            entry = kv_state_next(s, entry, bytes_text(""))) {
+            entry = kv_state_next(entry, bytes_text(""))) {
         count++;
     }
     assert_int_equal(count, 2);

@@ -2,11 +2,22 @@
 #include "gossip/members/removed.h"
 #include "tests/cmocka.h"
 
+static size_t count_removed(const struct gossip_removed *r)
+{
+    size_t count = 0;
+
+    for (const struct kv_tree_node *node = kv_tree_lower_bound(r->by_hash, bytes_of(NULL, 0));
+            node != NULL; node = kv_tree_next(node)) {
+        count++;
+    }
+    return count;
+}
+
 static int setup(void **context)
 {
     static struct gossip_removed removed;
 
-    assert_int_equal(gossip_removed_init(&removed, 3, 7), 0);
+    assert_int_equal(gossip_removed_init(&removed, 3), 0);
     *context = &removed;
     return 0;
 }
@@ -106,7 +117,7 @@ FIXTURE_TEST(oldest_entry_is_replaced)
     assert_true(refuses(r, 2, 5));
     assert_true(refuses(r, 3, 5));
     assert_true(refuses(r, 4, 5));
-    assert_int_equal(r->count, 3);
+    assert_int_equal(count_removed(r), 3);
 }
 
 FIXTURE_TEST(addresses_are_known_from_the_latest_on)
@@ -131,13 +142,13 @@ FIXTURE_TEST(member_removed_again_becomes_the_latest)
     put(r, 1, 5);
     put(r, 2, 5);
     put(r, 1, 9);
-    assert_int_equal(r->count, 2);
+    assert_int_equal(count_removed(r), 2);
     assert_true(refuses(r, 1, 9));
     put(r, 3, 5);
     put(r, 4, 5);
     assert_false(refuses(r, 2, 5));
     assert_true(refuses(r, 1, 9));
-    assert_int_equal(r->count, 3);
+    assert_int_equal(count_removed(r), 3);
 }
 
 FIXTURE_TEST(dropped_member_is_accepted_again)
@@ -151,5 +162,5 @@ FIXTURE_TEST(dropped_member_is_accepted_again)
     gossip_removed_drop(r, gossip_removed_find(r, &id));
     assert_false(refuses(r, 1, 1));
     assert_true(refuses(r, 2, 5));
-    assert_int_equal(r->count, 1);
+    assert_int_equal(count_removed(r), 1);
 }

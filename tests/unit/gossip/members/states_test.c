@@ -269,7 +269,7 @@ WORLD_TEST(removed_member_returns_only_with_a_higher_heartbeat)
     assert_int_equal(g->counters.refused[GOSSIP_REFUSED_GHOST], 1);
     receive_heartbeat(w, g, 2, 8);
     assert_non_null(member_of(g, 2));
-    assert_int_equal(g->removed.count, 0);
+    assert_true(RB_EMPTY(&g->removed.by_hash));
 }
 
 WORLD_TEST(unconfirmed_members_are_removed_early_from_a_full_table)
