@@ -1,5 +1,9 @@
 /* The timers of a handle's tasks, in a binary min-heap. Every operation takes logarithmic time. The
- * heap grows with the number of running timers, and never shrinks. */
+ * heap grows with the number of running timers, and never shrinks.
+ *
+ * The red-black tree of <bsd/sys/tree.h> is not used. With 1,000 sleeping tasks it needs four times
+ * as long to restart a timer, which happens whenever a call waits, and everybody who installs the
+ * Python library from source would need libbsd-dev. */
 #pragma once
 
 #include <stdbool.h>
