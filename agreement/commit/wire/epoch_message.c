@@ -2,16 +2,14 @@
 
 #include <assert.h>
 #include <stddef.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/macros.h"
 #include "agreement/control/codec.h"
 
-/* A message in the form that the wire format gives it. A "want" has the fields of all requests, and
- * does not use `msg`. */
+/* A message in the form that the wire format gives it. `msg.kind` is its step. A "want" has the
+ * fields of all requests, and uses no other part of `msg`. */
 struct wire {
-    enum step step;
     struct epoch_message msg;
     struct wants {
         struct epoch_want_cut cut;
@@ -29,10 +27,10 @@ struct wire {
 
 /* The steps in which a field appears, if it is not in all steps that share its table. */
 enum {
-    IN_PREPARE = 1 << STEP_PREPARE,
-    IN_ACCEPT_AND_DECIDED = 1 << STEP_ACCEPT | 1 << STEP_DECIDED,
-    IN_CANCEL = 1 << STEP_CANCEL,
-    IN_REFUSE = 1 << STEP_REFUSE,
+    IN_PREPARE = 1 << EPOCH_PREPARE_CUT,
+    IN_ACCEPT_AND_DECIDED = 1 << EPOCH_ACCEPT | 1 << EPOCH_DECIDED,
+    IN_CANCEL = 1 << EPOCH_CANCEL,
+    IN_REFUSE = 1 << EPOCH_REFUSE,
     /* These bits belong to no step, and stand for the forms of a state or a value. Release 0.15
      * would ignore the archive, so the forms that concern it lack a field which 0.15 requires. */
     IN_WHOLE_STATE = OPTIONAL >> 1,
@@ -51,10 +49,10 @@ static_assert(
         V(term) == AT(msg.prepare_cut.value) && V(term) == AT(msg.cancel.value), "same place");
 static_assert(S(is_abridged) == AT(msg.refuse.state), "same place");
 
-static const struct field STEP_FIELD = {"step", STEP, AT(step), 0, 0};
+static const struct field STEP_FIELD = {"step", STEP, AT(msg.kind), 0, 0};
 
 static const struct field ELECT_FIELDS[] = {
-        {"step", STEP, AT(step), 0, 0},
+        {"step", STEP, AT(msg.kind), 0, 0},
         {"round", DIGITS, AT(msg.elect.term.round), 0, 0},
         {"by", DIGITS, AT(msg.elect.term.leader), 0, 0},
         {"epoch", DIGITS, AT(msg.elect.epoch), 0, 0},
@@ -62,7 +60,7 @@ static const struct field ELECT_FIELDS[] = {
 };
 
 static const struct field VALUE_FIELDS[] = {
-        {"step", STEP, AT(step), 0, 0},
+        {"step", STEP, AT(msg.kind), 0, 0},
         {"round", DIGITS, V(term.round), 0, 0},
         {"by", DIGITS, V(term.leader), 0, 0},
         {"epoch", DIGITS, V(epoch), 0, 0},
@@ -94,7 +92,7 @@ static const struct field VALUE_FIELDS[] = {
 };
 
 static const struct field STATE_FIELDS[] = {
-        {"step", STEP, AT(step), 0, 0},
+        {"step", STEP, AT(msg.kind), 0, 0},
         {"round", DIGITS, S(promised.round), 0, 0},
         {"by", DIGITS, S(promised.leader), 0, 0},
         {"epoch", DIGITS, S(epoch), 0, 0},
@@ -129,7 +127,7 @@ static const struct field STATE_FIELDS[] = {
 };
 
 static const struct field WRITTEN_FIELDS[] = {
-        {"step", STEP, AT(step), 0, 0},
+        {"step", STEP, AT(msg.kind), 0, 0},
         {"round", DIGITS, AT(msg.written.term.round), 0, 0},
         {"by", DIGITS, AT(msg.written.term.leader), 0, 0},
         {"epoch", DIGITS, AT(msg.written.epoch), 0, 0},
@@ -142,7 +140,7 @@ static const struct field WRITTEN_FIELDS[] = {
 };
 
 static const struct field ACCEPTED_FIELDS[] = {
-        {"step", STEP, AT(step), 0, 0},
+        {"step", STEP, AT(msg.kind), 0, 0},
         {"round", DIGITS, AT(msg.accepted.term.round), 0, 0},
         {"by", DIGITS, AT(msg.accepted.term.leader), 0, 0},
         {"epoch", DIGITS, AT(msg.accepted.epoch), 0, 0},
@@ -150,7 +148,7 @@ static const struct field ACCEPTED_FIELDS[] = {
 };
 
 static const struct field BLOCKED_FIELDS[] = {
-        {"step", STEP, AT(step), 0, 0},
+        {"step", STEP, AT(msg.kind), 0, 0},
         {"round", DIGITS, AT(msg.blocked.term.round), 0, 0},
         {"by", DIGITS, AT(msg.blocked.term.leader), 0, 0},
         {"epoch", DIGITS, AT(msg.blocked.epoch), 0, 0},
@@ -161,7 +159,7 @@ static const struct field BLOCKED_FIELDS[] = {
 };
 
 static const struct field PRESENCE_FIELDS[] = {
-        {"step", STEP, AT(step), 0, 0},
+        {"step", STEP, AT(msg.kind), 0, 0},
         {"round", DIGITS, AT(msg.presence.term.round), 0, 0},
         {"by", DIGITS, AT(msg.presence.term.leader), 0, 0},
         {"epoch", DIGITS, AT(msg.presence.epoch), 0, 0},
@@ -170,7 +168,7 @@ static const struct field PRESENCE_FIELDS[] = {
 };
 
 static const struct field WANT_FIELDS[] = {
-        {"step", STEP, AT(step), 0, 0},
+        {"step", STEP, AT(msg.kind), 0, 0},
         {"round", RESERVED, 0, 0, 0},
         {"by", RESERVED, 0, 0, 0},
         {"epoch", DIGITS, AT(want.outcome.epoch), 0, 0},
@@ -188,41 +186,40 @@ static const struct field WANT_FIELDS[] = {
         {"later", BOOLEAN, AT(want.cut.is_deferred), 0, OPTIONAL},
 };
 
-/* The fields of each step, and its kind unless the fields show another one. */
+/* The fields of each step. */
 static const struct format {
     const struct field *fields;
     size_t count;
-    enum epoch_kind kind;
 } FORMATS[] = {
-        [STEP_ELECT] = {ELECT_FIELDS, COUNT_OF(ELECT_FIELDS), EPOCH_ELECT},
-        [STEP_PREPARE] = {VALUE_FIELDS, COUNT_OF(VALUE_FIELDS), EPOCH_PREPARE_CUT},
-        [STEP_ACCEPT] = {VALUE_FIELDS, COUNT_OF(VALUE_FIELDS), EPOCH_ACCEPT},
-        [STEP_DECIDED] = {VALUE_FIELDS, COUNT_OF(VALUE_FIELDS), EPOCH_DECIDED},
-        [STEP_CANCEL] = {VALUE_FIELDS, COUNT_OF(VALUE_FIELDS), EPOCH_CANCEL},
-        [STEP_PROMISE] = {STATE_FIELDS, COUNT_OF(STATE_FIELDS), EPOCH_PROMISE},
-        [STEP_WRITTEN] = {WRITTEN_FIELDS, COUNT_OF(WRITTEN_FIELDS), EPOCH_WRITTEN},
-        [STEP_ACCEPTED] = {ACCEPTED_FIELDS, COUNT_OF(ACCEPTED_FIELDS), EPOCH_ACCEPTED},
-        [STEP_REFUSE] = {STATE_FIELDS, COUNT_OF(STATE_FIELDS), EPOCH_REFUSE},
-        [STEP_WANT] = {WANT_FIELDS, COUNT_OF(WANT_FIELDS), EPOCH_WANT_CUT},
-        [STEP_STATE] = {STATE_FIELDS, COUNT_OF(STATE_FIELDS), EPOCH_STATE},
-        [STEP_BLOCKED] = {BLOCKED_FIELDS, COUNT_OF(BLOCKED_FIELDS), EPOCH_BLOCKED},
-        [STEP_PROBE] = {&STEP_FIELD, 1, EPOCH_PROBE},
-        [STEP_REPLY] = {&STEP_FIELD, 1, EPOCH_PROBE_REPLY},
-        [STEP_STORING] = {&STEP_FIELD, 1, EPOCH_STORING},
-        [STEP_ASIDE] = {PRESENCE_FIELDS, COUNT_OF(PRESENCE_FIELDS), EPOCH_ASIDE},
-        [STEP_RETURN] = {PRESENCE_FIELDS, COUNT_OF(PRESENCE_FIELDS), EPOCH_RETURN},
-        [STEP_WELCOME] = {PRESENCE_FIELDS, COUNT_OF(PRESENCE_FIELDS), EPOCH_WELCOME},
+        [EPOCH_ELECT] = {ELECT_FIELDS, COUNT_OF(ELECT_FIELDS)},
+        [EPOCH_PREPARE_CUT] = {VALUE_FIELDS, COUNT_OF(VALUE_FIELDS)},
+        [EPOCH_ACCEPT] = {VALUE_FIELDS, COUNT_OF(VALUE_FIELDS)},
+        [EPOCH_DECIDED] = {VALUE_FIELDS, COUNT_OF(VALUE_FIELDS)},
+        [EPOCH_CANCEL] = {VALUE_FIELDS, COUNT_OF(VALUE_FIELDS)},
+        [EPOCH_PROMISE] = {STATE_FIELDS, COUNT_OF(STATE_FIELDS)},
+        [EPOCH_WRITTEN] = {WRITTEN_FIELDS, COUNT_OF(WRITTEN_FIELDS)},
+        [EPOCH_ACCEPTED] = {ACCEPTED_FIELDS, COUNT_OF(ACCEPTED_FIELDS)},
+        [EPOCH_REFUSE] = {STATE_FIELDS, COUNT_OF(STATE_FIELDS)},
+        [EPOCH_WANT_CUT] = {WANT_FIELDS, COUNT_OF(WANT_FIELDS)},
+        [EPOCH_STATE] = {STATE_FIELDS, COUNT_OF(STATE_FIELDS)},
+        [EPOCH_BLOCKED] = {BLOCKED_FIELDS, COUNT_OF(BLOCKED_FIELDS)},
+        [EPOCH_PROBE] = {&STEP_FIELD, 1},
+        [EPOCH_PROBE_REPLY] = {&STEP_FIELD, 1},
+        [EPOCH_STORING] = {&STEP_FIELD, 1},
+        [EPOCH_ASIDE] = {PRESENCE_FIELDS, COUNT_OF(PRESENCE_FIELDS)},
+        [EPOCH_RETURN] = {PRESENCE_FIELDS, COUNT_OF(PRESENCE_FIELDS)},
+        [EPOCH_WELCOME] = {PRESENCE_FIELDS, COUNT_OF(PRESENCE_FIELDS)},
 };
 
 /* Returns the bits that select the fields of this message from its table. */
 static unsigned phases_of(const struct wire *wire)
 {
-    unsigned step = 1U << wire->step;
+    unsigned step = 1U << wire->msg.kind;
 
-    if (FORMATS[wire->step].fields == VALUE_FIELDS) {
+    if (FORMATS[wire->msg.kind].fields == VALUE_FIELDS) {
         return wire->msg.accept.archives_names ? step : step | IN_VALUE_WITHOUT_ARCHIVING;
     }
-    if (FORMATS[wire->step].fields != STATE_FIELDS) {
+    if (FORMATS[wire->msg.kind].fields != STATE_FIELDS) {
         return step;
     }
     if (wire->msg.state.is_abridged) {
@@ -259,12 +256,12 @@ static struct epoch_message classify_want(struct wants want)
  * voters. */
 static bool has_valid_roster(const struct wire *wire)
 {
-    const struct field *fields = FORMATS[wire->step].fields;
+    const struct field *fields = FORMATS[wire->msg.kind].fields;
     const struct epoch_roster *roster = fields == VALUE_FIELDS   ? &wire->msg.accept.roster
                                         : fields == STATE_FIELDS ? &wire->msg.state.roster
                                                                  : NULL;
 
-    if (wire->step == STEP_DECIDED && wire->msg.decided.has_cut &&
+    if (wire->msg.kind == EPOCH_DECIDED && wire->msg.decided.has_cut &&
             wire->msg.decided.roster.voters_count == 0) {
         return true;
     }
@@ -281,7 +278,7 @@ static bool read_wire(struct control_memory *m, struct bytes json, struct wire *
     if (!codec_begin(m, json, &object) || !codec_read_object(m, object, &STEP_FIELD, 1, wire)) {
         return false;
     }
-    format = &FORMATS[wire->step];
+    format = &FORMATS[wire->msg.kind];
     return codec_find_fields(object, format->fields, format->count, values) &&
            codec_read_fields(m, format->fields, format->count, values, 0, wire) &&
            codec_read_fields(m, format->fields, format->count, values, phases_of(wire), wire) &&
@@ -296,58 +293,49 @@ bool epoch_message_read(struct control_memory *m, struct bytes json, struct epoc
         memset(msg, 0, sizeof(*msg));
         return false;
     }
-    if (wire.step == STEP_WANT) {
+    if (wire.msg.kind == EPOCH_WANT_CUT) {
         *msg = classify_want(wire.want);
         return true;
     }
     *msg = wire.msg;
-    msg->kind = wire.step == STEP_REFUSE && msg->refuse.attempt == 0 ? EPOCH_STATE_REQUEST
-                                                                     : FORMATS[wire.step].kind;
+    if (msg->kind == EPOCH_REFUSE && msg->refuse.attempt == 0) {
+        msg->kind = EPOCH_STATE_REQUEST;
+    }
     return true;
 }
 
 /* --- writing --- */
-
-static enum step step_of(enum epoch_kind kind)
-{
-    for (size_t step = 0; step < COUNT_OF(FORMATS); step++) {
-        if (FORMATS[step].kind == kind) {
-            return (enum step)step;
-        }
-    }
-    abort();
-}
 
 /* Requests share their steps with other kinds of message. Every other kind has its own step. */
 static struct wire wire_of(const struct epoch_message *msg)
 {
     switch (msg->kind) {
     case EPOCH_STATE_REQUEST:
-        return (struct wire){STEP_REFUSE, .msg.refuse = {.state = msg->state_request}};
+        return (struct wire){.msg = {EPOCH_REFUSE, .refuse.state = msg->state_request}};
     case EPOCH_WANT_CUT:
-        return (struct wire){STEP_WANT, .want.cut = msg->want_cut};
+        return (struct wire){.msg.kind = EPOCH_WANT_CUT, .want.cut = msg->want_cut};
     case EPOCH_WANT_OUTCOME:
-        return (struct wire){STEP_WANT, .want.outcome = msg->want_outcome};
+        return (struct wire){.msg.kind = EPOCH_WANT_CUT, .want.outcome = msg->want_outcome};
     case EPOCH_WANT_NAMES:
-        return (struct wire){STEP_WANT, .want.names = msg->want_names};
+        return (struct wire){.msg.kind = EPOCH_WANT_CUT, .want.names = msg->want_names};
     case EPOCH_WANT_PARTITIONS:
-        return (struct wire){STEP_WANT, .want.partitions = msg->want_partitions};
+        return (struct wire){.msg.kind = EPOCH_WANT_CUT, .want.partitions = msg->want_partitions};
     case EPOCH_WANT_NEW_SINKS:
-        return (struct wire){STEP_WANT, .want.sinks = msg->want_new_sinks};
+        return (struct wire){.msg.kind = EPOCH_WANT_CUT, .want.sinks = msg->want_new_sinks};
     case EPOCH_WANT_VOTER_REMOVAL:
-        return (struct wire){
-                STEP_WANT, .want = {.removes_voters = true,
-                                   .removal = msg->want_voter_removal,
-                                   .partitions.history = msg->want_voter_removal.history}};
+        return (struct wire){.msg.kind = EPOCH_WANT_CUT,
+                .want = {.removes_voters = true,
+                        .removal = msg->want_voter_removal,
+                        .partitions.history = msg->want_voter_removal.history}};
     default:
-        return (struct wire){step_of(msg->kind), .msg = *msg};
+        return (struct wire){.msg = *msg};
     }
 }
 
 int epoch_message_write(const struct epoch_message *msg, char *text, size_t capacity)
 {
     const struct wire wire = wire_of(msg);
-    const struct format *format = &FORMATS[wire.step];
+    const struct format *format = &FORMATS[wire.msg.kind];
 
     return codec_write_message(
             format->fields, format->count, phases_of(&wire), &wire, text, capacity);
