@@ -55,7 +55,7 @@ static struct summary summarize(const struct epoch_message *m)
     case EPOCH_DECIDED:
         return (struct summary){"DECIDED", m->decided.term, m->decided.epoch};
     case EPOCH_CANCEL:
-        return (struct summary){"CANCEL", m->cancel.value.term, m->cancel.value.epoch};
+        return (struct summary){"CANCEL", m->cancel.term, m->cancel.epoch};
     case EPOCH_REFUSE:
         return (struct summary){"REFUSE", m->refuse.state.promised, m->refuse.state.epoch};
     case EPOCH_STATE:

@@ -25,7 +25,7 @@ void commit_acceptor_on_accept(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_value *value);
 
 /* Aborts the running cut, if it is the one that the CANCEL names. */
-void commit_acceptor_on_cancel(struct commit *c, const struct epoch_cancel *cancel);
+void commit_acceptor_on_cancel(struct commit *c, const struct epoch_value *cancel);
 
 /* Sends STORING to the leader at intervals while a PROMISE or an ACCEPTED waits for a disk that is
  * not failing, so that the leader does not consider this node silent. */

@@ -34,8 +34,7 @@ void commit_messenger_drop_cached_state(struct commit *c);
 
 /* Rejects the leader's attempt. The refusal carries this node's state, from which the leader can
  * tell the cause. */
-void commit_messenger_refuse(
-        struct commit *c, uint64_t leader, uint64_t attempt, const char *reason);
+void commit_messenger_refuse(struct commit *c, uint64_t leader, uint64_t attempt);
 
 /* Sends a request to the leader, if there is one, and starts to wait for its answer. */
 void commit_messenger_ask_leader(

@@ -45,8 +45,7 @@ enum {
 #define V(member) AT(msg.accept.member)
 #define S(member) AT(msg.state.member)
 
-static_assert(
-        V(term) == AT(msg.prepare_cut.value) && V(term) == AT(msg.cancel.value), "same place");
+static_assert(V(term) == AT(msg.prepare_cut.value) && V(term) == AT(msg.cancel), "same place");
 static_assert(S(is_abridged) == AT(msg.refuse.state), "same place");
 
 static const struct field STEP_FIELD = {"step", STEP, AT(msg.kind), 0, 0};
@@ -83,7 +82,7 @@ static const struct field VALUE_FIELDS[] = {
         {"names", NAMES, V(names), V(names_count), IN_ACCEPT_AND_DECIDED | OPTIONAL},
         {"partitions", PARTITIONS, V(partitions), V(partitions_count),
                 IN_ACCEPT_AND_DECIDED | OPTIONAL},
-        {"reason", TEXT, AT(msg.cancel.reason), 0, IN_CANCEL},
+        {"reason", EMPTY_TEXT, 0, 0, IN_CANCEL},
         {"history", DIGITS, V(roster.history), 0, OPTIONAL},
         {"former", DIGITS, V(roster.former_history), 0, OPTIONAL},
         {"roster_epoch", DIGITS, V(roster.epoch), 0, OPTIONAL},
@@ -117,7 +116,7 @@ static const struct field STATE_FIELDS[] = {
         {"abridged", BOOLEAN, S(is_abridged), 0, OPTIONAL},
         {"log_end", TEXT, S(log), 0, IN_ABRIDGED_STATE},
         {"accepted", TEXT, S(accepted), 0, 0},
-        {"reason", TEXT, AT(msg.refuse.reason), 0, IN_REFUSE},
+        {"reason", EMPTY_TEXT, 0, 0, IN_REFUSE},
         {"history", DIGITS, S(roster.history), 0, OPTIONAL},
         {"former", DIGITS, S(roster.former_history), 0, OPTIONAL},
         {"roster_epoch", DIGITS, S(roster.epoch), 0, OPTIONAL},
