@@ -2,6 +2,7 @@
 #include "agreement/commit/commit.h"
 
 #include "agreement/commit/acceptor/acceptor.h"
+#include "agreement/commit/acceptor/messenger.h"
 #include "agreement/commit/acceptor/presence.h"
 #include "agreement/commit/acceptor/probes.h"
 #include "agreement/commit/diagnosis/waiting.h"
@@ -61,7 +62,9 @@ static void on_blocked(
     bool is_leader = commit_leadership_find_leader(c) == c->options.id;
 
     if (is_leader && msg->members_count == 0) {
-        commit_leader_on_blocked(c, now_ms, from, msg);
+        if (commit_blocked_on_report(c, now_ms, from, msg)) {
+            commit_phases_cancel_cut(c, now_ms, 0);
+        }
     } else if (!is_leader && msg->members_count > 0) {
         commit_waiting_on_report(c, now_ms, msg);
         commit_action_queue_push_members(c, msg);
@@ -137,7 +140,7 @@ static void dispatch(
         commit_blocked_on_storing(c, now_ms, from);
         break;
     case EPOCH_PROBE:
-        commit_probes_on_probe(c, from);
+        commit_messenger_send(c, from, &(struct epoch_message){.kind = EPOCH_PROBE_REPLY});
         break;
     case EPOCH_PROBE_REPLY:
         commit_blocked_on_any_answer(c, now_ms, from);

@@ -122,5 +122,5 @@ void node_diskless_explain_waits(struct node *n)
             stage_reasons_add(&found, bytes_text(s->name), &why);
         }
     }
-    commit_waiting_replace(&n->commit, n->now_ms, &found);
+    stage_reasons_update(&n->commit.waiting, &found, n->now_ms);
 }

@@ -192,10 +192,9 @@ static bool keeps_deciders(const struct commit *c, const struct epoch_value *val
 
 void commit_disk_add_decision(struct commit *c, uint64_t now_ms, const struct epoch_value *value)
 {
-    const struct epoch_message msg = {EPOCH_ACCEPT, .accept = *value};
     const char *accepted = c->acceptor.accepted.text;
 
-    if (epoch_message_write(&msg, c->text, COMMIT_TEXT_BYTES) != 0) {
+    if (!commit_messenger_encode(c, &(struct epoch_message){EPOCH_ACCEPT, .accept = *value})) {
         commit_journal_abandon_file(&c->disk.journal);
         c->disk.changed_version++;
         return;

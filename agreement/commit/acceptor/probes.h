@@ -22,5 +22,4 @@
 void commit_probes_tick(struct commit *c, uint64_t now_ms);
 uint64_t commit_probes_deadline_ms(const struct commit *c);
 
-void commit_probes_on_probe(struct commit *c, uint64_t from);
 void commit_probes_on_reply(struct commit *c, uint64_t from);

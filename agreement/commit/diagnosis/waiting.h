@@ -19,7 +19,3 @@ void commit_waiting_tick(struct commit *c, uint64_t now_ms);
 
 /* Notes the waiting stages that the leader has listed in a BLOCKED. */
 void commit_waiting_on_report(struct commit *c, uint64_t now_ms, const struct epoch_blocked *msg);
-
-/* Replaces the list of waiting stages, and takes ownership of `found`. A node without a disk never
- * updates the list by itself. */
-void commit_waiting_replace(struct commit *c, uint64_t now_ms, struct stage_reasons *found);

@@ -16,15 +16,8 @@ void commit_leader_on_refuse(
 void commit_leader_on_promise(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *promise);
 
-/* Notes a member's blocked stages. If the running cut includes one, it is retried without them. */
-void commit_leader_on_blocked(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_blocked *report);
-
 /* Cancels the running cut if one of its participants is gone. */
 void commit_leader_on_members_changed(struct commit *c, uint64_t now_ms);
-
-/* Keeps a pause of this process from counting as silence of the members. */
-void commit_leader_on_pause(struct commit *c, uint64_t pause_ms);
 
 /* Steps down if another node leads. Otherwise repeats, cancels or begins a phase, if that is
  * due. */

@@ -77,7 +77,7 @@ static void react(struct commit *c, uint64_t now_ms, struct commit_changes *chan
     /* Promises are valid only for the voters or the keeper for which they were collected, so a
      * leader that learns of a change has to be elected again. */
     if (changes->has_new_deciders) {
-        commit_leadership_drop_forget_order(c);
+        c->forgetting.mode = COMMIT_FORGETS_NOTHING;
         commit_leadership_step_down(c);
     }
     if (c->acceptor.accepted.decoded.epoch <= commit_head(c)) {

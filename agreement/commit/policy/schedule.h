@@ -32,10 +32,7 @@ enum {
     COMMIT_SINK_TIMEOUT_MS = 500,
 };
 
-/* Call this after the decided state has been restored from disk. */
-void commit_schedule_init(struct commit *c);
-
-/* Starts afresh, because all placements have been replaced. */
+/* Starts afresh, because all placements have been restored or replaced. */
 void commit_schedule_rebuild(struct commit *c);
 
 /* Adds the stage or ends its rest. Call this for each placement of a decided epoch, in order. */

@@ -2,13 +2,6 @@
 
 #include <assert.h>
 
-static void copy_nodes(struct control_node *to, const struct control_node *from, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        to[i] = from[i];
-    }
-}
-
 static const struct control_node *find_node(
         const struct control_node *nodes, size_t count, uint64_t id)
 {
@@ -29,8 +22,12 @@ void commit_roster_read(struct commit_roster *roster, const struct epoch_roster 
     roster->epoch = msg->epoch;
     roster->voters_count = msg->voters_count;
     roster->leaving_count = msg->leaving_count;
-    copy_nodes(roster->voters, msg->voters, msg->voters_count);
-    copy_nodes(roster->leaving, msg->leaving, msg->leaving_count);
+    for (size_t i = 0; i < msg->voters_count; i++) {
+        roster->voters[i] = msg->voters[i];
+    }
+    for (size_t i = 0; i < msg->leaving_count; i++) {
+        roster->leaving[i] = msg->leaving[i];
+    }
 }
 
 void commit_roster_write(const struct commit_roster *roster, struct epoch_roster *msg)
