@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "base/text/format.h"
 #include "agreement/commit/policy/keeper.h"
 #include "agreement/commit/policy/quorum.h"
 #include "agreement/commit/state/history.h"
@@ -20,27 +21,20 @@ enum {
 /* Writes the ids of the absent voters, each after a space. */
 static const char *list_absent(const struct commit *c, char text[static IDS_BYTES])
 {
-    size_t size = 0;
-
     text[0] = '\0';
     for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
         const struct control_node *voter = &c->decided.roster.voters[i];
 
         if (!commit_voter_is_present(c, voter)) {
-            size += (size_t)snprintf(text + size, IDS_BYTES - size, " %" PRIu64, voter->id);
+            format_append(text, IDS_BYTES, " %" PRIu64, voter->id);
         }
     }
     return text;
 }
 
-static uint64_t find_first_absent(const struct commit *c)
+static bool is_absent(const struct commit *c, uint64_t id)
 {
-    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
-        if (!commit_voter_is_present(c, &c->decided.roster.voters[i])) {
-            return c->decided.roster.voters[i].id;
-        }
-    }
-    return 0;
+    return !commit_voter_is_present(c, commit_roster_find_voter(&c->decided.roster, id));
 }
 
 /* The failure detector cannot tell a node that is down from a node behind a broken network, and a
@@ -138,7 +132,7 @@ uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why
     assert(commit_trouble_lacks_quorum(c));
     if (c->decided.roster.history != 0) {
         explain_voters(c, why);
-        return find_first_absent(c);
+        return find_voter(c, is_absent);
     }
     if (commit_participants_include_id(c, needed)) {
         (void)error_set(why, 0, "waiting for node %" PRIu64 " to send the latest commits", needed);

@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/hash.h"
+#include "base/text/format.h"
 #include "shuffle/wire/passed_position.h"
 
 enum {
@@ -243,25 +244,23 @@ uint32_t commit_partition_count_held(const struct shuffle_partition *first)
     return held;
 }
 
-/* Writes a list such as "0/3, 1/3 and 2/3", or "0/9, 1/9, 2/9, 3/9 and 5 more". */
-static void list_missing(const struct shuffle_partition *first, uint32_t missing, struct writer *w)
+/* Appends a list such as "0/3, 1/3 and 2/3", or "0/9, 1/9, 2/9, 3/9 and 5 more". */
+static void list_missing(
+        const struct shuffle_partition *first, uint32_t missing, char *list, size_t capacity)
 {
-    char item[sizeof(" and 4294967295/4294967295")];
     uint32_t listed = 0;
 
     for (uint32_t i = 0; i < first->count && listed < LISTED_MAX; i++) {
         if (!commit_partition_is_held(&first[i])) {
             const char *separator = listed + 1 == missing ? " and " : ", ";
 
-            (void)snprintf(item, sizeof(item), "%s%" PRIu32 "/%" PRIu32,
-                    listed == 0 ? "" : separator, i, first->count);
-            writer_put(w, bytes_text(item));
+            format_append(list, capacity, "%s%" PRIu32 "/%" PRIu32, listed == 0 ? "" : separator, i,
+                    first->count);
             listed++;
         }
     }
     if (listed < missing) {
-        (void)snprintf(item, sizeof(item), " and %" PRIu32 " more", missing - listed);
-        writer_put(w, bytes_text(item));
+        format_append(list, capacity, " and %" PRIu32 " more", missing - listed);
     }
 }
 
@@ -288,17 +287,16 @@ void commit_partition_describe_missing(
     uint32_t missing = first->count - commit_partition_count_held(first);
     uint64_t node = find_last_holder(first);
     char holder[sizeof(", last held by node 18446744073709551615")] = "";
-    char list[sizeof("255/256, ") * LISTED_MAX + sizeof(" and 252 more")];
-    struct writer w = writer_of(list, sizeof(list));
+    char list[sizeof("255/256, ") * LISTED_MAX + sizeof(" and 252 more")] = "";
 
     assert(missing > 0);
-    list_missing(first, missing, &w);
+    list_missing(first, missing, list, sizeof(list));
     if (node != 0) {
         (void)snprintf(holder, sizeof(holder), ", last held by node %" PRIu64, node);
     }
     (void)shuffle_reason_set(why, SHUFFLE_WAIT_PARTITION_MISSING, node,
-            "waiting for partition%s %.*s of stage %s%s", missing > 1 ? "s" : "", (int)w.size, list,
-            first->stage, holder);
+            "waiting for partition%s %s of stage %s%s", missing > 1 ? "s" : "", list, first->stage,
+            holder);
 }
 
 /* Returns the holder with the lowest node id above `node`, or NULL. */
