@@ -299,7 +299,7 @@ static void check_deadline(
 
 void world_check_checkpoints(struct world *w, struct world_node *n)
 {
-    const struct checkpoint_history *l = checkpoint_history(&n->core.checkpoint);
+    const struct checkpoint_history *l = &n->core.checkpoint.history;
 
     if (w->shares_ids) {
         return;

@@ -136,7 +136,7 @@ bool world_skips_pair(const struct world *w, uint64_t a, uint64_t b)
 /* Describes the node's latest checkpoint, as in "epoch 3 committed" or "no checkpoint". */
 static const char *checkpoint_text(const struct node *core, char text[64])
 {
-    const struct checkpoint_history *l = checkpoint_history(&core->checkpoint);
+    const struct checkpoint_history *l = &core->checkpoint.history;
     const struct checkpoint_entry *e = l->count == 0 ? NULL : checkpoint_history_at(l, 0);
 
     if (e == NULL) {
@@ -168,7 +168,7 @@ static void print_node(const struct world *w, const struct world_node *n)
             : n->is_paused ? " and paused"
                            : "",
             n->settings.generation, gossip_live_count(g) + 1, g->members.count,
-            checkpoint_leader(&n->core.checkpoint), keys, checkpoint_text(&n->core, text));
+            n->core.checkpoint.leader, keys, checkpoint_text(&n->core, text));
 }
 
 void world_print_nodes(struct world *w)

@@ -439,21 +439,6 @@ bool checkpoint_next(struct checkpoint *c, struct checkpoint_action *action)
 
 /* --- state --- */
 
-uint64_t checkpoint_leader(const struct checkpoint *c)
-{
-    return c->leader;
-}
-
-bool checkpoint_needs_blockers(const struct checkpoint *c)
-{
-    return c->participant.needs_blockers;
-}
-
-const struct checkpoint_history *checkpoint_history(const struct checkpoint *c)
-{
-    return &c->history;
-}
-
 struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t id)
 {
     const struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
@@ -466,11 +451,6 @@ struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t 
             .epochs = peer->failed,
             .epochs_count = peer->failed_count,
     };
-}
-
-struct control_watermark checkpoint_cluster_watermark(const struct checkpoint *c)
-{
-    return c->watermark;
 }
 
 static void check_leader(const struct checkpoint *c)

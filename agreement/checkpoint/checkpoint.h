@@ -137,9 +137,8 @@ void checkpoint_on_connected(struct checkpoint *c, uint64_t now_us, uint64_t pee
 void checkpoint_report_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
         enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes);
 
-/* Returns whether the cut is late. Check this after every call. If it is, pass what the cut is
- * waiting for to checkpoint_report_blockers, which refuses the attempt with that reason. */
-bool checkpoint_needs_blockers(const struct checkpoint *c);
+/* Reports what a late cut is waiting for, and refuses the attempt with that reason. Call this when
+ * any other call has set `participant.needs_blockers`. */
 void checkpoint_report_blockers(
         struct checkpoint *c, uint64_t now_us, const struct shuffle_cut_blockers *blockers);
 
@@ -161,17 +160,11 @@ void checkpoint_drain(struct checkpoint *c, uint64_t now_us);
 /* Reports that the process was paused for `paused_ms`. UNFENCED or DECLARED_DEAD follows. */
 void checkpoint_paused(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms);
 
-/* --- time, actions, state --- */
+/* --- time, actions, state. The node also reads `leader`, `history` and `watermark`. --- */
 
 void checkpoint_tick(struct checkpoint *c, uint64_t now_us);
 uint64_t checkpoint_deadline_us(const struct checkpoint *c);
 bool checkpoint_next(struct checkpoint *c, struct checkpoint_action *action);
-
-/* Returns the leader's id, or 0 if there is none. */
-uint64_t checkpoint_leader(const struct checkpoint *c);
-
-/* Returns the outcomes of the latest attempts. */
-const struct checkpoint_history *checkpoint_history(const struct checkpoint *c);
 
 /* A member's record of failed checkpoints, as the leader sees it. */
 struct checkpoint_health {
@@ -181,9 +174,6 @@ struct checkpoint_health {
     size_t epochs_count;
 };
 struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t id);
-
-/* Returns the highest watermark that a Commit has announced. It never decreases. */
-struct control_watermark checkpoint_cluster_watermark(const struct checkpoint *c);
 
 /* Asserts the invariants. */
 void checkpoint_check(const struct checkpoint *c);

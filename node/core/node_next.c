@@ -146,7 +146,7 @@ static enum step next_of_checkpoint(struct node *n, struct node_action *action)
 {
     struct checkpoint_action next;
 
-    if (checkpoint_needs_blockers(&n->checkpoint)) {
+    if (n->checkpoint.participant.needs_blockers) {
         node_report_blockers(n);
     }
     if (!checkpoint_next(&n->checkpoint, &next)) {

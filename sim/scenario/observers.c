@@ -191,7 +191,7 @@ static void observe_leaders(struct run *r)
 
     for (uint64_t i = 1; i <= r->nodes_count; i++) {
         const struct node *core = world_node(r->world, i);
-        uint64_t leader = run_is_running(r, i) ? checkpoint_leader(&core->checkpoint) : 0;
+        uint64_t leader = run_is_running(r, i) ? core->checkpoint.leader : 0;
 
         if (r->nodes[i].leader != leader) {
             r->nodes[i].leader = leader;
@@ -260,8 +260,7 @@ static void on_abort(struct run *r, uint64_t leader, const struct checkpoint_ent
 static void observe_history(struct run *r, uint64_t node)
 {
     const struct node *core = world_node(r->world, node);
-    const struct checkpoint_history *l =
-            core == NULL ? NULL : checkpoint_history(&core->checkpoint);
+    const struct checkpoint_history *l = core == NULL ? NULL : &core->checkpoint.history;
     size_t age = 0;
 
     while (core != NULL && age < l->count &&

@@ -95,7 +95,7 @@ void node_event_member(struct node *n, const struct gossip_member *m)
 
 void node_check_leader(struct node *n)
 {
-    uint64_t leader = checkpoint_leader(&n->checkpoint);
+    uint64_t leader = n->checkpoint.leader;
 
     if (leader != n->events.leader) {
         n->events.leader = leader;
@@ -112,7 +112,7 @@ void node_event_kv_entry(struct node *n, const struct report_kv_entry *entry)
 
 void node_event_checkpoint(struct node *n, const struct shuffle_cut_outcome *outcome)
 {
-    const struct checkpoint_history *log = checkpoint_history(&n->checkpoint);
+    const struct checkpoint_history *log = &n->checkpoint.history;
 
     for (size_t age = 0; age < log->count; age++) {
         const struct checkpoint_entry *entry = checkpoint_history_at(log, age);

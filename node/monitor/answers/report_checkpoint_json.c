@@ -77,7 +77,7 @@ char *report_checkpoint(const struct node *n, const struct checkpoint_entry *ent
 
 char *report_checkpoints(const struct node *n)
 {
-    const struct checkpoint_history *log = checkpoint_history(&n->checkpoint);
+    const struct checkpoint_history *log = &n->checkpoint.history;
     struct json_object *array = json_object_new_array();
 
     for (size_t age = 0; age < log->count; age++) {
@@ -120,10 +120,10 @@ static void add_suspended(struct json_object *array, const struct node *n)
 
 void report_add_checkpoint(struct json_object *object, const struct node *n)
 {
-    struct control_watermark watermark = checkpoint_cluster_watermark(&n->checkpoint);
+    struct control_watermark watermark = n->checkpoint.watermark;
     struct json_object *dropped;
 
-    add_latest(object, checkpoint_history(&n->checkpoint));
+    add_latest(object, &n->checkpoint.history);
     json_add_flag(object, "running", checkpoint_is_running(&n->checkpoint));
     json_add(object, "watermark_ms", watermark.is_set ? json_object_new_int64(watermark.ms) : NULL);
     add_suspended(json_add_array(object, "suspended"), n);

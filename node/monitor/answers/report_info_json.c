@@ -432,7 +432,7 @@ char *report_info(const struct node *n)
     json_add_text(object, "state", node_state_name(n->state));
     (void)add_health(json_add_object(object, "health"), n, bytes_text(""));
     json_add_number(object, "uptime_ms", n->now_ms - n->life.started_ms);
-    json_add_digits_or_null(object, "leader", checkpoint_leader(&n->checkpoint));
+    json_add_digits_or_null(object, "leader", n->checkpoint.leader);
     add_gossip(json_add_object(object, "gossip"), n);
     add_shuffle(json_add_object(object, "shuffle"), n);
     add_stages(json_add_array(object, "stages"), n);

@@ -660,7 +660,7 @@ void node_count_checkpoint(struct node *n, const struct checkpoint_entry *entry)
 /* Counts the checkpoints that were aborted since the last committed one. */
 static size_t aborted_in_a_row(const struct node *n)
 {
-    const struct checkpoint_history *log = checkpoint_history(&n->checkpoint);
+    const struct checkpoint_history *log = &n->checkpoint.history;
     size_t count = 0;
 
     for (size_t age = 0; age < log->count; age++) {
@@ -688,7 +688,7 @@ static void put_checkpoints(struct page *p, const struct node *n)
     put_family(p, "checkpoints_aborted_in_a_row",
             "Checkpoints aborted since the last committed checkpoint. Only the leader reports "
             "this.");
-    if (checkpoint_leader(&n->checkpoint) == n->options.id) {
+    if (n->checkpoint.leader == n->options.id) {
         put_series(p, " %zu", aborted_in_a_row(n));
     }
     put_typed_family(p, "checkpoint_duration_seconds", "histogram",

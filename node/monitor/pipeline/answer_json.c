@@ -257,7 +257,7 @@ static void add_commits(struct json_object *object, const struct node *n)
     struct error why;
 
     json_add_digits(object, "epoch", commit_head(&n->commit));
-    json_add_digits_or_null(object, "leader", checkpoint_leader(&n->checkpoint));
+    json_add_digits_or_null(object, "leader", n->checkpoint.leader);
     voters = json_add_array(object, "voters");
     for (size_t i = 0; i < roster->voters_count; i++) {
         struct json_object *row = json_append_object(voters);

@@ -73,8 +73,7 @@ static bool has_stepped(struct flow *f, uint64_t id, enum checkpoint_step step)
 {
     const struct checkpoint *c = core(f, id);
 
-    return checkpoint_is_running(c) &&
-           checkpoint_history_at(checkpoint_history(c), 0)->has_step[step];
+    return checkpoint_is_running(c) && checkpoint_history_at(&c->history, 0)->has_step[step];
 }
 
 /* --- a stream lost between its mark and the outcome --- */
@@ -137,8 +136,7 @@ static bool has_decided(struct world *w, uint64_t about)
 {
     const struct checkpoint *c = &world_node(w, 1)->checkpoint;
 
-    return checkpoint_history_at(checkpoint_history(c), 0)->epoch == about &&
-           !checkpoint_is_running(c);
+    return checkpoint_history_at(&c->history, 0)->epoch == about && !checkpoint_is_running(c);
 }
 
 /* The next attempt begins before gossip brings the outcome. Records that node 3
@@ -283,8 +281,7 @@ TEST(a_restarted_member_takes_part_in_the_next_checkpoint)
         assert_true(world_within(f.w, world_agrees, 0, 30000));
         world_run(f.w, END_MS);
         (void)call(&f, "\"outcome\":\"committed\"");
-        assert_int_equal(
-                checkpoint_history_at(checkpoint_history(core(&f, 1)), 0)->members_count, 3);
+        assert_int_equal(checkpoint_history_at(&core(&f, 1)->history, 0)->members_count, 3);
         world_check_end(f.w);
         world_free(f.w);
     }
@@ -300,7 +297,7 @@ static void cut_when_decided(struct flow *f, uint64_t id)
 
 static bool knows_a_commit(struct world *w, uint64_t id)
 {
-    const struct checkpoint_history *l = checkpoint_history(&world_node(w, id)->checkpoint);
+    const struct checkpoint_history *l = &world_node(w, id)->checkpoint.history;
 
     return l->count > 0 && !checkpoint_history_at(l, 0)->is_running &&
            checkpoint_history_at(l, 0)->outcome == SHUFFLE_OUTCOME_COMMITTED;

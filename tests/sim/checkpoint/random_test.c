@@ -182,7 +182,7 @@ static void end_programs(struct run *r)
 
 static bool knows_commit(const struct node *n, uint64_t epoch)
 {
-    const struct checkpoint_history *l = checkpoint_history(&n->checkpoint);
+    const struct checkpoint_history *l = &n->checkpoint.history;
 
     for (size_t age = 0; age < l->count; age++) {
         const struct checkpoint_entry *e = checkpoint_history_at(l, age);

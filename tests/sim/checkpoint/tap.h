@@ -117,7 +117,7 @@ static inline void expect_missing(struct world *w, uint64_t member)
 static inline void expect_leader(struct world *w, uint64_t leader, uint64_t first, uint64_t last)
 {
     for (uint64_t node = first; node <= last; node++) {
-        assert_int_equal(checkpoint_leader(core(w, node)), leader);
+        assert_int_equal(core(w, node)->leader, leader);
     }
 }
 
@@ -135,7 +135,7 @@ static inline bool is_storing(struct world *w, uint64_t node)
 
 static inline bool is_leader(struct world *w, uint64_t node)
 {
-    return checkpoint_leader(core(w, node)) == node;
+    return core(w, node)->leader == node;
 }
 
 /* Runs to the first millisecond in which the condition holds. */

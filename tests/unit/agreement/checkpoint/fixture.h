@@ -105,7 +105,7 @@ static inline void f_drain(struct fixture *f)
     struct checkpoint_action action;
 
     for (;;) {
-        if (checkpoint_needs_blockers(&f->cp)) {
+        if (f->cp.participant.needs_blockers) {
             checkpoint_report_blockers(&f->cp, f->now_us, &f->blockers);
         }
         if (!checkpoint_next(&f->cp, &action)) {

@@ -82,7 +82,7 @@ F_TEST(the_ack_to_a_weft_leader_is_deleted_when_laminar_leads)
     assert_contains(f->seen.ack, "\"ok\":true");
     leader.live = false;
     f_member_changed(f, leader);
-    assert_int_equal(checkpoint_leader(&f->cp), 5);
+    assert_int_equal(f->cp.leader, 5);
     assert_string_equal(f->seen.ack, "");
 }
 
@@ -100,7 +100,7 @@ F_TEST(acks_to_a_weft_leader_are_not_published_while_laminar_leads)
     f_prepare(f, 3, 8, &prepare);
     leader.active = false;
     f_member_changed(f, leader);
-    assert_int_equal(checkpoint_leader(&f->cp), 5);
+    assert_int_equal(f->cp.leader, 5);
     assert_string_equal(f->seen.ack, "");
     f_run(f, 20);
     assert_int_equal(f->cp.participant.state, PARTICIPANT_ACKED);

@@ -103,7 +103,7 @@ F_TEST(acks_of_all_commit_without_a_watermark)
     assert_int_equal(f->seen.commits, 0);
     f_ack(f, 3, 0, f_make_ack(f));
     assert_int_equal(f->seen.commits, 1);
-    assert_false(checkpoint_cluster_watermark(&f->cp).is_set);
+    assert_false(f->cp.watermark.is_set);
     assert_int_equal(f_latest(f)->last, 3);
 }
 
@@ -195,7 +195,7 @@ F_TEST(the_lowest_watermark_counts_and_none_is_ignored)
     assert_int_equal(a.phase, CHECKPOINT_COMMIT);
     assert_true(a.min_watermark.is_set);
     assert_int_equal(a.min_watermark.ms, 50);
-    assert_int_equal(checkpoint_cluster_watermark(&f->cp).ms, 50);
+    assert_int_equal(f->cp.watermark.ms, 50);
 }
 
 /* Replies in order (+id ack, -id refusal, 0 end), the outcome, and the failed
@@ -271,7 +271,7 @@ F_TEST(the_lowest_active_leads)
             f_member_changed(f, f_member(rows[r].others[k]));
         }
         for (int again = 0; again < 2; again++) {
-            if (checkpoint_leader(&f->cp) != rows[r].leader) {
+            if (f->cp.leader != rows[r].leader) {
                 fail_msg("%s", rows[r].name);
             }
         }
@@ -315,12 +315,12 @@ F_TEST(the_clusters_watermark_only_grows)
     };
 
     f_start_beside(f, 2, f_member(1));
-    assert_false(checkpoint_cluster_watermark(&f->cp).is_set);
+    assert_false(f->cp.watermark.is_set);
     for (size_t r = 0; r < COUNT_OF(rows); r++) {
         struct control_watermark now;
 
         f_announce(f, 1, 0, announcement_with(rows[r].phase, r + 1, rows[r].ms));
-        now = checkpoint_cluster_watermark(&f->cp);
+        now = f->cp.watermark;
         assert_int_equal(now.is_set, rows[r].is_set);
         assert_int_equal(now.ms, rows[r].then);
     }
@@ -338,7 +338,7 @@ F_TEST(a_leader_raises_the_watermark_that_its_members_ack)
         f->cp.watermark = (struct control_watermark){true, 100};
         f_ack(f, 2, 0, with_watermark(f, acked[i]));
         assert_int_equal(f->seen.commits, 1);
-        assert_int_equal(checkpoint_cluster_watermark(&f->cp).ms, i == 0 ? 12345 : 100);
+        assert_int_equal(f->cp.watermark.ms, i == 0 ? 12345 : 100);
     }
 }
 
