@@ -120,9 +120,9 @@ static void start_attempt(
     lead->replied = 0;
     lead->collect_refusals_us = now_us + checkpoint_us(prepare->left_ms);
     lead->deadline_us = now_us + checkpoint_us(c->options.align_timeout_ms);
-    if (lead->is_automatic &&
-            lead->collect_refusals_us + checkpoint_us(ANSWER_MS) < lead->deadline_us) {
-        lead->deadline_us = lead->collect_refusals_us + checkpoint_us(ANSWER_MS);
+    if (lead->is_automatic) {
+        lead->deadline_us =
+                MIN(lead->deadline_us, lead->collect_refusals_us + checkpoint_us(ANSWER_MS));
     }
     lead->watermark = (struct control_watermark){.is_set = false};
     lead->reason[0] = '\0';

@@ -78,15 +78,6 @@ bool checkpoint_suspension_exists(const struct checkpoint *c)
     return false;
 }
 
-/* Ends the suspension of a LaminarDB member after a minute, because it cannot answer probes. */
-static void readmit_laminar(struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer)
-{
-    assert(peer->is_suspended && !peer->facts.speaks_weft);
-    if (now_us - peer->suspended_us >= checkpoint_us(CHECKPOINT_UNPROBED_MS)) {
-        checkpoint_suspension_readmit(c, peer);
-    }
-}
-
 void checkpoint_suspension_probe(struct checkpoint *c, uint64_t now_us)
 {
     const struct control_request probe = {.why = CONTROL_WHY_PROBE};
@@ -99,8 +90,9 @@ void checkpoint_suspension_probe(struct checkpoint *c, uint64_t now_us)
         }
         if (peer->facts.speaks_weft) {
             checkpoint_send_request(c, peer->facts.id, &probe);
-        } else {
-            readmit_laminar(c, now_us, peer);
+        } else if (now_us - peer->suspended_us >= checkpoint_us(CHECKPOINT_UNPROBED_MS)) {
+            /* A LaminarDB member cannot answer probes. */
+            checkpoint_suspension_readmit(c, peer);
         }
     }
     c->probe_due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);

@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/sort.h"
 #include "base/writer.h"
+#include "base/xmalloc.h"
 
 uint64_t checkpoint_attempt_id(uint64_t leader, uint64_t generation, uint64_t epoch)
 {
@@ -29,17 +30,11 @@ static struct writer allocate_lists(const struct control_announcement *prepare)
 {
     size_t size = (2 * prepare->members_count + prepare->left_out_count) * sizeof(uint64_t) +
                   prepare->rotate_count * sizeof(struct bytes);
-    void *memory;
 
     for (size_t i = 0; i < prepare->rotate_count; i++) {
         size += prepare->rotate[i].size;
     }
-    memory = malloc(size + 1);
-    if (memory == NULL) {
-        /* A node that continued without its copy of the attempt could lose a decision. */
-        abort();
-    }
-    return writer_of(memory, size);
+    return writer_of(xmalloc(size), size);
 }
 
 void checkpoint_attempt_copy(
@@ -108,13 +103,9 @@ static void add_stage(struct checkpoint_stages *s, struct bytes stage)
             (at < s->count && bytes_equal(s->list[at], stage))) {
         return;
     }
-    memmove(s->names[at + 1], s->names[at], (s->count - at) * sizeof(s->names[0]));
-    memcpy(s->names[at], stage.data, stage.size);
+    stage.data = memcpy(s->names[s->count], stage.data, stage.size);
     array_insert(s->list, &s->count, at, sizeof(*s->list));
-    s->list[at].size = stage.size;
-    for (size_t i = at; i < s->count; i++) {
-        s->list[i].data = s->names[i];
-    }
+    s->list[at] = stage;
 }
 
 void checkpoint_stages_add(struct checkpoint_stages *s, const struct bytes *stages, size_t count)

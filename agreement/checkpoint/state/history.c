@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text/format.h"
+
 enum {
     REASON_NODES_MAX = 8,
 };
@@ -126,16 +128,15 @@ void checkpoint_reason_add_nodes(char reason[static CHECKPOINT_REASON_BYTES], co
         const uint64_t *ids, size_t count)
 {
     size_t shown = count > REASON_NODES_MAX ? REASON_NODES_MAX - 1 : count;
-    char names[REASON_NODES_MAX * 28];
-    int size = 0;
+    char names[REASON_NODES_MAX * 28] = "";
 
     for (size_t i = 0; i < shown; i++) {
         const char *before = i == 0 ? "" : i + 1 == count ? " and " : ", ";
 
-        size += snprintf(names + size, sizeof(names) - (size_t)size, "%s%" PRIu64, before, ids[i]);
+        format_append(names, sizeof(names), "%s%" PRIu64, before, ids[i]);
     }
     if (shown < count) {
-        (void)snprintf(names + size, sizeof(names) - (size_t)size, " and %zu more", count - shown);
+        format_append(names, sizeof(names), " and %zu more", count - shown);
     }
     checkpoint_reason_add(reason, "%s %s %s", words, count == 1 ? "node" : "nodes", names);
 }

@@ -151,7 +151,7 @@ void checkpoint_announce(struct checkpoint *c)
 void checkpoint_copy_text(char **copy, const char *text)
 {
     free(*copy);
-    *copy = strcpy(xcalloc(strlen(text) + 1, 1), text);
+    *copy = xmemdup(text, strlen(text) + 1);
 }
 
 void checkpoint_keep_record(struct checkpoint_record *record, const char *text,
