@@ -384,11 +384,10 @@ static void advise_settings(
     for (size_t i = 0; i < COUNT_OF(advice); i++) {
         const struct conf_setting *setting = advice[i].setting;
         char value[CONF_TEXT_BYTES];
-        size_t used = strlen(text);
 
         if (number_of(conf, setting) > advice[i].max) {
-            (void)snprintf(text + used, CONF_WARNING_BYTES - used, "%s %s.%s=%s", separator,
-                    setting->section, setting->key, conf_text_size(advice[i].max, value));
+            format_append(text, CONF_WARNING_BYTES, "%s %s.%s=%s", separator, setting->section,
+                    setting->key, conf_text_size(advice[i].max, value));
             separator = " and";
         }
     }

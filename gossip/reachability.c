@@ -14,11 +14,6 @@ void gossip_reach_start(struct gossip_reach *r, uint64_t now_ms)
     r->is_answered = false;
 }
 
-void gossip_reach_syn_received(struct gossip_reach *r, uint64_t now_ms)
-{
-    gossip_reach_start(r, now_ms);
-}
-
 void gossip_reach_syn_sent(struct gossip_reach *r)
 {
     r->sent++;

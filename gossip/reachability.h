@@ -44,11 +44,9 @@ struct gossip_reach {
     struct gossip_reach_peer peers[GOSSIP_REACH_PEERS];
 };
 
-/* Restarts the check. Call this when the node announces itself or changes its address. */
+/* Restarts the check. Call this when the node announces itself or changes its address, and when a
+ * Syn has arrived at the advertised address. */
 void gossip_reach_start(struct gossip_reach *r, uint64_t now_ms);
-
-/* Records that a Syn has arrived at the advertised address. */
-void gossip_reach_syn_received(struct gossip_reach *r, uint64_t now_ms);
 
 /* Records a Syn sent to a live member, for the estimate of packet loss. */
 void gossip_reach_syn_sent(struct gossip_reach *r);

@@ -344,7 +344,7 @@ static void apply_message(struct gossip *g, const struct gossip_message *m, cons
             return;
         }
         if (!m->has_trailer || !m->trailer.is_misaddressed) {
-            gossip_reach_syn_received(&g->reach, g->members.now_ms);
+            gossip_reach_start(&g->reach, g->members.now_ms);
         }
         apply_digest(g, m, from);
         gossip_suspects_message(g, m, from);

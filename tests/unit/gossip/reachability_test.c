@@ -27,7 +27,7 @@ TEST(answers_without_a_syn_show_a_wrong_address)
     assert_false(gossip_reach_is_unreachable(&r, now_ms));
     now_ms = answer(&r, now_ms, 1, 1000);
     assert_true(gossip_reach_is_unreachable(&r, now_ms));
-    gossip_reach_syn_received(&r, now_ms);
+    gossip_reach_start(&r, now_ms);
     assert_false(gossip_reach_is_unreachable(&r, now_ms));
 }
 
