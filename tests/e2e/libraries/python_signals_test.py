@@ -39,6 +39,8 @@ MEDIUM = [b"a" * 40_000, b"b" * 40_000, b"c"]  # These records need two frames.
 # These bytecodes neither read nor change anything that a handler can change or see.
 INERT = {"LOAD_FAST", "LOAD_CONST", "LOAD_GLOBAL", "LOAD_METHOD", "PUSH_NULL", "KW_NAMES",
          "PRECALL", "BUILD_TUPLE", "BUILD_LIST", "BUILD_SLICE", "IS_OP"}
+# Python runs no signal handler at these bytecodes, so a `try` statement need not cover them.
+UNGUARDED = {"NOT_TAKEN", "PUSH_EXC_INFO"}
 
 
 class Signal:
@@ -71,7 +73,7 @@ class Signal:
         return self._on_bytecode
 
     def _on_bytecode(self, frame, event, argument):
-        if event == "opcode":
+        if event == "opcode" and dis.opname[frame.f_code.co_code[frame.f_lasti]] not in UNGUARDED:
             place = frame.f_code, frame.f_lasti
             self.counts[place] += 1
             if place == self.place and self.counts[place] == self.executions:
