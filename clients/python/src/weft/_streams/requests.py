@@ -162,10 +162,6 @@ class Changes(BoundToProcess):
             raise
         return True
 
-    def next(self) -> Steps[dict[str, Any]]:
-        yield from self.fill()
-        return next(self.rest)
-
     def interrupt(self, error: BaseException) -> None:
         """Ends the request, because the exception may have discarded an answer."""
         self.rest = iter(())
