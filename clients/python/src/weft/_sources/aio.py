@@ -90,7 +90,7 @@ class Source(BaseSource):
     async def _attach(self, deadline: float = math.inf) -> None:
         if self._reading is None:
             await self._do(self._steps.begin(), min(deadline, deadline_of(self._attach_timeout)))
-        if self._first_read.acquire(blocking=False):
+        if self._reading is None:
             self._reading = asyncio.create_task(_read(self._steps))
 
     async def send(self, record: Record, timeout: Optional[float] = None) -> None:
@@ -199,3 +199,6 @@ class Source(BaseSource):
             raise
         finally:
             self._steps.abort(error)
+
+    def _may_have_reader(self) -> bool:
+        return self._reading is not None

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from typing import Callable, Optional, Union
 
 from .._protocol import KeyOf, Mark, Outcome, WeftError
@@ -14,7 +13,9 @@ from .unfinished import Unfinished
 
 
 class BaseSource(BoundToProcess):
-    _open: Callable[..., None]  # The subclass defines this method, which gets the initial timeout.
+    # The subclass defines these two methods. The first gets the initial timeout.
+    _open: Callable[..., None]
+    _may_have_reader: Callable[..., bool]
 
     def __init__(self, path: str, stage: str, key: Optional[KeyOf], sinks: int,
                  on_mark: Optional[Callable[[Mark], None]],
@@ -23,7 +24,6 @@ class BaseSource(BoundToProcess):
         self.timeout: Optional[float] = None
         self._steps = SourceSteps(path, stage, key, sinks, on_mark, on_outcome, name, to)
         self._unfinished = Unfinished(self._steps)
-        self._first_read = threading.Lock()  # Whoever takes it starts the reading thread or task.
         self._open(timeout)
         self._unclosed = Unclosed(self._steps)
 
@@ -66,4 +66,4 @@ class BaseSource(BoundToProcess):
 
     def __del__(self) -> None:
         if hasattr(self, "_unclosed"):  # __init__ may have failed.
-            self._unclosed.drop(self._first_read.locked())
+            self._unclosed.drop(self._may_have_reader())

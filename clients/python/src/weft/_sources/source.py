@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import threading
 import time
 from types import TracebackType
 from typing import Iterable, Optional
@@ -35,6 +36,7 @@ class Source(BaseSource):
         # Only the holder of this lock reads from the node. Adding a record needs no lock.
         self._lock = Lock(steps.note_reentry)
         self._has_reader = False
+        self._first_wait = threading.Lock()  # The thread that takes it starts the reading thread.
         try:
             self._do(steps.begin(), deadline_of(timeout))
             self._native, self._key = steps.native, steps.key
@@ -115,7 +117,7 @@ class Source(BaseSource):
         whose thread holds the lock."""
         if self._lock.is_owned():
             return False
-        if self._first_read.acquire(blocking=False):
+        if self._first_wait.acquire(blocking=False):
             with contextlib.suppress(RuntimeError):  # Too many threads, or the program is exiting.
                 start_daemon(_read_until_closed, self._steps, self._lock)
                 self._has_reader = True
@@ -138,6 +140,9 @@ class Source(BaseSource):
             raise
         finally:
             self._steps.abort(error)
+
+    def _may_have_reader(self) -> bool:
+        return self._first_wait.locked()
 
 
 def _read_until_closed(steps: SourceSteps, lock: Lock) -> None:
