@@ -31,8 +31,8 @@ enum sharing_result {
 /* The owner has set `wake_fd`, either to -1 or with sharing_open_waker. */
 void sharing_init(struct sharing *sh, pthread_mutex_t *mutex);
 
-/* Until this has succeeded, nobody can interrupt a leader. It returns false, with errno set, if there
- * are no descriptors left. */
+/* Until this has succeeded, nobody can interrupt a leader. It returns false, with errno set, if
+ * there are no descriptors left. */
 bool sharing_open_waker(struct sharing *sh);
 
 /* Also accepts a struct that is initialized with zeros. A forked child passes `is_inherited`,

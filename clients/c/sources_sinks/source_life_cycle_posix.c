@@ -1,8 +1,8 @@
 /* Opens and closes a source, and awaits the records of a source that was never finished.
  *
- * At exit, each open source awaits its records, as a file would be flushed. If records may have been
- * lost without the program's knowledge, then or earlier, the process prints the reason and exits
- * with 1. */
+ * At exit, each open source awaits its records, as a file would be flushed. If records may have
+ * been lost without the program's knowledge, then or earlier, the process prints the reason and
+ * exits with 1. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
