@@ -175,8 +175,8 @@ set(console_scripts dom.js format.js api.js rates.js timeline.js layout.js graph
     peers.js groups.js cluster.js verdict.js main.js)
 list(TRANSFORM console_scripts PREPEND node/http/console/)
 weft_embed(console.js ${console_scripts})
-weft_embed(commands.mdoc cli/commands.mdoc)
-set_source_files_properties(node/http/resource.c cli/run/cmd_version_uv.c cli/common/cli_manual.c
+weft_embed(commands.md docs/reference/commands.md)
+set_source_files_properties(node/http/resource.c cli/run/cmd_version_uv.c cli/common/cli_help.c
     PROPERTIES INCLUDE_DIRECTORIES ${PROJECT_BINARY_DIR})
 
 set_source_files_properties(node/core/version.c PROPERTIES COMPILE_DEFINITIONS

@@ -16,6 +16,8 @@
 
 #include "base/error.h"
 
+#define CLI_PEERS_TOPIC "peers"
+
 enum cli_verb_id {
     CLI_DEV,
     CLI_RUN,
@@ -158,7 +160,7 @@ struct cli_value {
 struct cli {
     bool has_verb; /* This is false if only --help or --version was given. */
     enum cli_verb_id verb;
-    const char *group; /* the group of verbs that --help asks about, such as "kv", or NULL */
+    const char *group; /* What --help asks about: a group such as "kv", a topic, or NULL. */
     struct cli_value flag[CLI_FLAGS];
     const char *sets[CLI_SETS_MAX];
     size_t sets_count;

@@ -1,18 +1,39 @@
-/* Prints the help from the tables of commands and flags.
- * The descriptions come from the man page. */
+/* Prints the help from the tables of commands and flags, and from the manual's page on commands.
+ *
+ * `./dev reference` makes that page from the man page. It has one line for each paragraph and each
+ * flag. A comment "The help ends here." in cli/commands.mdoc becomes <!--more-->, and leaves the
+ * rest of a command's or a flag's description to the manual. */
 #include "cli/common/cli.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <string.h>
 
-#include "cli/common/cli_manual.h"
 #include "cli/common/cli_verbs.h"
 
 enum {
     LINE_COLUMNS = 80, /* width of the help */
     VERB_COLUMN = 16, /* width of a command's name in the help */
     FLAG_COLUMN = 28, /* width of a flag and its value */
+    PARAGRAPH_BYTES = 2048,
 };
+
+static const char page[] = {
+#include "base/writer.h"
+#include "commands.md.inc"
+        0};
+
+static const char more[] = "<!--more-->";
+
+static const char peers_topic[] =
+        "Peers are copies of your program that send records and barriers to each other by node "
+        "id. Each copy opens the same stage on its own node. If a copy is lost, the others keep "
+        "running, and learn which messages may be missing.\n\n"
+        "A peer uses the library for C, Python or Rust. These commands start and inspect peers:\n\n"
+        "  weft dev -- PROGRAM   runs three nodes here, each with a copy of PROGRAM\n"
+        "  weft run -- PROGRAM   runs one node, with one copy\n"
+        "  weft stages [STAGE]   shows the state and the rates of each peer\n\n"
+        "For a tutorial, see docs/learn/peers.md. The guarantees are in docs/reference/peers.md.";
 
 static const char *const headings[CLI_SECTIONS] = {
         [CLI_SECTION_NODES] = "Run nodes",
@@ -23,38 +44,118 @@ static const char *const headings[CLI_SECTIONS] = {
         [CLI_SECTION_OTHER] = "Other commands",
 };
 
-/* Prints one line of text from column `indent`, and breaks it between words. Leading spaces are
- * kept, and a list item gets a hanging indent. Returns the end of the line. */
-static const char *print_line(FILE *out, const char *text, int indent)
+static bool begins(const char *text, const char *prefix)
 {
-    int margin = strncmp(text, "- ", 2) == 0 ? indent + 2 : indent;
-    int size = (int)strspn(text, " ");
-    int column = indent;
-
-    size += (int)strcspn(text + size, " \n");
-    while (size > 0) {
-        if (column > margin && column + size > LINE_COLUMNS) {
-            (void)fprintf(out, "\n%*s", margin, "");
-            column = margin;
-            text++;
-            size--;
-        }
-        column += fprintf(out, "%.*s", size, text);
-        text += size;
-        size = *text == ' ' ? 1 + (int)strcspn(text + 1, " \n") : 0;
-    }
-    (void)fputc('\n', out);
-    return text;
+    return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* Prints text that begins at column `indent`. */
+/* Prints text from column `indent`, and breaks its lines between words. */
 static void print_wrapped(FILE *out, const char *text, int indent)
 {
-    while (*(text = print_line(out, text, indent)) != '\0') {
-        text++;
-        (void)fprintf(out, "%*s", indent, "");
+    int column = indent;
+
+    while (*text != '\0') {
+        int spaces = (int)strspn(text, " ");
+        int size = spaces + (int)strcspn(text + spaces, " \n");
+
+        if (size == 0 || (column > indent && column + size > LINE_COLUMNS)) {
+            column = fprintf(out, "\n%*s", indent, "") - 1;
+            text += size == 0 ? 1 : spaces;
+        } else {
+            column += fprintf(out, "%.*s", size, text);
+            text += size;
+        }
+    }
+    (void)fputc('\n', out);
+}
+
+/* --- the page --- */
+
+/* Prints a line of the page without its markup. Code is put in quotes, unless it is a flag or a
+ * placeholder, and a link to another page becomes that page's path. */
+static void print_paragraph(FILE *out, const char *at, int indent)
+{
+    char text[PARAGRAPH_BYTES];
+    struct writer w = writer_of((uint8_t *)text, sizeof(text));
+
+    while (*at != '\n' && !begins(at + 1, more)) {
+        int size = 1 + (int)strcspn(at + 1, *at == '[' ? "]" : "`");
+
+        if (*at == '`') {
+            bool is_plain = isupper((uint8_t)at[1]) || (at[1] == '-' && size > 2);
+
+            writer_put(&w, bytes_text(is_plain ? "" : "\""));
+            writer_put(&w, bytes_of(at + 1, (size_t)size - 1));
+            writer_put(&w, bytes_text(is_plain ? "" : "\""));
+            at += size + 1;
+        } else if (*at == '[' && begins(at + size, "](../")) {
+            at = strstr(at, "](..") + strlen("](..");
+            writer_put(&w, bytes_text("docs"));
+            writer_put(&w, bytes_of(at, strcspn(at, ")")));
+            at = strchr(at, ')') + 1;
+        } else {
+            writer_put(&w, bytes_of(at, begins(at, "**") ? 0 : 1));
+            at += begins(at, "**") ? 2 : 1;
+        }
+    }
+    writer_u8(&w, '\0');
+    assert(!w.failed);
+    print_wrapped(out, text, indent);
+}
+
+/* Prints the paragraphs between a heading and the next one, except for the usage and the lists. */
+static void print_section(FILE *out, const char *heading)
+{
+    const char *line = strchr(heading + 1, '\n') + 1;
+
+    for (; *line != '#'; line = strchr(line, '\n') + 1) {
+        const char *end = strstr(line, more);
+
+        if (*line == '\n' || *line == ' ' || begins(line, "- ")) {
+            continue;
+        }
+        (void)fputc('\n', out);
+        print_paragraph(out, line, 0);
+        if (end != NULL && end < strchr(line, '\n')) {
+            return;
+        }
     }
 }
+
+static const char *find_command(const char *command)
+{
+    char heading[64];
+    const char *found;
+
+    (void)snprintf(heading, sizeof(heading), "\n### weft %s\n", command);
+    found = strstr(page, heading);
+    assert(found != NULL);
+    return found;
+}
+
+/* Returns the description of a flag. If the command has no item for the flag, this is the nearest
+ * such item before the command, or else the first one. `command` may be NULL. */
+static const char *find_flag(const char *command, const struct cli_flag *flag)
+{
+    const char *end = command == NULL ? page : strstr(find_command(command) + 1, "\n#");
+    const char *item = NULL;
+    char start[64];
+
+    if (flag->letter != 0) {
+        (void)snprintf(start, sizeof(start), "\n- `-%c, --%s", flag->letter, flag->name);
+    } else {
+        (void)snprintf(
+                start, sizeof(start), "\n- `--%s%c", flag->name, flag->value == NULL ? '`' : ' ');
+    }
+    for (const char *at = strstr(page, start); at != NULL && (at < end || item == NULL);
+            at = strstr(at + 1, start)) {
+        item = at;
+    }
+    assert(item != NULL);
+    return strstr(item, "`: ") + strlen("`: ");
+}
+
+/* --- the help --- */
 
 static void print_summary(FILE *out, const struct cli_verb *verb)
 {
@@ -63,7 +164,6 @@ static void print_summary(FILE *out, const struct cli_verb *verb)
 
 static void print_flag(FILE *out, const char *command, const struct cli_flag *flag)
 {
-    struct cli_manual_text description;
     char left[64];
     int width = 0;
 
@@ -78,7 +178,7 @@ static void print_flag(FILE *out, const char *command, const struct cli_flag *fl
     } else {
         (void)fprintf(out, "  %s%*s ", left, FLAG_COLUMN - width, "");
     }
-    print_wrapped(out, cli_manual_flag(&description, command, flag->name), FLAG_COLUMN + 3);
+    print_paragraph(out, find_flag(command, flag), FLAG_COLUMN + 3);
 }
 
 static void print_flags(FILE *out, const char *command, const struct cli_flag_list *list)
@@ -113,7 +213,8 @@ static void print_program(FILE *out)
             "Weft connects the copies of your program across machines, without a broker. Peers "
             "send to a node, the members of a group send to a rank in rounds, and sources send to "
             "the sink that owns a key, which can commit each record exactly once. Peers and groups "
-            "use the C or Python library. To try Weft out, run weft dev.",
+            "use a library for C or Python, and peers also one for Rust; see weft help peers. To "
+            "try Weft out, run weft dev.",
             0);
     (void)fputs("\nusage: weft COMMAND [ARGUMENT…] [FLAG…]\n", out);
     for (enum cli_section section = 0; section < CLI_SECTIONS; section++) {
@@ -162,11 +263,15 @@ static void print_verb(FILE *out, enum cli_verb_id id)
     const struct cli_verb *verb = &cli_verbs[id];
     /* Flags after `--` would be passed to the program. */
     bool has_program = cli_verb_has_argument(id, CLI_ARG_PROGRAM);
-    struct cli_manual_text description;
+    const char *command = find_command(verb->name);
 
-    (void)fprintf(out, "usage: weft %s%s%s%s\n\n", verb->name, *verb->arguments == '\0' ? "" : " ",
+    (void)fprintf(out, "usage: weft %s%s%s%s\n", verb->name, *verb->arguments == '\0' ? "" : " ",
             verb->arguments, has_program ? "" : " [FLAG…]");
-    print_wrapped(out, cli_manual_command(&description, verb->name), 0);
+    print_section(out, command);
+    while (!begins(command, "\n## ")) {
+        command--;
+    }
+    print_section(out, command); /* The introduction of the command's group applies too. */
     for (size_t i = 0; i < CLI_FLAG_LISTS_MAX; i++) {
         if (verb->flags[i].is_common) {
             print_common_flags(out, &verb->flags[i]);
@@ -174,13 +279,15 @@ static void print_verb(FILE *out, enum cli_verb_id id)
             print_flags(out, verb->name, &verb->flags[i]);
         }
     }
-    (void)fprintf(out, "\nexample: %s\n", verb->example);
+    (void)fprintf(out, "For the details, see man weft.\n\nexample: %s\n", verb->example);
 }
 
 void cli_help(const struct cli *cli, FILE *out)
 {
     if (cli->has_verb) {
         print_verb(out, cli->verb);
+    } else if (cli->group != NULL && strcmp(cli->group, CLI_PEERS_TOPIC) == 0) {
+        print_wrapped(out, peers_topic, 0);
     } else if (cli->group != NULL) {
         print_group(out, cli->group);
     } else {

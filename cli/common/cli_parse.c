@@ -356,6 +356,10 @@ static int find_verb(struct parse *p)
                        : error_set(p->err, ERR_INVALID,
                                  "a command is missing; weft --help lists them");
     }
+    if (cli->flag[CLI_HELP].given && strcmp(p->argv[0], CLI_PEERS_TOPIC) == 0) {
+        cli->group = CLI_PEERS_TOPIC;
+        return 0;
+    }
     if (!is_group(p->argv[0])) {
         return refuse_verb(p->argv[0], p->err);
     }

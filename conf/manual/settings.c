@@ -42,36 +42,21 @@ static void copy_line(const char *line, const char *docdir, FILE *out)
     (void)fputs(found + strlen(word), out);
 }
 
-static int write_commands(const char *path, const char *docdir, FILE *out)
+static int write_manual(const char *path, const char *commands, const char *docdir, FILE *out)
 {
     FILE *in = fopen(path, "r");
     char line[LINE_BYTES];
+    int status = 0;
 
     if (in == NULL) {
         perror(path);
         return 1;
     }
     while (fgets(line, sizeof(line), in) != NULL) {
-        copy_line(line, docdir, out);
-    }
-    return fclose(in) == 0 ? 0 : 1;
-}
-
-static int write_manual(const char *template, const char *commands, const char *docdir, FILE *out)
-{
-    FILE *in = fopen(template, "r");
-    char line[LINE_BYTES];
-    int status = 0;
-
-    if (in == NULL) {
-        perror(template);
-        return 1;
-    }
-    while (fgets(line, sizeof(line), in) != NULL) {
         if (strcmp(line, "@SETTINGS@\n") == 0) {
             settings_print_manual(out);
         } else if (strcmp(line, "@COMMANDS@\n") == 0) {
-            status = write_commands(commands, docdir, out);
+            status = write_manual(commands, "", docdir, out);
         } else {
             copy_line(line, docdir, out);
         }

@@ -277,11 +277,6 @@ class HelpExamples(DevTest):
         self.await_text(dev, "Node 1 has stopped")
         self.stop(dev)
 
-    def test_the_two_nodes_in_the_help_of_run(self):
-        script = "".join(re.findall(r"^    ( *(?:weft|-s) .*\n)", self.shell("weft run -h"), re.M))
-        members = self.shell(f"trap 'kill $(jobs -p); wait' EXIT\n{script}")
-        self.assertEqual(len(re.findall(r"^ *[12] .* active +yes ", members, re.M)), 2, members)
-
     def test_the_examples_for_partitions(self):
         dev = self.spawn_example("dev")
         self.await_text(dev, "Read its log")

@@ -100,6 +100,7 @@ class MixedUpOperator(ClusterTest):
         texts = [weft("--help").stdout.decode()]
         for command in re.findall(r"^  ([a-z-]+(?: [a-z]+)?) +[a-z]", texts[0], re.M):
             texts.append(weft(*command.split(), "--help").stdout.decode())
+        texts.append(weft("help", "peers").stdout.decode())
         reviewed = pathlib.Path(__file__).with_name("help.txt")
         printed = pathlib.Path(BUILD, reviewed.name)
         printed.write_text("\n----\n\n".join(texts), encoding="utf-8")

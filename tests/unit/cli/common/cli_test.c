@@ -386,6 +386,12 @@ TEST(the_help_lists_every_verb)
     }
 }
 
+TEST(the_help_has_a_topic_for_peers)
+{
+    read_help("weft help peers");
+    assert_contains(help, "docs/learn/peers.md");
+}
+
 TEST(the_help_fits_80_columns_except_for_examples)
 {
     for (enum cli_verb_id id = 0; id <= CLI_VERBS; id++) {
