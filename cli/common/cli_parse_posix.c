@@ -1,6 +1,7 @@
 #include "cli/common/cli.h"
 
 #include <ctype.h>
+#include <getopt.h>
 #include <string.h>
 
 #include "api/request.h"
@@ -14,13 +15,13 @@
 enum {
     SUFFIX_BYTES_MAX = 32,
     VERB_BYTES = 2 * EDIT_WORD_BYTES, /* The name of a command has up to two words. */
+    ARGUMENT = 1, /* getopt_long returns this for a word that is not a flag. */
+    FIRST_LONG = 256, /* getopt_long returns this plus the id for a long flag. */
 };
 
 struct parse {
     struct cli *cli;
     char **argv; /* the arguments are moved to its front */
-    int argc;
-    int at; /* index of the next word to read */
     size_t words; /* arguments collected at the front of argv */
     size_t words_after_dashes; /* how many of those arguments followed `--` */
     struct error *err;
@@ -206,25 +207,24 @@ static int repeat_flag(struct parse *p, enum cli_flag_id id, const struct cli_va
     return 0;
 }
 
-/* `attached` is the value in the same word as the flag, or NULL. */
-static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
+/* `text` is the flag's value, or NULL if it was given none. */
+static int take_flag(struct parse *p, enum cli_flag_id id, const char *text)
 {
     const struct cli_flag *flag = &cli_flags[id];
     struct cli *cli = p->cli;
     const struct cli_value earlier = cli->flag[id];
 
-    cli->flag[id] = (struct cli_value){.given = true};
+    cli->flag[id] = (struct cli_value){.given = true, .text = text};
     if (flag->kind == CLI_NOTHING) {
-        return attached == NULL ? 0
-                                : error_set(p->err, ERR_INVALID,
-                                          "--%s does not accept a value, but was given \"%s\"",
-                                          flag->name, attached);
+        return text == NULL ? 0
+                            : error_set(p->err, ERR_INVALID,
+                                      "--%s does not accept a value, but was given \"%s\"",
+                                      flag->name, text);
     }
-    if (attached == NULL && p->at == p->argc) {
+    if (text == NULL) {
         return error_set(p->err, ERR_INVALID, "--%s needs a value: --%s %s", flag->name, flag->name,
                 flag->value);
     }
-    cli->flag[id].text = attached != NULL ? attached : p->argv[p->at++];
     if (id == CLI_SET && cli->sets_count == CLI_SETS_MAX) {
         return error_set(p->err, ERR_INVALID,
                 "--set can be used at most %d times; put the other settings in a configuration "
@@ -242,64 +242,60 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     return 0;
 }
 
-/* Parses a long flag, written as `--name` or `--name=value`. */
-static int read_long_flag(struct parse *p, const char *name)
+/* Handles a result of getopt_long, which has read `word`. That function accepts abbreviations, but
+ * a new flag could make them ambiguous, so the name must be complete. */
+static int take_option(struct parse *p, int option, const char *word)
 {
-    size_t size = strcspn(name, "=");
+    bool is_long = word[1] == '-';
+    struct bytes name = bytes_of(word + 2, is_long ? strcspn(word + 2, "=") : 0);
+    int letter = option == '?' || option == ':' ? optopt : option;
 
     for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
-        if (bytes_equal_text(bytes_of(name, size), cli_flags[id].name)) {
-            return take_flag(p, id, name[size] == '=' ? name + size + 1 : NULL);
+        if (is_long ? bytes_equal_text(name, cli_flags[id].name) : cli_flags[id].letter == letter) {
+            return take_flag(p, id, option == ':' ? NULL : optarg);
         }
     }
-    return refuse_flag(name, (int)size, p->err);
+    if (is_long) {
+        return refuse_flag(word + 2, (int)name.size, p->err);
+    }
+    return error_set(p->err, ERR_INVALID,
+            "there is no flag -%c in \"%s\"; if this is an argument, put -- before it", letter,
+            word);
 }
 
-/* Parses short flags, written as `-q`, `-qh`, `-c FILE` or `-cFILE`. */
-static int read_letters(struct parse *p, const char *text)
+static int read_all(struct parse *p, int argc, char **argv)
 {
-    const char *attached = NULL;
-    int rc = 0;
+    struct option options[CLI_FLAGS + 1] = {{0}};
+    char letters[2 * CLI_FLAGS + 3] = "-:"; /* Keep the order of the words, and print nothing. */
 
-    for (const char *c = text + 1; rc == 0 && attached == NULL && *c != '\0'; c++) {
-        enum cli_flag_id id = 0;
+    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
+        const struct cli_flag *flag = &cli_flags[id];
+        bool has_value = flag->kind != CLI_NOTHING;
 
-        while (id < CLI_FLAGS && cli_flags[id].letter != *c) {
-            id++;
-        }
-        if (id == CLI_FLAGS) {
-            return error_set(p->err, ERR_INVALID,
-                    "there is no flag -%c in \"%s\"; if this is an argument, put -- before it", *c,
-                    text);
-        }
-        if (cli_flags[id].kind != CLI_NOTHING && c[1] != '\0') {
-            attached = c + 1;
-        }
-        rc = take_flag(p, id, attached);
+        /* An optional value lets take_flag explain that the flag accepts none. */
+        options[id] = (struct option){flag->name, has_value ? required_argument : optional_argument,
+                NULL, FIRST_LONG + (int)id};
+        (void)strncat(letters, (char[]){flag->letter, has_value ? ':' : '\0', '\0'}, 2);
     }
-    return rc;
-}
+    optind = 0; /* This resets getopt_long. */
+    for (int at = 1;; at = optind) {
+        int option;
 
-static int read_all(struct parse *p)
-{
-    bool flags_ended = false;
-    int rc = 0;
-
-    while (rc == 0 && p->at < p->argc) {
-        char *text = p->argv[p->at++];
-
-        if (flags_ended || text[0] != '-' || text[1] == '\0') {
-            p->argv[p->words++] = text;
-            p->words_after_dashes += flags_ended;
-        } else if (strcmp(text, "--") == 0) {
-            flags_ended = true;
-        } else if (text[1] == '-') {
-            rc = read_long_flag(p, text + 2);
-        } else {
-            rc = read_letters(p, text);
+        optarg = NULL;
+        option = getopt_long(argc, argv, letters, options, NULL);
+        if (option == -1) {
+            break;
+        }
+        if (option == ARGUMENT) {
+            p->argv[p->words++] = optarg;
+        } else if (take_option(p, option, argv[at]) != 0) {
+            return ERR_INVALID;
         }
     }
-    return rc;
+    for (; optind < argc; p->words_after_dashes++) {
+        p->argv[p->words++] = argv[optind++];
+    }
+    return 0;
 }
 
 /* --- the command --- */
@@ -759,11 +755,11 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
     static int (*const checks[])(const struct cli *, struct error *) = {check_arguments,
             check_rules, check_names, check_values, check_exit_codes, check_suffix, check_partition,
             check_node_ids};
-    struct parse p = {.cli = cli, .argv = argv + 1, .argc = argc < 1 ? 0 : argc - 1, .err = err};
+    struct parse p = {.cli = cli, .argv = argv + 1, .err = err};
     int rc;
 
     *cli = (struct cli){0};
-    rc = read_all(&p);
+    rc = argc < 1 ? 0 : read_all(&p, argc, argv);
     if (rc == 0) {
         if (p.words > 0 && strcmp(p.argv[0], "help") == 0) {
             cli->flag[CLI_HELP].given = true; /* `help recv` means `recv --help` */

@@ -143,6 +143,8 @@ static const struct refused refused[] = {
         {"weft dev python3 -u hello.py", "unexpected argument \"python3\""},
         {"weft run ./hello --wait 3", "unexpected argument \"./hello\""},
         {"weft run --timeout 1s", "weft run does not accept --timeout"},
+        {"weft info --time 1s", "there is no flag \"--time\""},
+        {"weft info --qui", "there is no flag \"--qui\""},
         {"weft info --config=", "--config needs a path"},
         {"weft pipe a b --dir d --max-bytes 0 -- cat", "a size like 64MiB"},
         {"weft pipe a a --dir d -- cat", "pipe needs two different stages"},
