@@ -6,7 +6,6 @@
 #include "cli/common/settings_posix.h"
 #include "cli/recv/recv_posix.h"
 #include "cli/run/run.h"
-#include "cli/run/stray_argument_posix.h"
 #include "cli/send/cmd_send_posix.h"
 
 static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
@@ -75,9 +74,6 @@ int main(int argc, char **argv)
         return cmd_finish(CMD_EXIT_USAGE);
     }
     if (cli_parse(&cli, argc, argv, &err) != 0) {
-        if (cli.has_stray_argument) {
-            return stray_argument_fail(&cli, err.text);
-        }
         return cmd_fail(CMD_EXIT_USAGE, "%s", err.text);
     }
     if (signal(SIGPIPE, SIG_IGN) == SIG_ERR) {

@@ -167,8 +167,6 @@ struct cli {
     char lists[CLI_LISTS][CLI_LIST_BYTES]; /* The texts of flags whose values were joined. */
     char **arguments;
     size_t arguments_count;
-    /* Parsing has failed because the first argument of a launcher does not follow `--`. */
-    bool has_stray_argument;
 };
 
 /* Parses main's `argv`. Returns ERR_INVALID with a message for a usage error. With --help,

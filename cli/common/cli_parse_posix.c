@@ -409,13 +409,16 @@ static int check_arguments(const struct cli *cli, struct error *err)
 /* A program must follow `--`, so that `weft run a.ini` does not try to execute the settings. */
 static int check_program(const struct parse *p)
 {
-    struct cli *cli = p->cli;
+    const struct cli *cli = p->cli;
+    const struct cli_verb *verb = &cli_verbs[cli->verb];
 
-    if (cli_verb_is_launcher(cli->verb) && cli->arguments_count > p->words_after_dashes) {
-        cli->has_stray_argument = true;
-        return error_set(p->err, ERR_INVALID, "unexpected argument \"%s\"", cli->arguments[0]);
+    if (!cli_verb_is_launcher(cli->verb) || cli->arguments_count <= p->words_after_dashes) {
+        return 0;
     }
-    return 0;
+    return error_set(p->err, ERR_INVALID,
+            "unexpected argument \"%.200s\"; put -- before a program, or read a file of settings "
+            "with weft run -c FILE; usage: weft %s %s",
+            cli->arguments[0], verb->name, verb->arguments);
 }
 
 static const struct rule {

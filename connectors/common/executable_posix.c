@@ -3,13 +3,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <link.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "base/files/descriptor_posix.h"
 
 enum {
     FIRST_LINE_BYTES = 256, /* Linux reads no more of a script than this. */
@@ -77,88 +78,27 @@ int executable_check(const char *name, struct error *err)
             name, strerror(reason));
 }
 
-/* --- interpreters ---
- *
- * Finds the file that the kernel needs to start a program: the interpreter in the #! line of a
- * script, or the dynamic loader in the PT_INTERP header of an ELF executable. */
-
-enum interpreter_kind {
-    INTERPRETER_UNKNOWN, /* The program needs none, cannot be read, or has another format. */
-    INTERPRETER_OF_SCRIPT,
-    INTERPRETER_LOADER,
-};
-
-static bool read_at(int fd, void *data, size_t size, size_t offset)
-{
-    return pread(fd, data, size, (off_t)offset) == (ssize_t)size;
-}
-
-static bool read_interpreter(int fd, char path[static PATH_MAX])
+/* Stores the interpreter in the #! line of a script. Returns false for any other file. */
+static bool read_interpreter(const char *program, char path[static PATH_MAX])
 {
     char line[FIRST_LINE_BYTES + 1] = "";
     const char *name = line + 2;
-
-    if (pread(fd, line, FIRST_LINE_BYTES, 0) < 2 || strncmp(line, "#!", 2) != 0) {
-        return false;
-    }
-    name += strspn(name, " \t");
-    return snprintf(path, PATH_MAX, "%.*s", (int)strcspn(name, " \t\n"), name) > 0;
-}
-
-/* Understands only executables with the word size and byte order of this machine. */
-static bool read_loader(int fd, char path[static PATH_MAX])
-{
-    ElfW(Ehdr) file;
-    ElfW(Phdr) segment;
-
-    if (!read_at(fd, &file, sizeof(file), 0) || memcmp(file.e_ident, ELFMAG, SELFMAG) != 0 ||
-            file.e_phentsize != sizeof(segment)) {
-        return false;
-    }
-    for (size_t i = 0; i < file.e_phnum; i++) {
-        if (!read_at(fd, &segment, sizeof(segment), file.e_phoff + i * sizeof(segment))) {
-            return false;
-        }
-        if (segment.p_type == PT_INTERP && segment.p_filesz < PATH_MAX) {
-            path[segment.p_filesz] = '\0';
-            return read_at(fd, path, segment.p_filesz, segment.p_offset);
-        }
-    }
-    return false;
-}
-
-/* Stores the file's name in `path`, unless the result is INTERPRETER_UNKNOWN. */
-static enum interpreter_kind find_interpreter(const char *program, char path[static PATH_MAX])
-{
-    enum interpreter_kind kind = INTERPRETER_UNKNOWN;
     int fd = open(program, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    bool is_script = fd >= 0 && read(fd, line, FIRST_LINE_BYTES) > 2 && strncmp(line, "#!", 2) == 0;
 
-    if (fd < 0) {
-        return kind;
-    }
-    if (read_interpreter(fd, path)) {
-        kind = INTERPRETER_OF_SCRIPT;
-    } else if (read_loader(fd, path)) {
-        kind = INTERPRETER_LOADER;
-    }
-    (void)close(fd);
-    return kind;
+    descriptor_close(&fd);
+    name += strspn(name, " \t");
+    return is_script && snprintf(path, PATH_MAX, "%.*s", (int)strcspn(name, " \t\n"), name) > 0;
 }
 
 static int explain_interpreter(const char *program, int code, struct error *err)
 {
     char needed[PATH_MAX];
-    enum interpreter_kind kind = find_interpreter(program, needed);
 
-    if (kind == INTERPRETER_UNKNOWN || check_file(needed) != ENOENT) {
-        return error_set(
-                err, code, "the file exists, but a loader or interpreter that it needs does not");
-    }
-    if (kind == INTERPRETER_LOADER) {
+    if (!read_interpreter(program, needed) || check_file(needed) != ENOENT) {
         return error_set(err, code,
-                "the file exists, but its loader %s does not; build the program for this system, "
-                "or link it statically",
-                needed);
+                "the file exists, but a loader or interpreter that it needs does not; build the "
+                "program for this system, or link it statically");
     }
     if (strchr(needed, '\r') != NULL) {
         return error_set(err, code,

@@ -69,7 +69,7 @@ class Run(ProgramTest):
             (self.dir / name).write_text(f"#!{line}\n")
             (self.dir / name).chmod(0o700)
         for command, message in (
-            ("weft run -- ./foreign", "its loader /no/ld.so does not"),
+            ("weft run -- ./foreign", "build the program for this system"),
             ("PATH=$PATH:. weft dev --nodes 1 -- job", "its interpreter /no/python does not"),
             ("weft run -- ./dos", "Unix line endings"),
             ("weft run -- ./deep", "a loader or interpreter that it needs"),

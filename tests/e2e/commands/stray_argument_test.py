@@ -7,24 +7,14 @@ from support.cluster import LIMIT_S, WEFT, ClusterTest
 
 
 class StrayArgument(ClusterTest):
-    def test_only_a_program_is_offered_as_a_program(self):
-        directory = os.path.dirname(self.path("settings", b"[node]\n"))
-        for name in "hello", "my job", "a.ini":
-            os.chmod(self.path(name, b"#!/bin/sh\n"), 0o755)
-        for words, advice in (
-                (["run", "a.ini"], "weft run -c a.ini;"),
-                (["run", "./a.ini", "--", "true"], "weft run -c ./a.ini;"),
-                (["dev", "a.ini"], "weft run -c a.ini;"),
-                (["run", "settings"], "usage: weft run -c FILE"),
-                (["dev", "."], "must be executable"),
-                (["dev", "5"], "[-- PROGRAM"),
-                (["dev", "hello"], "put -- before it: weft dev -- ./hello;"),
-                (["dev", "sh", "-u", "hello"], "weft dev -- sh;"),
-                (["run", "./hello", "--wait", "3"], "weft run -- ./hello;"),
-                (["run", "./my job"], "weft run -- './my job';")):
+    def test_program_is_not_run_and_both_remedies_are_named(self):
+        directory = os.path.dirname(self.path("hello", b"#!/bin/sh\n"))
+        os.chmod(self.path("hello"), 0o755)
+        for words in (["run", "a.ini"], ["run", "./a.ini", "--", "true"], ["dev", "5"],
+                      ["dev", "sh", "-u", "hello"], ["run", "./hello", "--wait", "3"]):
             with self.subTest(words):
                 result = subprocess.run([os.path.abspath(WEFT), *words], cwd=directory, text=True,
                                         capture_output=True, timeout=LIMIT_S, check=False)
                 self.assertEqual(result.returncode, 2, result)
-                self.assertIn(advice, result.stderr)
-                self.assertEqual("as a program" in result.stderr, " -- " in advice, result)
+                self.assertIn(f'"{words[1]}"; put -- before a program', result.stderr)
+                self.assertIn("weft run -c FILE", result.stderr)
