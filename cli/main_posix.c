@@ -8,19 +8,15 @@
 #include "cli/run/run.h"
 #include "cli/send/cmd_send_posix.h"
 
+/* The commands that need more than cmd_request. */
 static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
         [CLI_DEV] = cmd_dev,
         [CLI_RUN] = cmd_run,
         [CLI_MEMBERS] = cmd_members,
         [CLI_STAGES] = cmd_stages,
-        [CLI_INFO] = cmd_request,
-        [CLI_KV_GET] = cmd_request,
         [CLI_KV_SET] = cmd_kv_set,
-        [CLI_KV_DEL] = cmd_request,
-        [CLI_KV_LS] = cmd_request,
         [CLI_KV_WATCH] = cmd_kv_watch,
         [CLI_KEYS_GEN] = cmd_keys_gen,
-        [CLI_KEYS_LIST] = cmd_request,
         [CLI_KEYS_ADD] = cmd_keys_change,
         [CLI_KEYS_USE] = cmd_keys_change,
         [CLI_KEYS_REMOVE] = cmd_keys_change,
@@ -28,14 +24,8 @@ static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
         [CLI_SEND] = cmd_send,
         [CLI_RECV] = cmd_recv,
         [CLI_PIPE] = cmd_pipe,
-        [CLI_FORGET_SOURCE] = cmd_request,
-        [CLI_OWNER] = cmd_request,
         [CLI_FORGET_PARTITION] = cmd_forget_partitions,
         [CLI_FORGET_STAGE] = cmd_forget_partitions,
-        [CLI_FORGET_NODE] = cmd_request,
-        [CLI_BARRIER] = cmd_request,
-        [CLI_HEALTH] = cmd_request,
-        [CLI_LEAVE] = cmd_request,
         [CLI_SIM] = cmd_sim,
         [CLI_CHECK_CONFIG] = cmd_check_config,
         [CLI_VERSION] = cmd_version,
@@ -59,7 +49,7 @@ static int run_command(struct cli *cli)
     if (code != CMD_EXIT_DONE) {
         return code;
     }
-    return commands[cli->verb](cli);
+    return commands[cli->verb] != NULL ? commands[cli->verb](cli) : cmd_request(cli);
 }
 
 int main(int argc, char **argv)

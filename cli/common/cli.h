@@ -133,6 +133,7 @@ enum {
 enum cli_kind {
     CLI_NOTHING, /* the flag has no value */
     CLI_TEXT,
+    CLI_PATH, /* A path or a pattern. An empty one is usually a shell variable that is not set. */
     CLI_NUMBER, /* decimal, between the bounds */
     CLI_FIELD, /* a number between the bounds; for a name or a list, the number is 0 */
     CLI_DURATION, /* `250ms`, `5s`; the number is in ms */

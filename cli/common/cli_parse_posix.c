@@ -129,6 +129,11 @@ static int read_value(const struct cli_flag *flag, struct cli_value *value, stru
     case CLI_NOTHING:
     case CLI_TEXT:
         break;
+    case CLI_PATH:
+        return text.size > 0 ? 0
+                             : error_set(err, ERR_INVALID,
+                                       "--%s needs a %s, but its value is empty", flag->name,
+                                       strcmp(flag->value, "PATTERN") == 0 ? "pattern" : "path");
     case CLI_FIELD:
     case CLI_NUMBER:
         (void)snprintf(number, sizeof(number), "a number from %llu to %llu",
@@ -665,12 +670,6 @@ static int check_node_ids(const struct cli *cli, struct error *err)
     return 0;
 }
 
-/* An empty value is usually a shell variable that is not set. */
-static bool is_empty(const struct cli_value *value)
-{
-    return value->given && value->text[0] == '\0';
-}
-
 static int check_values(const struct cli *cli, struct error *err)
 {
     const struct cli_value *flag = cli->flag;
@@ -686,10 +685,8 @@ static int check_values(const struct cli *cli, struct error *err)
         bool is_wrong;
         const char *sentence;
     } checks[] = {
-            {is_empty(&flag[CLI_CONFIG]), "--config needs a path, but its value is empty"},
             {cli->verb == CLI_CHECK_CONFIG && flag[CLI_CONFIG].given && cli->arguments_count > 0,
                     "check-config checks one file; give either FILE or --config"},
-            {is_empty(&flag[CLI_COMMIT_TO]), "--commit-to needs a path, but its value is empty"},
             {flag[CLI_SENDER].given && (flag[CLI_COMMIT_TO].given || flag[CLI_PARTITION].given ||
                                                flag[CLI_COMMIT_INTERVAL].given),
                     "--sender is at-most-once, and cannot be combined with --commit-to, "
@@ -699,12 +696,8 @@ static int check_values(const struct cli *cli, struct error *err)
                     "--commit-interval can only be used together with --commit-to"},
             {flag[CLI_COMMIT_INTERVAL].number > SHUFFLE_COMMIT_MAX_MS,
                     "--commit-interval must be between 1ms and 1h"},
-            {is_empty(&flag[CLI_FROM]), "--from needs a path, but its value is empty"},
-            {is_empty(&flag[CLI_DIR]), "--dir needs a path, but its value is empty"},
             {flag[CLI_DIRECT_OUTPUT].given && cli->arguments_count == 0,
                     "--direct-output can only be used together with a program"},
-            {is_empty(&flag[CLI_INCLUDE]),
-                    "--include is empty, but must be a pattern such as '*.csv'"},
             {misuse != NULL, misuse},
             {flag[CLI_TO].given && (flag[CLI_NAME].given || flag[CLI_FROM].given || follows_file),
                     "--to is at-most-once, and cannot be combined with --name, --from or --follow; "
@@ -720,14 +713,11 @@ static int check_values(const struct cli *cli, struct error *err)
                     "requests have no CSV header, so with --listen, --key-field must be a number"},
             {flag[CLI_LISTEN].given && cli_is_json(cli),
                     "--listen prints no report, and does not support --output json"},
-            {is_empty(&flag[CLI_TOKEN_FILE]), "--token-file needs a path, but its value is empty"},
             {follows_file && (cli->arguments_count != 2 || strcmp(cli->arguments[1], "-") == 0),
                     "--follow needs exactly one FILE, or --from DIR"},
             {follows_file && !flag[CLI_NAME].given,
                     "--follow needs --name NAME, under which the cluster stores the position in "
                     "the file"},
-            {is_empty(&flag[CLI_ROTATED]),
-                    "--rotated is empty, but must be a pattern such as 'old/app-*.log*'"},
             {delimiter->given && flag[CLI_CSV].given &&
                             strchr("\"\r\n", (int)delimiter->number) != NULL,
                     "--delimiter cannot be a quote or a line break when --csv is used"},

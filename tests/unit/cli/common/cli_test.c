@@ -156,7 +156,7 @@ static const struct refused refused[] = {
         {"weft pipe a b --dir d --ok-exit 1-3 -- cat", "a list of exit codes"},
         {"weft pipe a b --dir d --ok-exit 1,256 -- cat", "from 0 to 255"},
         {"weft pipe a b --dir d --max-failures 0 -- cat", "from 1 to"},
-        {"weft send a --from d --include=", "--include is empty"},
+        {"weft send a --from d --include=", "--include needs a pattern"},
         {"weft recv a --commit-to d --suffix=", "a dot and a letter"},
         {"weft recv a --commit-to d --suffix .", "a dot and a letter"},
         {"weft recv a --commit-to d --suffix csv", "a dot and a letter"},
