@@ -37,6 +37,9 @@ show_view show_keyring; /* the cluster keys */
 show_view show_barrier; /* the outcome of one checkpoint in a line */
 show_view show_checkpoints; /* the steps of the latest checkpoints */
 
+/* Returns the number of members that are live and ready for work. */
+uint64_t show_count_active(struct json_object *members);
+
 /* For a command that waits until `wanted` members are live and active, prints a sentence with
  * their current number and the state of the other members. Returns false if there are enough. */
 bool show_missing(struct bytes json, uint64_t wanted, FILE *out);

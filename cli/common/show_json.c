@@ -344,6 +344,16 @@ static bool is_active(struct json_object *member)
            bytes_equal_text(json_text(member, "state"), "active");
 }
 
+uint64_t show_count_active(struct json_object *members)
+{
+    uint64_t active = 0;
+
+    for (size_t i = 0; i < json_count(members); i++) {
+        active += is_active(json_item(members, i));
+    }
+    return active;
+}
+
 /* A member counts as live only after several heartbeats, and as dead as soon as its port is
  * closed. So a recent heartbeat does not tell which of the two has happened. */
 static const char *explain_not_live(struct json_object *member)
@@ -376,12 +386,9 @@ bool show_missing(struct bytes json, uint64_t wanted, FILE *out)
 {
     struct json_object *members = json_parse(json);
     size_t count = json_count(members);
-    uint64_t active = 0;
+    uint64_t active = show_count_active(members);
     size_t missing = 0;
 
-    for (size_t i = 0; i < count; i++) {
-        active += is_active(json_item(members, i));
-    }
     (void)fprintf(out, "%" PRIu64 " of %" PRIu64 " members %s active and live", active, wanted,
             active == 1 ? "is" : "are");
     for (size_t i = 0; i < count && missing < MISSING_MAX; i++) {

@@ -23,6 +23,7 @@
 #include "api/client_posix.h"
 #include "base/terminal_posix.h"
 #include "base/text/format.h"
+#include "base/text/read_json.h"
 #include "cli/common/show.h"
 #include "cli/run/dev_cluster_posix.h"
 #include "cli/run/programs_posix.h"
@@ -195,25 +196,13 @@ static bool adopt(struct dev *d, unsigned node)
 
 static bool sees_all_members(const struct dev *d, unsigned node)
 {
-    const struct request request = {.command = REQUEST_MEMBERS};
     char path[DEV_PATH_BYTES];
-    char missing[LINE_BYTES];
-    struct client_answer answer;
-    struct client client;
-    bool sees_all = false;
-    FILE *out;
+    struct json_object *members = cmd_query(dev_cluster_socket(&d->cluster, node, path),
+            &(struct request){.command = REQUEST_MEMBERS}, ANSWER_MS);
+    uint64_t active = show_count_active(members);
 
-    if (client_connect(&client, dev_cluster_socket(&d->cluster, node, path), NULL) != 0) {
-        return false;
-    }
-    client_call(&client, &request);
-    if (client_wait_full_answer(&client, client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
-            (out = fmemopen(missing, sizeof(missing), "w")) != NULL) {
-        sees_all = !show_missing(answer.json, d->cluster.nodes_count, out);
-        (void)fclose(out);
-    }
-    client_close(&client);
-    return sees_all;
+    json_close(members);
+    return active >= d->cluster.nodes_count;
 }
 
 /* Reports a node that did not start, quoting the last line of its log, which has the reason. */

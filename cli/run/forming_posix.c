@@ -17,24 +17,6 @@ enum {
     LINE_BYTES = 2048,
 };
 
-/* Returns the answer, which the caller closes, or NULL. */
-static struct json_object *ask(const char *socket, const struct request *request)
-{
-    struct json_object *json = NULL;
-    struct client_answer answer;
-    struct client client;
-
-    if (client_connect(&client, socket, NULL) != 0) {
-        return NULL;
-    }
-    client_call(&client, request);
-    if (client_wait_full_answer(&client, client_now_ms() + ANSWER_MS, &answer, NULL) == 0) {
-        json = json_parse(answer.json);
-    }
-    client_close(&client);
-    return json;
-}
-
 static void append(char line[static LINE_BYTES], const char *separator, struct bytes text)
 {
     size_t used = strlen(line);
@@ -84,7 +66,8 @@ static void print_once(
 /* Reports the first stage in which the node's peer waits for others. Returns false if none does. */
 static bool report_peers(const char *socket, char reported[static LINE_BYTES])
 {
-    struct json_object *stages = ask(socket, &(struct request){.command = REQUEST_STAGES});
+    struct json_object *stages =
+            cmd_query(socket, &(struct request){.command = REQUEST_STAGES}, ANSWER_MS);
     char line[LINE_BYTES] = "";
 
     for (size_t i = 0; i < json_count(stages); i++) {
@@ -118,7 +101,7 @@ static void report_group(const char *socket, struct bytes key, char reported[sta
     size_t prefix = strlen(NODE_GROUP_PREFIX);
     const struct request request = {
             .command = REQUEST_PIPELINE, .stage = {key.data + prefix, key.size - prefix}};
-    struct json_object *answer = ask(socket, &request);
+    struct json_object *answer = cmd_query(socket, &request, ANSWER_MS);
     struct json_object *group = json_item(json_field(answer, "groups"), 0);
     char line[LINE_BYTES] = "";
 
@@ -145,7 +128,7 @@ _Noreturn void forming_report(const char *const *sockets, size_t count)
         for (size_t i = 0; i < count && entry == NULL; i++) {
             json_close(entries);
             socket = sockets[i];
-            entries = ask(socket, &list);
+            entries = cmd_query(socket, &list, ANSWER_MS);
             entry = json_item(entries, 0);
         }
         if (!bytes_equal_text(json_text(entry, "value"), watched)) {

@@ -16,6 +16,7 @@
 #include "base/deadline.h"
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
+#include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "cli/common/ask.h"
 #include "cli/run/forming_posix.h"
@@ -107,14 +108,7 @@ int programs_open(struct programs *p, const struct cli *cli)
 /* Waits for the answer, because the node may be stopped next. A node that is down is skipped. */
 static void report_to_node(const char *socket, const struct request *report)
 {
-    struct client_answer answer;
-    struct client client;
-
-    if (client_connect(&client, socket, NULL) == 0) {
-        client_call(&client, report);
-        (void)client_wait_full_answer(&client, client_now_ms() + REPORT_MS, &answer, NULL);
-        client_close(&client);
-    }
+    json_close(cmd_query(socket, report, REPORT_MS));
 }
 
 /* --- starting --- */

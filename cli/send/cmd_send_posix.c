@@ -209,7 +209,8 @@ static void fail_at_sinks(const struct cli *cli, const struct send_options *opti
 
 static bool has_name_finished(const char *socket, const struct send_input_options *files)
 {
-    struct json_object *info = send_request_info(socket, FAIL_MS);
+    struct json_object *info =
+            cmd_query(socket, &(struct request){.command = REQUEST_INFO}, FAIL_MS);
     struct json_object *names = json_field(json_field(info, "commits"), "names");
     bool is_so = false;
 

@@ -8,6 +8,9 @@
 
 #include "base/text/columns.h"
 
+struct json_object;
+struct request;
+
 enum cmd_exit {
     CMD_EXIT_DONE = 0, /* success, or the answer is "yes" */
     CMD_EXIT_FAILURE = 1, /* the node answered with "no", or with an error */
@@ -50,6 +53,11 @@ int cmd_fail(int exit, const char *format, ...) __attribute__((format(printf, 2,
 /* Returns the time on the clock of client_now_ms at which a timeout ends that begins now. A timeout
  * of 0 never ends, and yields UINT64_MAX. */
 uint64_t cmd_deadline_ms(uint64_t timeout_ms);
+
+/* Sends one request on a connection of its own, and prints nothing. Returns the answer, which the
+ * caller passes to json_close, or NULL if none has arrived within `timeout_ms`. */
+struct json_object *cmd_query(
+        const char *socket, const struct request *request, uint64_t timeout_ms);
 
 /* Returns the terminal's width in characters, or $COLUMNS or 80 if it does not report one. */
 size_t cmd_terminal_width(FILE *out);

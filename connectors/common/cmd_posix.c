@@ -17,6 +17,7 @@
 #include "base/stop_requests.h"
 #include "base/terminal_posix.h"
 #include "base/text/columns.h"
+#include "base/text/read_json.h"
 
 enum {
     SENTENCE_BYTES = 8 << 10, /* The size of a message, which may contain the longest path. */
@@ -136,6 +137,24 @@ uint64_t cmd_deadline_ms(uint64_t timeout_ms)
     uint64_t now_ms = client_now_ms();
 
     return timeout_ms == 0 || timeout_ms > UINT64_MAX - now_ms ? UINT64_MAX : now_ms + timeout_ms;
+}
+
+struct json_object *cmd_query(
+        const char *socket, const struct request *request, uint64_t timeout_ms)
+{
+    struct json_object *json = NULL;
+    struct client_answer answer;
+    struct client client;
+
+    if (client_connect(&client, socket, NULL) != 0) {
+        return NULL;
+    }
+    client_call(&client, request);
+    if (client_wait_full_answer(&client, client_now_ms() + timeout_ms, &answer, NULL) == 0) {
+        json = json_parse(answer.json);
+    }
+    client_close(&client);
+    return json;
 }
 
 size_t cmd_terminal_width(FILE *out)

@@ -422,11 +422,10 @@ static struct json_object *find_object(
 
 /* Writes "waiting for node 2 (loom)", or "" if all records of the stage's local sources
  * are acknowledged. */
-static void request_blocker(
-        struct weft_node *node, const char *stage, char text[static BLOCKER_BYTES])
+static void request_blocker(const char *socket, const char *stage, char text[static BLOCKER_BYTES])
 {
-    const char *json = weft_node_call(node, "{\"cmd\":\"info\"}");
-    struct json_object *info = json == NULL ? NULL : json_parse(bytes_text(json));
+    struct json_object *info =
+            cmd_query(socket, &(struct request){.command = REQUEST_INFO}, BLOCKER_MS);
     struct bytes id = json_text(
             find_object(json_field(info, "stages"), "name", bytes_text(stage)), "waits_for");
 
@@ -434,8 +433,8 @@ static void request_blocker(
     if (info == NULL) {
         (void)snprintf(text, BLOCKER_BYTES, "waiting for the local node");
     } else if (id.size > 0) {
-        const char *rows = weft_node_members(node, 0);
-        struct json_object *members = rows == NULL ? NULL : json_parse(bytes_text(rows));
+        struct json_object *members =
+                cmd_query(socket, &(struct request){.command = REQUEST_MEMBERS}, BLOCKER_MS);
         struct bytes name = json_text(find_object(members, "id", id), "name");
 
         (void)snprintf(text, BLOCKER_BYTES, "waiting for node %.*s%s%.*s%s", (int)id.size,
@@ -446,25 +445,11 @@ static void request_blocker(
     json_close(info);
 }
 
-struct json_object *send_request_info(const char *socket, int timeout_ms)
-{
-    struct weft_node *node = weft_node_open(socket);
-    struct json_object *info;
-    const char *json;
-
-    weft_node_set_timeout(node, timeout_ms);
-    json = weft_node_call(node, "{\"cmd\":\"info\"}");
-    info = json == NULL ? NULL : json_parse(bytes_text(json));
-    weft_node_close(node);
-    return info;
-}
-
 /* Returns what a stalled source is waiting for. The node knows this only while records are in
  * flight. */
 static const char *describe_blocker(struct send *s, uint64_t now_ms)
 {
     const struct send_options *options = s->options;
-    struct weft_node *node;
 
     if (!progress_is_stalled(&s->progress)) {
         s->asked_ms = 0;
@@ -478,10 +463,7 @@ static const char *describe_blocker(struct send *s, uint64_t now_ms)
     } else if (options->socket != NULL &&
                (s->asked_ms == 0 || now_ms - s->asked_ms >= BLOCKER_EVERY_MS)) {
         s->asked_ms = now_ms;
-        node = weft_node_open(options->socket);
-        weft_node_set_timeout(node, BLOCKER_MS);
-        request_blocker(node, options->files.stage, s->blocker);
-        weft_node_close(node);
+        request_blocker(options->socket, options->files.stage, s->blocker);
     }
     return s->blocker;
 }

@@ -31,6 +31,3 @@ int send_run(int fd, const struct send_options *options);
 
 /* Applies --to to a source that has just been opened. With --raw, each record names its node. */
 void send_set_node(struct weft_source *source, const struct send_options *options);
-
-/* Returns the node's answer to `info`, which the caller passes to json_close, or NULL. */
-struct json_object *send_request_info(const char *socket, int timeout_ms);
