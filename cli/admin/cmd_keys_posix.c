@@ -12,6 +12,7 @@
 
 #include "api/client_posix.h"
 #include "base/keyring.h"
+#include "base/text/read_json.h"
 #include "cli/common/settings_posix.h"
 #include "cli/common/show.h"
 #include "conf/key_file_posix.h"
@@ -46,45 +47,57 @@ int cmd_keys_gen(const struct cli *cli)
     return cmd_finish(CMD_EXIT_DONE);
 }
 
+/* Returns true, and says so, if every node has applied the change. Otherwise explains why not. */
+static bool is_applied(struct bytes json, const char *done, struct error *obstacle)
+{
+    struct json_object *answer = json_parse(json);
+    struct bytes node = json_string(json_item(json_field(answer, "waits_for"), 0));
+    struct bytes id = json_text(answer, "fingerprint");
+    struct bytes reason = json_text(answer, "obstacle");
+
+    if (node.size == 0) {
+        (void)printf("%s key %.*s%s\n", done, (int)id.size, (const char *)id.data,
+                json_count(json_field(answer, "skipped")) == 0
+                        ? ""
+                        : ", except the nodes that have no cluster key at all");
+    } else if (reason.size > 0) {
+        (void)error_set(obstacle, 0, "%.*s", (int)reason.size, (const char *)reason.data);
+    } else {
+        (void)error_set(obstacle, 0, "node %.*s has not updated its cluster keys yet",
+                (int)node.size, (const char *)node.data);
+    }
+    json_close(answer);
+    return node.size == 0;
+}
+
 /* Repeats a request until every node has applied it. `key` is the new cluster key or a
  * fingerprint, and `done` is the beginning of the success message. */
-static int change(struct change *c, enum request_command command, const char *key, const char *done)
+static int change(
+        struct change *c, enum request_command command, struct bytes key, const char *done)
 {
-    const struct request request = {.command = command, .key = bytes_text(key)};
+    const struct request request = {.command = command, .key = key};
     uint64_t began_ms = client_now_ms();
     uint64_t answer_by_ms = c->deadline_ms;
-    char node[ANSWER_TEXT_BYTES];
-    char id[ANSWER_TEXT_BYTES];
-    char obstacle[ANSWER_TEXT_BYTES];
-    char skipped[ANSWER_TEXT_BYTES];
+    struct error obstacle;
 
-    for (;;) {
+    do {
         struct client client;
         struct client_answer answer;
         int code = cmd_ask(c->cli, &request, "fingerprint", answer_by_ms, &client, &answer);
+        bool is_done;
 
         if (code != CMD_EXIT_DONE) {
             return code;
         }
-        (void)answer_text(answer.json, 0, "waits_for", node);
-        (void)answer_text(answer.json, 0, "fingerprint", id);
-        (void)answer_text(answer.json, 0, "skipped", skipped);
-        if (!answer_text(answer.json, 0, "obstacle", obstacle)) {
-            (void)snprintf(obstacle, sizeof(obstacle),
-                    "node %.20s has not updated its cluster keys yet", node);
-        }
+        is_done = is_applied(answer.json, done, &obstacle);
         client_close(&client);
-        if (node[0] == '\0') {
-            (void)printf("%s key %s%s\n", done, id,
-                    skipped[0] == '\0' ? "" : ", except the nodes that have no cluster key at all");
+        if (is_done) {
             return CMD_EXIT_DONE;
         }
-        if (!cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle)) {
-            return cmd_fail(CMD_EXIT_TIMED_OUT,
-                    "timed out: %s; repeat the command when that is resolved", obstacle);
-        }
         answer_by_ms = cmd_repeat_deadline_ms(c->deadline_ms);
-    }
+    } while (cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle.text));
+    return cmd_fail(CMD_EXIT_TIMED_OUT, "timed out: %s; repeat the command when that is resolved",
+            obstacle.text);
 }
 
 static const char added[] = "every node has";
@@ -116,7 +129,7 @@ static int add_keys(struct change *c, const struct keyring *ring)
 
     for (size_t i = 0; i < ring->count && code == CMD_EXIT_DONE; i++) {
         keyring_key_text(ring->keys[i].secret, key);
-        code = change(c, REQUEST_KEYS_ADD, key, added);
+        code = change(c, REQUEST_KEYS_ADD, bytes_text(key), added);
     }
     keyring_wipe(key, sizeof(key));
     return code;
@@ -126,32 +139,32 @@ static int add_keys(struct change *c, const struct keyring *ring)
  * had before. A node that missed an earlier rotation may have keys that this node lacks. */
 static int rotate(struct change *c, const struct keyring *ring)
 {
-    char old[REQUEST_KEYS_MAX][ANSWER_TEXT_BYTES];
     char first[KEYRING_ID_TEXT_BYTES];
     struct client client;
     struct client_answer answer;
-    size_t count = 0;
+    struct json_object *old;
     int code = cmd_ask(c->cli, &(struct request){.command = REQUEST_KEYS}, "fingerprint",
             c->deadline_ms, &client, &answer);
 
     if (code != CMD_EXIT_DONE) {
         return code;
     }
-    while (count < REQUEST_KEYS_MAX && answer_text(answer.json, count, "fingerprint", old[count])) {
-        count++;
-    }
+    old = json_parse(answer.json);
     client_close(&client);
     code = add_keys(c, ring);
     if (code == CMD_EXIT_DONE) {
-        code = change(c, REQUEST_KEYS_USE, keyring_id_text(ring->keys[0].id, first), used);
+        code = change(
+                c, REQUEST_KEYS_USE, bytes_text(keyring_id_text(ring->keys[0].id, first)), used);
     }
-    for (size_t i = 0; i < count && code == CMD_EXIT_DONE; i++) {
+    for (size_t i = 0; i < json_count(old) && code == CMD_EXIT_DONE; i++) {
+        struct bytes fingerprint = json_text(json_item(old, i), "fingerprint");
         uint64_t id;
 
-        if (!keyring_id_parse(bytes_text(old[i]), &id) || keyring_find(ring, id) == NULL) {
-            code = change(c, REQUEST_KEYS_REMOVE, old[i], removed);
+        if (!keyring_id_parse(fingerprint, &id) || keyring_find(ring, id) == NULL) {
+            code = change(c, REQUEST_KEYS_REMOVE, fingerprint, removed);
         }
     }
+    json_close(old);
     return code;
 }
 
@@ -182,9 +195,9 @@ int cmd_keys_change(const struct cli *cli)
     progress_init(&c.progress, !cli->flag[CLI_QUIET].given, false);
     progress_watch_node(&c.progress, settings_peek_socket(cli, socket));
     if (cli->verb == CLI_KEYS_USE) {
-        code = change(&c, REQUEST_KEYS_USE, cli->arguments[0], used);
+        code = change(&c, REQUEST_KEYS_USE, bytes_text(cli->arguments[0]), used);
     } else if (cli->verb == CLI_KEYS_REMOVE) {
-        code = change(&c, REQUEST_KEYS_REMOVE, cli->arguments[0], removed);
+        code = change(&c, REQUEST_KEYS_REMOVE, bytes_text(cli->arguments[0]), removed);
     } else {
         code = install_keys(&c);
     }

@@ -7,6 +7,7 @@
 #include "base/text/read_json.h"
 
 enum {
+    CELL_BYTES = 512,
     NAMES_MS = 1000, /* A table is printed without names if the node takes longer to list them. */
     /* A new member is not live before its first few heartbeats, but is not silent for this long. */
     DEAD_SILENCE_MS = 2000,
@@ -53,7 +54,7 @@ static void name_column(struct json_object *rows, const char *field, struct json
     for (size_t i = 0; i < json_count(rows); i++) {
         struct bytes id = json_text(json_item(rows, i), field);
         struct bytes name = bytes_text("");
-        char text[ANSWER_TEXT_BYTES];
+        char text[CELL_BYTES];
 
         for (size_t k = 0; id.size > 0 && name.size == 0 && k < json_count(members); k++) {
             if (bytes_equal(json_text(json_item(members, k), "id"), id)) {

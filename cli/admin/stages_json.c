@@ -594,24 +594,6 @@ static void put_sink(struct columns *c, struct json_object *stage, struct json_o
     put_directory(c, json_text(sink, "directory"));
 }
 
-static void put_sink_errors(FILE *out, struct json_object *sinks)
-{
-    bool has_notes = false;
-
-    for (size_t i = 0; i < json_count(sinks); i++) {
-        struct json_object *sink = json_item(sinks, i);
-        char duration[FORMAT_TEXT_BYTES];
-
-        if (json_text(sink, "error").size > 0) {
-            begin_note(out, &has_notes, json_text(sink, "directory"));
-            (void)fputs(" on node ", out);
-            columns_put_text(json_text(sink, "node"), out);
-            (void)fprintf(out, ", for %s", format_ms(json_number(sink, "error_ms"), duration));
-            end_note(out, ": ", json_text(sink, "error"));
-        }
-    }
-}
-
 static const char *place_title(struct json_object *sinks)
 {
     for (size_t i = 0; i < json_count(sinks); i++) {
@@ -719,9 +701,6 @@ void stages_show_one(struct json_object *answer, const struct columns_style *sty
     }
     if (json_field(stage, "processed_per_minute") != NULL) {
         put_workers(out, json_field(stage, "sink_rows"), style);
-    }
-    if (json_field(answer, "faults") == NULL) {
-        put_sink_errors(out, json_field(stage, "sink_rows"));
     }
     if (json_count(json_field(stage, "source_rows")) > 0) {
         put_sources(out, json_field(stage, "source_rows"), style);

@@ -13,15 +13,6 @@ struct json_object;
 /* Returns true if the answer is an object with a string in `field`, or an array of such objects. */
 bool answer_has_field(struct bytes json, const char *field);
 
-enum {
-    ANSWER_TEXT_BYTES = 512,
-};
-
-/* Copies the string in `field`, or the first string of an array there, from object `index` of an
- * answer. If there is no such string, stores "" and returns false. */
-bool answer_text(
-        struct bytes json, size_t index, const char *field, char text[static ANSWER_TEXT_BYTES]);
-
 /* A view prints one kind of answer. */
 typedef void show_view(struct json_object *answer, const struct columns_style *style, FILE *out);
 void show_answer(show_view *view, struct bytes json, const struct columns_style *style, FILE *out);

@@ -46,21 +46,6 @@ bool answer_has_field(struct bytes json, const char *field)
     return json_walk_is_complete(&rows) && bytes_is_utf8(json);
 }
 
-bool answer_text(
-        struct bytes json, size_t index, const char *field, char text[static ANSWER_TEXT_BYTES])
-{
-    struct json_object *answer = json_parse(json);
-    struct json_object *object =
-            json_object_is_type(answer, json_type_array) ? json_item(answer, index) : answer;
-    struct json_object *value = json_field(object, field);
-    struct bytes string = json_string(json_count(value) > 0 ? json_item(value, 0) : value);
-
-    (void)snprintf(text, ANSWER_TEXT_BYTES, "%.*s", (int)string.size,
-            string.size == 0 ? "" : (const char *)string.data);
-    json_close(answer);
-    return text[0] != '\0';
-}
-
 /* --- values and lines --- */
 
 static bool ends_with(const char *name, const char *end)

@@ -108,8 +108,6 @@ TEST(one_stage_is_shown_with_its_sinks_and_named_sources)
             "...long/path/that/ends/with/w1\n"
             "   -  2/3        -     missing       -        ?       -  -\n"
             "\n"
-            "/a/very/long/path/that/ends/with/w1 on node 3, for 5 ms: \\x1b\n"
-            "\n"
             "SOURCE  NODE  COMMITTED  ENDED  STATE\n"
             "import     1      5,000  no     -\n"
             "shop       2          7  no     crashed\n"

@@ -384,19 +384,6 @@ TEST(an_answer_needs_a_string_in_every_object)
     assert_false(answer_has_field(bytes_text("[{"), "id"));
 }
 
-TEST(a_string_is_copied_from_the_chosen_object)
-{
-    const struct bytes rows = bytes_text("[{\"a\":\"x\"},{\"a\":[\"y\",\"z\"]},{}]");
-
-    assert_true(answer_text(rows, 0, "a", text));
-    assert_string_equal(text, "x");
-    assert_true(answer_text(rows, 1, "a", text));
-    assert_string_equal(text, "y");
-    assert_false(answer_text(rows, 2, "a", text));
-    assert_string_equal(text, "");
-    assert_false(answer_text(rows, 3, "a", text));
-}
-
 TEST(forgetting_nodes_shows_the_remaining_voters)
 {
     show(show_forgotten,
