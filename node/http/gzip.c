@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <ctype.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/xmalloc.h"
 
@@ -11,71 +12,36 @@ enum {
     WINDOW_BITS = 13,
     GZIP_HEADER = 16, /* Adding this to WINDOW_BITS selects the gzip format. */
     MEMORY_LEVEL = 6,
+    ACCEPT_BYTES = 256, /* The rest of a longer Accept-Encoding header is ignored. */
 };
 
-/* Removes and returns the text before the first `end`, or the whole text if there is no `end`. */
-static struct bytes take_until(struct bytes *text, uint8_t end)
-{
-    struct bytes all = *text;
-    struct bytes part = bytes_cut(text, end);
-
-    if (part.data != NULL) {
-        return part;
-    }
-    *text = bytes_skip(all, all.size);
-    return all;
-}
-
-static bool is_named_gzip(struct bytes coding)
-{
-    static const char name[] = "gzip";
-    size_t size = 0;
-
-    for (size_t i = 0; i < coding.size; i++) {
-        int letter = tolower(coding.data[i]);
-
-        if (letter == ' ' || letter == '\t') {
-            continue;
-        }
-        if (letter != name[size]) {
-            return false;
-        }
-        size++;
-    }
-    return size == sizeof(name) - 1;
-}
-
-/* Returns true if the weight is zero, as in ";q=0.000", which rejects the coding. */
-static bool is_rejected(struct bytes weight)
-{
-    for (size_t i = 0; i < weight.size; i++) {
-        if (weight.data[i] >= '1' && weight.data[i] <= '9') {
-            return false;
-        }
-    }
-    return weight.size > 0;
-}
-
+/* A weight of zero, as in "gzip;q=0.000", rejects the coding. */
 bool admin_gzip_is_accepted(const char *accept)
 {
-    struct bytes codings = bytes_text(accept == NULL ? "" : accept);
+    char codings[ACCEPT_BYTES] = ","; /* The header in lower case, without spaces. */
+    const char *weight;
+    size_t size = 1;
 
-    while (codings.size > 0) {
-        struct bytes weight = take_until(&codings, ',');
-
-        if (is_named_gzip(take_until(&weight, ';'))) {
-            return !is_rejected(weight);
+    for (; accept != NULL && *accept != '\0' && size < sizeof(codings) - 2; accept++) {
+        if (!isblank((unsigned char)*accept)) {
+            codings[size++] = (char)tolower((unsigned char)*accept);
         }
     }
-    return false;
+    codings[size] = accept != NULL && *accept == '\0' ? ',' : '\0';
+    weight = strstr(codings, ",gzip;q=");
+    if (weight == NULL) {
+        return strstr(codings, ",gzip,") != NULL;
+    }
+    weight += strlen(",gzip;q=");
+    return isdigit((unsigned char)weight[strspn(weight, "0.")]) != 0;
 }
 
 struct admin_gzip *admin_gzip_open(void)
 {
     struct admin_gzip *gzip = xcalloc(1, sizeof(*gzip));
-    int code;
-    code = deflateInit2(&gzip->stream, LEVEL, Z_DEFLATED, WINDOW_BITS + GZIP_HEADER, MEMORY_LEVEL,
-            Z_DEFAULT_STRATEGY);
+    int code = deflateInit2(&gzip->stream, LEVEL, Z_DEFLATED, WINDOW_BITS + GZIP_HEADER,
+            MEMORY_LEVEL, Z_DEFAULT_STRATEGY);
+
     assert(code == Z_OK);
     return gzip;
 }
