@@ -416,7 +416,8 @@ void embedded_loop_join(struct embedded_port *port, int loop_fd)
     port->node->waiters++;
 }
 
-/* An edge-triggered event loop needs a new signal for whatever the call has left unread. */
+/* An edge-triggered event loop polls once for each signal, so it needs a new signal for whatever a
+ * poll has left unread. After any other call, the earlier signal is still pending. */
 void embedded_loop_settle(struct embedded_port *port)
 {
     struct weft_embedded *e = port->node;
@@ -424,10 +425,11 @@ void embedded_loop_settle(struct embedded_port *port)
     if (e->must_end_turn) {
         embedded_loop_end_turn(e);
     }
-    port->has_run_loop = false;
-    if (!port->is_sleeping) {
+    if (!port->is_sleeping && (port->has_polled || ring_is_empty(&port->ready))) {
         clear_signal(port);
     }
+    port->has_run_loop = false;
+    port->has_polled = false;
     (void)announce(port);
     if (e->watching == port && !port->is_signalled && has_more_work(e)) {
         signal_port(port);

@@ -359,6 +359,7 @@ static size_t poll_directly(void *owner, uint64_t *keys, size_t capacity)
 
     (void)enter(owner);
     embedded_loop_visit(port, ring_is_empty(&port->ready));
+    port->has_polled = true;
     last = port->ready.previous;
     for (struct ring *link = &port->ready; link != last && count < capacity; count++) {
         link = port->ready.next;

@@ -52,6 +52,7 @@ struct embedded_port {
     int loop_fd; /* The epoll set of the handle's event loop, or -1. */
     bool is_sleeping;
     bool has_run_loop; /* The handle's current call has run the loop. */
+    bool has_polled; /* The handle's current call has polled its connections. */
 };
 
 struct embedded_connection;
