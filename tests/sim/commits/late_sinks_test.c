@@ -235,6 +235,32 @@ TEST(late_at_most_once_sink_gets_no_keys)
     }
 }
 
+/* The job's last source is so short that it could end before a checkpoint has added the late sink.
+ * It runs beside the first sink, whose node knows the placement without asking. */
+TEST(source_that_waits_for_two_sinks_includes_a_late_one)
+{
+    for (struct seeds s = seeds_from(1, 4); seeds_next(&s);) {
+        struct node_options settings = commits_settings(SOURCES, 8000);
+        struct world *w = agreed(&(struct world_options){.nodes = SOURCES,
+                .seed = s.seed,
+                .link = {.delay_us = 200, .jitter_us = 20000},
+                .has_disk = true,
+                .node_template = &settings});
+        struct world_source_options options = {.node = FIRST, .stage = "job", .records = 10};
+        struct world_program *first = start_printing_sink(w, FIRST, 2);
+        struct world_program *late;
+
+        expect_exit(w, world_source(w, &options), WORLD_DONE, LIMIT_MS);
+        late = start_printing_sink(w, LATE, 1);
+        options.sinks = 2;
+        expect_exit(w, world_source(w, &options), WORLD_DONE, LIMIT_MS);
+        expect_exit(w, first->number, WORLD_DONE, LIMIT_MS);
+        expect_exit(w, late->number, WORLD_DONE, LIMIT_MS);
+        assert_int_equal(first->records_count, 20);
+        world_free(w);
+    }
+}
+
 /* Odd seeds start the source before the sink. Both nodes crash long before the first commit. */
 TEST(job_waits_for_a_named_source_that_was_lost_before_its_first_commit)
 {
