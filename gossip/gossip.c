@@ -76,9 +76,6 @@ int gossip_init(
                 addr_format(&options->self.addr, text));
     }
     prng_init(&g->prng, options->seed);
-    /* Skip two numbers, so that a seed gives the same simulated run as in earlier versions. */
-    (void)prng_u64(&g->prng);
-    (void)prng_u64(&g->prng);
     g->own_budget.max_bytes = options->node_state_max_bytes + options->self.node_id.size +
                               GOSSIP_PUBLISH_RESERVE_BYTES;
     g->remote_budget.max_bytes = options->remote_max_bytes;
