@@ -12,6 +12,7 @@ from collections.abc import Sequence
 # Each system has a label and a style. The shapes of the points tell the lines apart without colour.
 LINES = {
     "Weft": ("Weft", "lc '#2f6f9f' pt 7"),
+    "embedded": ("Weft, embedded", "lc '#2f6f9f' pt 6 dt 2"),
     "ZeroMQ": ("ZeroMQ", "lc '#c2542d' pt 5"),
     "bare TCP": ("bare TCP", "lc '#777777' pt 9 dt 3"),
     "tuned ZeroMQ": ("ZeroMQ, tuned malloc", "lc '#c2542d' pt 4 dt 2"),
@@ -29,8 +30,8 @@ set xlabel 'Size of a record'
 set ylabel 'MB/s, summed over three programs'
 set border 3
 set grid ytics lt 1 lc '#e4e0d8'
-set key at graph -0.05, -0.32 top left maxrows 2 reverse Left samplen 2 width -9
-set bmargin 7.5
+set key at graph -0.05, -0.32 top left maxrows 3 reverse Left samplen 2 width -9
+set bmargin 8.5
 set errorbars 0
 """
 
