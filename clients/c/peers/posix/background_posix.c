@@ -146,16 +146,22 @@ static bool has_sent_bulk(const struct background *b)
     return b->core->sources.accepted_bytes - b->earlier_bytes >= BULK_BYTES;
 }
 
+/* This is kept out of line, so that the check below can be inlined into the path of each record. */
+__attribute__((noinline)) static void make_due(struct background *b)
+{
+    b->state = BACKGROUND_DUE;
+    (void)pthread_mutex_lock(&tender.mutex);
+    tender.slots[b->slot].is_bulk = has_sent_bulk(b);
+    end_rest(&tender.slots[b->slot]);
+    (void)pthread_mutex_unlock(&tender.mutex);
+    b->earlier_bytes = b->core->sources.accepted_bytes;
+}
+
 void background_notify(struct background *b)
 {
     if (b->state == BACKGROUND_IDLE ||
             (b->state == BACKGROUND_TIMED && b->core->sources.has_unsent)) {
-        b->state = BACKGROUND_DUE;
-        (void)pthread_mutex_lock(&tender.mutex);
-        tender.slots[b->slot].is_bulk = has_sent_bulk(b);
-        end_rest(&tender.slots[b->slot]);
-        (void)pthread_mutex_unlock(&tender.mutex);
-        b->earlier_bytes = b->core->sources.accepted_bytes;
+        make_due(b);
     }
 }
 
