@@ -12,7 +12,7 @@ from collections.abc import Sequence
 # Each system has a label and a style. The shapes of the points tell the lines apart without colour.
 LINES = {
     "Weft": ("Weft", "lc '#2f6f9f' pt 7"),
-    "embedded": ("Weft, embedded", "lc '#2f6f9f' pt 6 dt 2"),
+    "embedded": ("Embedded", "lc '#2f6f9f' pt 6 dt 2"),
     "ZeroMQ": ("ZeroMQ", "lc '#c2542d' pt 5"),
     "bare TCP": ("bare TCP", "lc '#777777' pt 9 dt 3"),
     "tuned ZeroMQ": ("ZeroMQ, tuned malloc", "lc '#c2542d' pt 4 dt 2"),
