@@ -6,8 +6,8 @@
 /* Returns true if the Host header is a numeric address or localhost. `host` may be NULL. */
 bool access_is_safe_host(const char *host);
 
-/* Returns true if the request comes from a loopback address, has not passed through a proxy, and has
- * no Host header that could result from DNS rebinding. It may come from any user. */
+/* Returns true if the request comes from a loopback address, has not passed through a proxy, and
+ * has no Host header that could result from DNS rebinding. It may come from any user. */
 bool access_is_direct(const struct http_connection *c);
 
 /* Returns true if the request contains this bearer token. An empty token matches nothing. The

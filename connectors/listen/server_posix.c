@@ -152,7 +152,8 @@ static void on_outcome(
 
 /* --- the header of a request --- */
 
-/* Without a token, a request with an Origin is refused, because any web page can post to a local port. */
+/* Without a token, a request with an Origin is refused, because any web page can post to a local
+ * port. */
 static bool is_allowed(const struct server_client *c)
 {
     const struct server *s = c->server;

@@ -7,8 +7,8 @@
  * evicted.
  *
  * Gossip is enough for this, because turns only ensure progress. Each sink refuses the names that
- * it does not list (shuffle/exactly_once/job.h), so two lists in one placement would keep each other's
- * sources waiting, but would not receive their records. */
+ * it does not list (shuffle/exactly_once/job.h), so two lists in one placement would keep each
+ * other's sources waiting, but would not receive their records. */
 #pragma once
 
 #include "node/core/state/state.h"

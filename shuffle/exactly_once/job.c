@@ -869,9 +869,9 @@ static bool needs_no_commit(const struct shuffle_streams *st, const struct shuff
            (is_listed || shuffle_placements_find(st, bytes_text(sink->stage->name)) == NULL);
 }
 
-/* Ends the open streams of a sink whose listed job is complete. Their sources resend the uncommitted
- * records to the next sink. A sink that has received such records must first roll back, and then
- * ends as soon as it has attached again. Returns false if the sink was freed. */
+/* Ends the open streams of a sink whose listed job is complete. Their sources resend the
+ * uncommitted records to the next sink. A sink that has received such records must first roll back,
+ * and then ends as soon as it has attached again. Returns false if the sink was freed. */
 static bool leave_other_sources(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     struct shuffle_instream *next;

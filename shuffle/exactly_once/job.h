@@ -162,8 +162,8 @@ void shuffle_job_on_commit(
 bool shuffle_job_reports_loss(struct shuffle_sink *sink, const struct shuffle_instream *in);
 
 /* Records the eviction, so that a sink that attaches within SHUFFLE_REATTACH_MS resumes the job. A
- * listed job keeps the stage for a few seconds, so that its programs can attach again before another
- * job takes it. */
+ * listed job keeps the stage for a few seconds, so that its programs can attach again before
+ * another job takes it. */
 void shuffle_job_on_evicted(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called when a sink leaves, before its streams are ended. */

@@ -1,4 +1,5 @@
-/* A table of the sources that have begun in a job and have not finished (shuffle/exactly_once/job.h).
+/* A table of the sources that have begun in a job and have not finished
+ * (shuffle/exactly_once/job.h).
  *
  * The entry of a named source has that name, and `node` 0. The entry of an unnamed source has the
  * source's id, and a name that is derived from it. In both, `began` is an epoch within the latest
