@@ -75,5 +75,7 @@ void stage_set_clear(struct stage_set *set)
     }
     free(set->names);
     free(set->slots);
-    *set = (struct stage_set){.names = NULL};
+    set->names = NULL;
+    set->slots = NULL;
+    set->count = set->slots_count = 0;
 }
