@@ -89,8 +89,8 @@ TEST(mistakes_in_the_settings_are_all_reported)
 
 TEST(port_socket_and_directory_of_another_node_are_refused)
 {
-    struct weft_embedded *node = start(NULL, "node.data_dir=data");
     size_t descriptors = DESCRIPTORS;
+    struct weft_embedded *node = start(NULL, "node.data_dir=data");
     char setting[200];
 
     (void)sprintf(setting, "gossip.bind=%s", weft_embedded_gossip_address(node));
@@ -100,8 +100,8 @@ TEST(port_socket_and_directory_of_another_node_are_refused)
     (void)sprintf(setting, "node.socket=%s", weft_embedded_path(node));
     expect_failure(try_start(NULL, setting, NULL), EIO, "another node is already running");
     expect_failure(try_start(NULL, "node.data_dir=data", NULL), EIO, "in use by another node");
-    assert_int_equal(DESCRIPTORS, descriptors);
     weft_embedded_stop(node);
+    assert_int_equal(DESCRIPTORS, descriptors);
 }
 
 TEST(strings_override_the_environment_which_overrides_the_file)
