@@ -31,13 +31,27 @@ void thread_init_recursive_mutex(pthread_mutex_t *mutex)
     (void)pthread_mutexattr_destroy(&recursive);
 }
 
-bool thread_lock_briefly(pthread_mutex_t *mutex)
+static struct timespec deadline_on(clockid_t clock, int timeout_ms)
 {
     struct timespec until;
 
-    (void)clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec++;
+    (void)clock_gettime(clock, &until);
+    until.tv_nsec += (long)(timeout_ms % MS_PER_S) * NS_PER_MS;
+    until.tv_sec += timeout_ms / MS_PER_S + until.tv_nsec / NS_PER_S;
+    until.tv_nsec %= NS_PER_S;
+    return until;
+}
+
+bool thread_lock_within(pthread_mutex_t *mutex, int timeout_ms)
+{
+    const struct timespec until = deadline_on(CLOCK_REALTIME, timeout_ms);
+
     return pthread_mutex_timedlock(mutex, &until) == 0;
+}
+
+bool thread_lock_briefly(pthread_mutex_t *mutex)
+{
+    return thread_lock_within(mutex, MS_PER_S);
 }
 
 void thread_init_condition(pthread_cond_t *condition)
@@ -52,11 +66,5 @@ void thread_init_condition(pthread_cond_t *condition)
 
 struct timespec thread_deadline(int timeout_ms)
 {
-    struct timespec until;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += (long)(timeout_ms % MS_PER_S) * NS_PER_MS;
-    until.tv_sec += timeout_ms / MS_PER_S + until.tv_nsec / NS_PER_S;
-    until.tv_nsec %= NS_PER_S;
-    return until;
+    return deadline_on(CLOCK_MONOTONIC, timeout_ms);
 }

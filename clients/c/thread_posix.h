@@ -11,6 +11,9 @@ bool thread_start(pthread_t *thread, void *(*run)(void *), void *context);
 
 void thread_init_recursive_mutex(pthread_mutex_t *mutex);
 
+/* Returns false if the mutex has stayed locked until the timeout. */
+bool thread_lock_within(pthread_mutex_t *mutex, int timeout_ms);
+
 /* Waits for the mutex for at most a second, so that no thread can prevent the process's exit. */
 bool thread_lock_briefly(pthread_mutex_t *mutex);
 

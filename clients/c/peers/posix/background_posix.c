@@ -26,7 +26,9 @@ enum {
     /* Writing costs about as much for one record as for a hundred. If many handles are busy, each
      * therefore waits this long for every one of them, or the program would do little but write. */
     BUSY_SHARE_US = 50,
-    LOCK_WAIT_NS = 1000000,
+    /* A handle that stays locked, for example by a slow function of the program, must not hold up
+     * the others for longer than this. */
+    LOCK_WAIT_MS = 1,
     EVENTS_MAX = 64,
 };
 
@@ -223,19 +225,6 @@ static void tend(struct background *b)
     b->port->is_tending = false;
 }
 
-/* A handle that stays locked, for example by a slow function of the program, must not hold up the
- * others. */
-static bool lock_handle(const struct background *b)
-{
-    struct timespec until;
-
-    (void)clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_nsec += LOCK_WAIT_NS;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
-    return pthread_mutex_timedlock(b->mutex, &until) == 0;
-}
-
 /* Releases the thread's lock meanwhile, so the table may move. */
 static void tend_slot(size_t slot)
 {
@@ -244,7 +233,7 @@ static void tend_slot(size_t slot)
 
     tender.current = b;
     (void)pthread_mutex_unlock(&tender.mutex);
-    is_locked = lock_handle(b);
+    is_locked = thread_lock_within(b->mutex, LOCK_WAIT_MS);
     if (is_locked) {
         if (b->state != BACKGROUND_STOPPED) {
             tend(b);
