@@ -71,8 +71,9 @@ void http_run(struct http_server *s, uint64_t now_ms);
 /* Handles the deadlines that had passed at the latest http_run. Returns the time of the next. */
 uint64_t http_expire(struct http_server *s);
 
-/* Makes room for another client. Evicts all clients that have hung up or are lingering, or else the
- * one that has been silent longest among those that may be evicted. */
+/* Makes room for another client. Evicts every client that is closing or whose `patience_ms` is 0.
+ * If there is none, it evicts the client that has been silent longest, among the clients that have
+ * exceeded their `patience_ms`. */
 void http_evict(struct http_server *s, uint64_t now_ms);
 
 /* Returns the value of a request's header, or NULL. */

@@ -47,7 +47,8 @@ int cmd_keys_gen(const struct cli *cli)
     return cmd_finish(CMD_EXIT_DONE);
 }
 
-/* Returns true, and says so, if every node has applied the change. Otherwise explains why not. */
+/* Prints a confirmation and returns true if every node has applied the change. Otherwise writes
+ * the reason for the delay to `obstacle`. */
 static bool is_applied(struct bytes json, const char *done, struct error *obstacle)
 {
     struct json_object *answer = json_parse(json);

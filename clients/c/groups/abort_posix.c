@@ -1,5 +1,5 @@
 /* The reason for an abort travels on a second connection, because the node does not read a member's
- * connection while a receiver is behind. */
+ * connection while the member waits for a slow receiver. */
 #include <poll.h>
 #include <sys/socket.h>
 

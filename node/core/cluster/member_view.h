@@ -90,5 +90,6 @@ size_t node_live_count(const struct node *n);
  * counted. */
 size_t node_dead_count(const struct node *n);
 
-/* Returns true if another live node has a sink of the stage, even one that has not been placed. */
+/* Returns true if another live node has a sink of the stage. The sink need not be part of a
+ * placement yet. */
 bool node_has_remote_sink(const struct node *n, struct bytes name);

@@ -30,7 +30,7 @@ struct peers_items {
 };
 
 struct peers {
-    struct native_object base; /* That of a handle also protects all its tasks. */
+    struct native_object base; /* A handle's base object also protects all of its tasks. */
     struct weft_peers *c; /* NULL once a task has been closed. */
     struct peers *handle; /* A task owns a reference to its handle. A handle points to itself. */
     int timeout_ms;
