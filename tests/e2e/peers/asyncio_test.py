@@ -266,7 +266,9 @@ class Flow(Shared, Tasks):
 
     @story
     async def test_each_task_that_has_sent_is_told_once_of_a_loss(self):
-        (one, two), is_closed = await self.mesh(2), asyncio.Event()
+        """The receiver's handle is a blocking one, because the event loop could read another."""
+        one, two = self.handle(self.nodes[0]), self.open(self.nodes[1])
+        is_closed = asyncio.Event()
 
         async def send_and_flush(turn):
             await one.send_to(2, "unread")
@@ -277,11 +279,11 @@ class Flow(Shared, Tasks):
             self.assertEqual([*raised.exception.failed], [2])
             await one.flush()
 
-        await asyncio.sleep(0.1)  # The receiver's handle stops reading.
+        await one.list(2)
         await one.send_to(2, "opens the stream")
         tasks = asyncio.gather(*map(send_and_flush, range(8)))
         await asyncio.sleep(0.1)
-        await two.close()
+        two.close()
         is_closed.set()
         await tasks
         await asyncio.create_task(one.flush())
