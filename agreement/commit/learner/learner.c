@@ -230,10 +230,6 @@ void commit_learner_load(struct commit *c, uint64_t now_ms, const struct epoch_s
         commit_changes_close(&changes);
         return;
     }
-    if (changes.has_new_holders) {
-        /* The placements were loaded together with the holders. */
-        commit_schedule_rebuild(c);
-    }
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     handle_missed_releases(c, &changes);
     if (may_have_missed_cuts) {
@@ -257,7 +253,6 @@ void commit_learner_discard(struct commit *c)
 
     commit_history_renew_disk_id(c);
     commit_decided_discard(&c->decided, &changes);
-    commit_schedule_rebuild(c);
     report_names(c, &changes);
     handle_missed_releases(c, &changes);
     install_partitions(c);

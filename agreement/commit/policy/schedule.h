@@ -32,10 +32,7 @@ enum {
     COMMIT_SINK_TIMEOUT_MS = 500,
 };
 
-/* Starts afresh, because all placements have been restored or replaced. */
-void commit_schedule_rebuild(struct commit *c);
-
-/* Adds the stage or ends its rest. Call this for each placement of a decided epoch, in order. */
+/* Ends the rest of the stage. Call this for each placement of a decided epoch. */
 void commit_schedule_on_placed(struct commit *c, struct bytes stage);
 
 /* Makes the next cut include the stage, even if its commit interval has not passed. */

@@ -30,6 +30,31 @@ enum {
     COMMIT_EVICTED_EPOCH = 1,
 };
 
+/* What the leader knows about a stage's need for cuts, and about its speed (policy/schedule.h). */
+struct commit_schedule {
+    /* The next cut must include the stage. */
+    bool is_due;
+    /* The stage has the default interval and uncommitted records. It becomes due together with any
+     * other such stage. */
+    bool is_announced;
+    /* The stage has a longer interval than the default, so it is cut only when it is due. */
+    bool has_long_interval;
+    /* The latest proposed cut leaves the stage out, because it was not due or had to rest. */
+    bool is_resting;
+    /* The next cut leaves the stage out even if it is due. */
+    bool must_rest;
+    /* The time that its slowest sink has needed in the running cut, and in the last three of its
+     * `cuts` committed ones. */
+    uint64_t running_ms;
+    uint64_t recent_ms[3];
+    uint64_t cuts;
+    /* When its latest committed cut began and was decided, and when a member last asked for one. */
+    uint64_t cut_ms;
+    uint64_t decided_ms;
+    uint64_t requested_ms;
+    uint64_t rest_until_ms;
+};
+
 /* The current placement of a stage. */
 struct commit_placement {
     char stage[SHUFFLE_STAGE_MAX + 1];
@@ -37,6 +62,8 @@ struct commit_placement {
     struct shuffle_wire_sinks sinks;
     /* The latest epoch whose cut may have included the stage. */
     uint64_t cut_epoch;
+    /* This is neither stored nor replicated, and starts afresh when a whole state is loaded. */
+    struct commit_schedule schedule;
 };
 
 /* The result of all epochs so far. A zeroed struct is the state before the first epoch. */
