@@ -63,9 +63,6 @@ void commit_schedule_choose_resting_stages(struct commit *c, const struct commit
 size_t commit_schedule_list_stages(const struct commit *c, struct stage_reasons *skipped,
         struct bytes only[static COMMIT_STAGES_MAX]);
 
-/* Returns whether the stage rests during the latest proposed cut. */
-bool commit_schedule_is_resting(const struct commit *c, struct bytes stage);
-
 /* Removes the requests that the cut serves. */
 void commit_schedule_on_cut_begun(struct commit *c);
 

@@ -53,6 +53,8 @@ struct commit_schedule {
     uint64_t decided_ms;
     uint64_t requested_ms;
     uint64_t rest_until_ms;
+    /* The time that its sinks get in the next cut because they were late, or 0 (blocked.c). */
+    uint64_t sink_timeout_ms;
 };
 
 /* The current placement of a stage. */
