@@ -105,9 +105,6 @@ void commit_lost_sinks_expire(struct commit *c, uint64_t now_ms)
 
 bool commit_lost_sinks_is_holder_gone(const struct commit *c, const struct shuffle_partition *entry)
 {
-    const struct shuffle_member_entry *node = commit_participants_find_node(c, entry->holder.node);
-
-    return node == NULL || !commit_participants_include(c, node) ||
-           node->facts.generation != entry->holder.generation ||
+    return !commit_participants_include_run(c, entry->holder.node, entry->holder.generation) ||
            commit_lost_sinks_contain(c, bytes_text(entry->stage), &entry->holder);
 }
