@@ -22,28 +22,37 @@ bool commit_lost_sinks_contain(
     return false;
 }
 
-bool commit_lost_sinks_is_attached(const struct commit *c, const struct commit_lost *lost)
+/* Returns whether the sink is placed or holds a partition. */
+static bool is_in_use(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
-    const struct shuffle_member_entry *entry = commit_participants_find_node(c, lost->sink.node);
-
-    return entry != NULL && commit_participants_include(c, entry) &&
-           entry->facts.generation == lost->sink.generation &&
-           commit_stages_sink_number(&entry->facts, bytes_text(lost->stage)) == lost->sink.number;
+    return commit_is_placed(c, stage, sink) ||
+           commit_partition_table_has_holder(&c->decided.partitions, stage, sink);
 }
 
-/* Returns whether planning would use the sink if it were not lost. That is the case if it holds a
- * partition, or if a live node publishes it. */
-static bool is_candidate(
+/* Returns whether a live node publishes the sink. */
+static bool is_published(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, sink->node);
 
-    if (commit_partition_table_has_holder(&c->decided.partitions, stage, sink)) {
-        return true;
-    }
     return entry != NULL && commit_participants_can_commit(c, entry) &&
            entry->facts.generation == sink->generation &&
            commit_stages_sink_number(&entry->facts, stage) == sink->number;
+}
+
+bool commit_lost_sinks_is_attached(const struct commit *c, const struct commit_lost *lost)
+{
+    return commit_participants_include_id(c, lost->sink.node) &&
+           is_published(c, bytes_text(lost->stage), &lost->sink);
+}
+
+/* Returns whether planning would use the sink if it were not lost. */
+static bool is_candidate(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
+{
+    return commit_partition_table_has_holder(&c->decided.partitions, stage, sink) ||
+           is_published(c, stage, sink);
 }
 
 /* Frees an entry whose sink planning would not use anyway. */
@@ -65,8 +74,7 @@ void commit_lost_sinks_add(
 {
     struct commit_lost *entry;
 
-    if ((sink->node != c->options.id && !commit_is_placed(c, stage, sink) &&
-                !commit_partition_table_has_holder(&c->decided.partitions, stage, sink)) ||
+    if ((sink->node != c->options.id && !is_in_use(c, stage, sink)) ||
             commit_lost_sinks_contain(c, stage, sink)) {
         return;
     }
@@ -78,6 +86,22 @@ void commit_lost_sinks_add(
     *entry = (struct commit_lost){.sink = *sink, .since_ms = now_ms};
     memcpy(entry->stage, stage.data, stage.size);
     commit_agenda_add(c, COMMIT_DUE_PLAN);
+}
+
+void commit_lost_sinks_prune(struct commit *c)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < c->lost_count; i++) {
+        const struct commit_lost *lost = &c->lost[i];
+
+        if (is_in_use(c, bytes_text(lost->stage), &lost->sink) ||
+                (commit_lost_sinks_is_attached(c, lost) &&
+                        !commit_participants_is_silent(c, lost->sink.node))) {
+            c->lost[kept++] = *lost;
+        }
+    }
+    c->lost_count = kept;
 }
 
 /* A member that has accepted a cut has applied the placement without its lost sink, and has ended
@@ -92,9 +116,7 @@ void commit_lost_sinks_expire(struct commit *c, uint64_t now_ms)
 
         if (participant != NULL && participant->has_answered &&
                 now_ms >= lost->since_ms + LOST_MS &&
-                !commit_is_placed(c, bytes_text(lost->stage), &lost->sink) &&
-                !commit_partition_table_has_holder(
-                        &c->decided.partitions, bytes_text(lost->stage), &lost->sink)) {
+                !is_in_use(c, bytes_text(lost->stage), &lost->sink)) {
             c->lost[i] = c->lost[--c->lost_count];
             commit_agenda_add(c, COMMIT_DUE_PLAN);
         } else {

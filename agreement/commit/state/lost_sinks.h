@@ -17,6 +17,9 @@ bool commit_lost_sinks_is_attached(const struct commit *c, const struct commit_l
 void commit_lost_sinks_add(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 
+/* Forgets the lost sinks that neither their node, a placement nor a partition names any more. */
+void commit_lost_sinks_prune(struct commit *c);
+
 /* Call this when a cut is decided. It forgets the lost sinks that have been replaced for some time
  * and whose nodes have accepted the cut. */
 void commit_lost_sinks_expire(struct commit *c, uint64_t now_ms);
