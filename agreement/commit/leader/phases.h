@@ -3,8 +3,8 @@
 
 #include "agreement/commit/state/state.h"
 
-/* Returns the ELECT of this node's term. */
-struct epoch_message commit_phases_make_elect_message(const struct commit *c);
+/* Sends the ELECT of this node's term to one member. */
+void commit_phases_send_elect(struct commit *c, uint64_t to);
 
 /* Begins a term above all that this node has seen, and asks for promises (phase 1 of Paxos). */
 void commit_phases_begin_election(struct commit *c, uint64_t now_ms);
