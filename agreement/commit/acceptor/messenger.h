@@ -9,7 +9,8 @@ enum {
     COMMIT_SMALL_STATE_ENTRIES = 64,
 };
 
-/* Sends a message, unless it is too long. */
+/* Sends a message, unless it is too long. In all functions of this file, `peer` may be 0 because
+ * there is no leader, and nothing is sent then. */
 void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_message *msg);
 
 /* These two send one message to many peers. The first encodes it into `c->text`, and returns false
@@ -36,17 +37,16 @@ void commit_messenger_drop_cached_state(struct commit *c);
  * tell the cause. */
 void commit_messenger_refuse(struct commit *c, uint64_t leader, uint64_t attempt);
 
-/* Sends a request to the leader, if there is one, and starts to wait for its answer. */
+/* Returns the leader, or 0, and starts to measure how long it takes to answer. */
+uint64_t commit_messenger_await_leader(struct commit *c, uint64_t now_ms);
+
+/* Sends a request to the leader, and starts to wait for its answer. */
 void commit_messenger_ask_leader(
         struct commit *c, uint64_t now_ms, const struct epoch_message *want);
 
 /* Tells the peer that the sink is lost. */
 void commit_messenger_send_lost_sink(
         struct commit *c, uint64_t peer, struct bytes stage, const struct shuffle_sink_id *sink);
-
-/* Like commit_messenger_ask_leader, for the report that a sink is lost. */
-void commit_messenger_report_lost_sink(
-        struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
 
 /* --- postponed decisions --- */
 
