@@ -7,22 +7,6 @@
 #include "base/macros.h"
 #include "agreement/control/codec.h"
 
-/* A message in the form that the wire format gives it. `msg.kind` is its step. A "want" has the
- * fields of all requests, and uses no other part of `msg`. */
-struct wire {
-    struct epoch_message msg;
-    struct wants {
-        struct epoch_want_cut cut;
-        struct epoch_want_outcome outcome;
-        struct epoch_want_names names;
-        /* Its `history` also serves a removal of voters. */
-        struct epoch_want_partitions partitions;
-        struct epoch_want_new_sinks sinks;
-        bool removes_voters;
-        struct epoch_want_voter_removal removal;
-    } want;
-};
-
 /* --- fields --- */
 
 /* The steps in which a field appears, if it is not in all steps that share its table. */
@@ -41,25 +25,25 @@ enum {
 
 /* A value or a state is always the first member of its message, so one table serves all steps that
  * carry it. */
-#define AT(member) offsetof(struct wire, member)
-#define V(member) AT(msg.accept.member)
-#define S(member) AT(msg.state.member)
+#define AT(member) offsetof(struct epoch_message, member)
+#define V(member) AT(accept.member)
+#define S(member) AT(state.member)
 
-static_assert(V(term) == AT(msg.prepare_cut.value) && V(term) == AT(msg.cancel), "same place");
-static_assert(S(is_abridged) == AT(msg.refuse.state), "same place");
+static_assert(V(term) == AT(prepare_cut.value) && V(term) == AT(cancel), "same place");
+static_assert(S(is_abridged) == AT(refuse.state), "same place");
 
-static const struct field STEP_FIELD = {"step", STEP, AT(msg.kind), 0, 0};
+static const struct field STEP_FIELD = {"step", STEP, AT(kind), 0, 0};
 
 static const struct field ELECT_FIELDS[] = {
-        {"step", STEP, AT(msg.kind), 0, 0},
-        {"round", DIGITS, AT(msg.elect.term.round), 0, 0},
-        {"by", DIGITS, AT(msg.elect.term.leader), 0, 0},
-        {"epoch", DIGITS, AT(msg.elect.epoch), 0, 0},
-        {"history", DIGITS, AT(msg.elect.history), 0, OPTIONAL},
+        {"step", STEP, AT(kind), 0, 0},
+        {"round", DIGITS, AT(elect.term.round), 0, 0},
+        {"by", DIGITS, AT(elect.term.leader), 0, 0},
+        {"epoch", DIGITS, AT(elect.epoch), 0, 0},
+        {"history", DIGITS, AT(elect.history), 0, OPTIONAL},
 };
 
 static const struct field VALUE_FIELDS[] = {
-        {"step", STEP, AT(msg.kind), 0, 0},
+        {"step", STEP, AT(kind), 0, 0},
         {"round", DIGITS, V(term.round), 0, 0},
         {"by", DIGITS, V(term.leader), 0, 0},
         {"epoch", DIGITS, V(epoch), 0, 0},
@@ -70,11 +54,11 @@ static const struct field VALUE_FIELDS[] = {
         {"archives", BOOLEAN, V(archives_names), 0, OPTIONAL},
         {"keeper", DIGITS, V(keeper), 0, 0},
         {"place", PLACES, V(placements), V(placements_count), 0},
-        {"members", ASCENDING_IDS, AT(msg.prepare_cut.members), AT(msg.prepare_cut.members_count),
+        {"members", ASCENDING_IDS, AT(prepare_cut.members), AT(prepare_cut.members_count),
                 IN_PREPARE},
-        {"wait_ms", NUMBER, AT(msg.prepare_cut.sink_timeout_ms), 0, IN_PREPARE | OPTIONAL},
-        {"aside", DIGITS, AT(msg.prepare_cut.aside_checksum), 0, IN_PREPARE | OPTIONAL},
-        {"absent", ASCENDING_IDS, AT(msg.prepare_cut.absent), AT(msg.prepare_cut.absent_count),
+        {"wait_ms", NUMBER, AT(prepare_cut.sink_timeout_ms), 0, IN_PREPARE | OPTIONAL},
+        {"aside", DIGITS, AT(prepare_cut.aside_checksum), 0, IN_PREPARE | OPTIONAL},
+        {"absent", ASCENDING_IDS, AT(prepare_cut.absent), AT(prepare_cut.absent_count),
                 IN_PREPARE | OPTIONAL},
         {"without", REASONS, V(skipped_stages), V(skipped_stages_count), OPTIONAL},
         {"codes", CODES, V(skipped_stages), V(skipped_stages_count), OPTIONAL},
@@ -91,11 +75,11 @@ static const struct field VALUE_FIELDS[] = {
 };
 
 static const struct field STATE_FIELDS[] = {
-        {"step", STEP, AT(msg.kind), 0, 0},
+        {"step", STEP, AT(kind), 0, 0},
         {"round", DIGITS, S(promised.round), 0, 0},
         {"by", DIGITS, S(promised.leader), 0, 0},
         {"epoch", DIGITS, S(epoch), 0, 0},
-        {"attempt", DIGITS, AT(msg.refuse.attempt), 0, IN_REFUSE},
+        {"attempt", DIGITS, AT(refuse.attempt), 0, IN_REFUSE},
         {"keeper", DIGITS, S(keeper), 0, 0},
         {"keeper_epoch", NUMBER, S(keeper_epoch), 0, OPTIONAL},
         {"place", PLACES, S(placements), S(placements_count), 0},
@@ -126,63 +110,63 @@ static const struct field STATE_FIELDS[] = {
 };
 
 static const struct field WRITTEN_FIELDS[] = {
-        {"step", STEP, AT(msg.kind), 0, 0},
-        {"round", DIGITS, AT(msg.written.term.round), 0, 0},
-        {"by", DIGITS, AT(msg.written.term.leader), 0, 0},
-        {"epoch", DIGITS, AT(msg.written.epoch), 0, 0},
-        {"attempt", DIGITS, AT(msg.written.attempt), 0, 0},
-        {"difference", DIGITS, AT(msg.written.stream_checksum), 0, 0},
-        {"names", NAMES, AT(msg.written.names), AT(msg.written.names_count), OPTIONAL},
-        {"partitions", PARTITIONS, AT(msg.written.partitions), AT(msg.written.partitions_count),
-                OPTIONAL},
-        {"sink_ms", TIMES, AT(msg.written.sink_times), AT(msg.written.sink_times_count), OPTIONAL},
+        {"step", STEP, AT(kind), 0, 0},
+        {"round", DIGITS, AT(written.term.round), 0, 0},
+        {"by", DIGITS, AT(written.term.leader), 0, 0},
+        {"epoch", DIGITS, AT(written.epoch), 0, 0},
+        {"attempt", DIGITS, AT(written.attempt), 0, 0},
+        {"difference", DIGITS, AT(written.stream_checksum), 0, 0},
+        {"names", NAMES, AT(written.names), AT(written.names_count), OPTIONAL},
+        {"partitions", PARTITIONS, AT(written.partitions), AT(written.partitions_count), OPTIONAL},
+        {"sink_ms", TIMES, AT(written.sink_times), AT(written.sink_times_count), OPTIONAL},
 };
 
 static const struct field ACCEPTED_FIELDS[] = {
-        {"step", STEP, AT(msg.kind), 0, 0},
-        {"round", DIGITS, AT(msg.accepted.term.round), 0, 0},
-        {"by", DIGITS, AT(msg.accepted.term.leader), 0, 0},
-        {"epoch", DIGITS, AT(msg.accepted.epoch), 0, 0},
-        {"disk", DIGITS, AT(msg.accepted.disk), 0, OPTIONAL},
+        {"step", STEP, AT(kind), 0, 0},
+        {"round", DIGITS, AT(accepted.term.round), 0, 0},
+        {"by", DIGITS, AT(accepted.term.leader), 0, 0},
+        {"epoch", DIGITS, AT(accepted.epoch), 0, 0},
+        {"disk", DIGITS, AT(accepted.disk), 0, OPTIONAL},
 };
 
 static const struct field BLOCKED_FIELDS[] = {
-        {"step", STEP, AT(msg.kind), 0, 0},
-        {"round", DIGITS, AT(msg.blocked.term.round), 0, 0},
-        {"by", DIGITS, AT(msg.blocked.term.leader), 0, 0},
-        {"epoch", DIGITS, AT(msg.blocked.epoch), 0, 0},
-        {"attempt", DIGITS, AT(msg.blocked.attempt), 0, 0},
-        {"members", ASCENDING_IDS, AT(msg.blocked.members), AT(msg.blocked.members_count), 0},
-        {"without", REASONS, AT(msg.blocked.stages), AT(msg.blocked.stages_count), OPTIONAL},
-        {"codes", CODES, AT(msg.blocked.stages), AT(msg.blocked.stages_count), OPTIONAL},
+        {"step", STEP, AT(kind), 0, 0},
+        {"round", DIGITS, AT(blocked.term.round), 0, 0},
+        {"by", DIGITS, AT(blocked.term.leader), 0, 0},
+        {"epoch", DIGITS, AT(blocked.epoch), 0, 0},
+        {"attempt", DIGITS, AT(blocked.attempt), 0, 0},
+        {"members", ASCENDING_IDS, AT(blocked.members), AT(blocked.members_count), 0},
+        {"without", REASONS, AT(blocked.stages), AT(blocked.stages_count), OPTIONAL},
+        {"codes", CODES, AT(blocked.stages), AT(blocked.stages_count), OPTIONAL},
 };
 
 static const struct field PRESENCE_FIELDS[] = {
-        {"step", STEP, AT(msg.kind), 0, 0},
-        {"round", DIGITS, AT(msg.presence.term.round), 0, 0},
-        {"by", DIGITS, AT(msg.presence.term.leader), 0, 0},
-        {"epoch", DIGITS, AT(msg.presence.epoch), 0, 0},
-        {"generation", DIGITS, AT(msg.presence.generation), 0, 0},
-        {"number", DIGITS, AT(msg.presence.number), 0, 0},
+        {"step", STEP, AT(kind), 0, 0},
+        {"round", DIGITS, AT(presence.term.round), 0, 0},
+        {"by", DIGITS, AT(presence.term.leader), 0, 0},
+        {"epoch", DIGITS, AT(presence.epoch), 0, 0},
+        {"generation", DIGITS, AT(presence.generation), 0, 0},
+        {"number", DIGITS, AT(presence.number), 0, 0},
 };
 
 static const struct field WANT_FIELDS[] = {
-        {"step", STEP, AT(msg.kind), 0, 0},
+        {"step", STEP, AT(kind), 0, 0},
         {"round", RESERVED, 0, 0, 0},
         {"by", RESERVED, 0, 0, 0},
-        {"epoch", DIGITS, AT(want.outcome.epoch), 0, 0},
-        {"place", PLACES, AT(want.sinks.lost), AT(want.sinks.lost_count), 0},
-        {"names", NAMES, AT(want.names.names), AT(want.names.names_count), OPTIONAL},
-        {"partitions", PARTITIONS, AT(want.partitions.partitions),
-                AT(want.partitions.partitions_count), OPTIONAL},
-        {"release_epoch", DIGITS, AT(want.partitions.release_epoch), 0, OPTIONAL},
-        {"history", DIGITS, AT(want.partitions.history), 0, OPTIONAL},
-        {"roster_epoch", DIGITS, AT(want.removal.roster_epoch), 0, OPTIONAL},
-        {"forget", BOOLEAN, AT(want.removes_voters), 0, OPTIONAL},
-        {"force", BOOLEAN, AT(want.removal.is_forced), 0, OPTIONAL},
-        {"stage", STAGE, AT(want.cut.stage), 0, OPTIONAL},
-        {"interval_ms", NUMBER, AT(want.cut.interval_ms), 0, OPTIONAL},
-        {"later", BOOLEAN, AT(want.cut.is_deferred), 0, OPTIONAL},
+        {"epoch", DIGITS, AT(want_outcome.epoch), 0, 0},
+        {"place", PLACES, AT(want_new_sinks.lost), AT(want_new_sinks.lost_count), 0},
+        {"names", NAMES, AT(want_names.names), AT(want_names.names_count), OPTIONAL},
+        {"partitions", PARTITIONS, AT(want_partitions.partitions),
+                AT(want_partitions.partitions_count), OPTIONAL},
+        {"release_epoch", DIGITS, AT(want_partitions.release_epoch), 0, OPTIONAL},
+        /* This field also serves a removal of voters. */
+        {"history", DIGITS, AT(want_partitions.history), 0, OPTIONAL},
+        {"roster_epoch", DIGITS, AT(want_voter_removal.roster_epoch), 0, OPTIONAL},
+        {"forget", BOOLEAN, AT(removes_voters), 0, OPTIONAL},
+        {"force", BOOLEAN, AT(want_voter_removal.is_forced), 0, OPTIONAL},
+        {"stage", STAGE, AT(want_cut.stage), 0, OPTIONAL},
+        {"interval_ms", NUMBER, AT(want_cut.interval_ms), 0, OPTIONAL},
+        {"later", BOOLEAN, AT(want_cut.is_deferred), 0, OPTIONAL},
 };
 
 /* The fields of each step. */
@@ -211,93 +195,88 @@ static const struct format {
 };
 
 /* Returns the bits that select the fields of this message from its table. */
-static unsigned phases_of(const struct wire *wire)
+static unsigned phases_of(const struct epoch_message *msg)
 {
-    unsigned step = 1U << wire->msg.kind;
+    unsigned step = 1U << msg->kind;
 
-    if (FORMATS[wire->msg.kind].fields == VALUE_FIELDS) {
-        return wire->msg.accept.archives_names ? step : step | IN_VALUE_WITHOUT_ARCHIVING;
+    if (FORMATS[msg->kind].fields == VALUE_FIELDS) {
+        return msg->accept.archives_names ? step : step | IN_VALUE_WITHOUT_ARCHIVING;
     }
-    if (FORMATS[wire->msg.kind].fields != STATE_FIELDS) {
+    if (FORMATS[msg->kind].fields != STATE_FIELDS) {
         return step;
     }
-    if (wire->msg.state.is_abridged) {
+    if (msg->state.is_abridged) {
         return step | IN_ABRIDGED_STATE;
     }
-    return step | (wire->msg.state.archive.size > 0 ? IN_STATE_WITH_ARCHIVE : IN_WHOLE_STATE);
+    return step | (msg->state.archive.size > 0 ? IN_STATE_WITH_ARCHIVE : IN_WHOLE_STATE);
 }
 
 /* --- reading --- */
 
 /* No release combines two requests in one message. A "want" without any field asks for a cut. */
-static struct epoch_message classify_want(struct wants want)
+static enum epoch_kind classify_want(const struct epoch_message *msg)
 {
-    if (want.removes_voters) {
-        want.removal.history = want.partitions.history;
-        return (struct epoch_message){EPOCH_WANT_VOTER_REMOVAL, .want_voter_removal = want.removal};
+    if (msg->removes_voters) {
+        return EPOCH_WANT_VOTER_REMOVAL;
     }
-    if (want.sinks.lost_count > 0) {
-        return (struct epoch_message){EPOCH_WANT_NEW_SINKS, .want_new_sinks = want.sinks};
+    if (msg->want_new_sinks.lost_count > 0) {
+        return EPOCH_WANT_NEW_SINKS;
     }
-    if (want.names.names_count > 0) {
-        return (struct epoch_message){EPOCH_WANT_NAMES, .want_names = want.names};
+    if (msg->want_names.names_count > 0) {
+        return EPOCH_WANT_NAMES;
     }
-    if (want.partitions.partitions_count > 0) {
-        return (struct epoch_message){EPOCH_WANT_PARTITIONS, .want_partitions = want.partitions};
+    if (msg->want_partitions.partitions_count > 0) {
+        return EPOCH_WANT_PARTITIONS;
     }
-    if (want.outcome.epoch != 0) {
-        return (struct epoch_message){EPOCH_WANT_OUTCOME, .want_outcome = want.outcome};
+    if (msg->want_outcome.epoch != 0) {
+        return EPOCH_WANT_OUTCOME;
     }
-    return (struct epoch_message){EPOCH_WANT_CUT, .want_cut = want.cut};
+    return EPOCH_WANT_CUT;
 }
 
 /* A roster must have both a history and voters, or neither. Only the decision of a cut may omit the
  * voters. */
-static bool has_valid_roster(const struct wire *wire)
+static bool has_valid_roster(const struct epoch_message *msg)
 {
-    const struct field *fields = FORMATS[wire->msg.kind].fields;
-    const struct epoch_roster *roster = fields == VALUE_FIELDS   ? &wire->msg.accept.roster
-                                        : fields == STATE_FIELDS ? &wire->msg.state.roster
+    const struct field *fields = FORMATS[msg->kind].fields;
+    const struct epoch_roster *roster = fields == VALUE_FIELDS   ? &msg->accept.roster
+                                        : fields == STATE_FIELDS ? &msg->state.roster
                                                                  : NULL;
 
-    if (wire->msg.kind == EPOCH_DECIDED && wire->msg.decided.has_cut &&
-            wire->msg.decided.roster.voters_count == 0) {
+    if (msg->kind == EPOCH_DECIDED && msg->decided.has_cut &&
+            msg->decided.roster.voters_count == 0) {
         return true;
     }
     return roster == NULL || (roster->history != 0) == (roster->voters_count > 0);
 }
 
-static bool read_wire(struct control_memory *m, struct bytes json, struct wire *wire)
+static bool read_step(struct control_memory *m, struct bytes json, struct epoch_message *msg)
 {
     struct field_text values[FIELDS_MAX];
     const struct format *format;
     struct bytes object;
 
-    memset(wire, 0, sizeof(*wire));
-    if (!codec_begin(m, json, &object) || !codec_read_object(m, object, &STEP_FIELD, 1, wire)) {
+    memset(msg, 0, sizeof(*msg));
+    if (!codec_begin(m, json, &object) || !codec_read_object(m, object, &STEP_FIELD, 1, msg)) {
         return false;
     }
-    format = &FORMATS[wire->msg.kind];
+    format = &FORMATS[msg->kind];
     return codec_find_fields(object, format->fields, format->count, values) &&
-           codec_read_fields(m, format->fields, format->count, values, 0, wire) &&
-           codec_read_fields(m, format->fields, format->count, values, phases_of(wire), wire) &&
-           has_valid_roster(wire);
+           codec_read_fields(m, format->fields, format->count, values, 0, msg) &&
+           codec_read_fields(m, format->fields, format->count, values, phases_of(msg), msg) &&
+           has_valid_roster(msg);
 }
 
 bool epoch_message_read(struct control_memory *m, struct bytes json, struct epoch_message *msg)
 {
-    struct wire wire;
-
-    if (!read_wire(m, json, &wire)) {
+    if (!read_step(m, json, msg)) {
         memset(msg, 0, sizeof(*msg));
         return false;
     }
-    if (wire.msg.kind == EPOCH_WANT_CUT) {
-        *msg = classify_want(wire.want);
-        return true;
-    }
-    *msg = wire.msg;
-    if (msg->kind == EPOCH_REFUSE && msg->refuse.attempt == 0) {
+    if (msg->kind == EPOCH_WANT_CUT) {
+        msg->kind = classify_want(msg);
+        msg->want_voter_removal.history = msg->want_partitions.history;
+    } else if (msg->kind == EPOCH_REFUSE && msg->refuse.attempt == 0) {
         msg->kind = EPOCH_STATE_REQUEST;
     }
     return true;
@@ -306,36 +285,20 @@ bool epoch_message_read(struct control_memory *m, struct bytes json, struct epoc
 /* --- writing --- */
 
 /* Requests share their steps with other kinds of message. Every other kind has its own step. */
-static struct wire wire_of(const struct epoch_message *msg)
-{
-    switch (msg->kind) {
-    case EPOCH_STATE_REQUEST:
-        return (struct wire){.msg = {EPOCH_REFUSE, .refuse.state = msg->state_request}};
-    case EPOCH_WANT_CUT:
-        return (struct wire){.msg.kind = EPOCH_WANT_CUT, .want.cut = msg->want_cut};
-    case EPOCH_WANT_OUTCOME:
-        return (struct wire){.msg.kind = EPOCH_WANT_CUT, .want.outcome = msg->want_outcome};
-    case EPOCH_WANT_NAMES:
-        return (struct wire){.msg.kind = EPOCH_WANT_CUT, .want.names = msg->want_names};
-    case EPOCH_WANT_PARTITIONS:
-        return (struct wire){.msg.kind = EPOCH_WANT_CUT, .want.partitions = msg->want_partitions};
-    case EPOCH_WANT_NEW_SINKS:
-        return (struct wire){.msg.kind = EPOCH_WANT_CUT, .want.sinks = msg->want_new_sinks};
-    case EPOCH_WANT_VOTER_REMOVAL:
-        return (struct wire){.msg.kind = EPOCH_WANT_CUT,
-                .want = {.removes_voters = true,
-                        .removal = msg->want_voter_removal,
-                        .partitions.history = msg->want_voter_removal.history}};
-    default:
-        return (struct wire){.msg = *msg};
-    }
-}
-
 int epoch_message_write(const struct epoch_message *msg, char *text, size_t capacity)
 {
-    const struct wire wire = wire_of(msg);
-    const struct format *format = &FORMATS[wire.msg.kind];
+    struct epoch_message step = *msg;
 
-    return codec_write_message(
-            format->fields, format->count, phases_of(&wire), &wire, text, capacity);
+    if (msg->kind == EPOCH_STATE_REQUEST) {
+        step.kind = EPOCH_REFUSE;
+        step.refuse.attempt = 0;
+    } else if (msg->kind > EPOCH_STATE_REQUEST) {
+        step.kind = EPOCH_WANT_CUT;
+    }
+    if (msg->kind == EPOCH_WANT_VOTER_REMOVAL) {
+        step.removes_voters = true;
+        step.want_partitions.history = msg->want_voter_removal.history;
+    }
+    return codec_write_message(FORMATS[step.kind].fields, FORMATS[step.kind].count,
+            phases_of(&step), &step, text, capacity);
 }
