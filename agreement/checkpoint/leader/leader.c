@@ -246,41 +246,7 @@ static struct bytes put_sinks(struct writer *w, const struct checkpoint_lead *le
     return bytes_of(w->data + before, w->size - before);
 }
 
-/* Builds the placements of the first `stages_max` stages to rotate, omitting stages without a sink.
- * The caller frees the list. */
-static struct shuffle_cut_placement *build_placements(
-        const struct checkpoint_lead *lead, size_t stages_max, size_t *count)
-{
-    const struct control_announcement *attempt = &lead->attempt;
-    size_t list = stages_max * sizeof(struct shuffle_cut_placement);
-    size_t packed = stages_max * attempt->members_count * SHUFFLE_SINK_BYTES;
-    uint8_t *memory = xcalloc(list + packed, 1);
-    struct shuffle_cut_placement *placements = (void *)memory;
-    struct writer w = writer_of(memory + list, packed);
-
-    *count = 0;
-    for (size_t stage = 0; stage < stages_max; stage++) {
-        struct bytes sinks = put_sinks(&w, lead, stage);
-
-        if (sinks.size > 0) {
-            placements[(*count)++] = (struct shuffle_cut_placement){.stage = attempt->rotate[stage],
-                    .sinks = {.epoch = attempt->epoch, .packed = sinks}};
-        }
-    }
-    assert(!w.failed);
-    return placements;
-}
-
 /* --- outcome --- */
-
-static struct control_announcement record_of(
-        const struct control_announcement *attempt, enum checkpoint_phase phase)
-{
-    struct control_announcement record = *attempt;
-
-    record.phase = phase;
-    return record;
-}
 
 static void announce_outcome(struct checkpoint *c, const struct control_announcement *record)
 {
@@ -289,14 +255,34 @@ static void announce_outcome(struct checkpoint *c, const struct control_announce
     checkpoint_announce(c);
 }
 
-/* Builds the Commit of the attempt. The caller frees its placements with free_placements. */
-static struct control_announcement commit_record(
-        const struct checkpoint_lead *lead, size_t stages_max)
+/* Builds the Commit of the attempt, whose placements the caller frees with free_placements. Stages
+ * without a sink, and the last stages if not all fit into the record, keep their placements. */
+static struct control_announcement commit_record(struct checkpoint *c)
 {
-    struct control_announcement record = record_of(&lead->attempt, CHECKPOINT_COMMIT);
+    struct control_announcement record = c->lead.attempt;
+    size_t list = record.rotate_count * sizeof(struct shuffle_cut_placement);
+    size_t packed = record.rotate_count * record.members_count * SHUFFLE_SINK_BYTES;
+    uint8_t *memory = xcalloc(list + packed, 1);
+    struct shuffle_cut_placement *placements = (void *)memory;
+    struct writer w = writer_of(memory + list, packed);
 
-    record.min_watermark = lead->watermark;
-    record.placements = build_placements(lead, stages_max, &record.placements_count);
+    record.phase = CHECKPOINT_COMMIT;
+    record.min_watermark = c->lead.watermark;
+    record.placements = placements;
+    for (size_t stage = 0; stage < record.rotate_count; stage++) {
+        struct bytes sinks = put_sinks(&w, &c->lead, stage);
+
+        if (sinks.size > 0) {
+            placements[record.placements_count++] =
+                    (struct shuffle_cut_placement){.stage = record.rotate[stage],
+                            .sinks = {.epoch = record.epoch, .packed = sinks}};
+        }
+    }
+    assert(!w.failed);
+    while (control_write_announcement(&record, c->text, CHECKPOINT_TEXT_BYTES) != 0) {
+        assert(record.placements_count > 0);
+        record.placements_count--;
+    }
     return record;
 }
 
@@ -305,27 +291,10 @@ static void free_placements(const struct control_announcement *record)
     free((void *)(uintptr_t)record->placements);
 }
 
-/* Returns how many stages get a new placement; the others keep theirs. This has to be known before
- * the decision, after which nothing may fail. */
-static size_t count_placements_that_fit(struct checkpoint *c)
-{
-    size_t stages = c->lead.attempt.rotate_count + 1;
-    int code;
-
-    do {
-        struct control_announcement record = commit_record(&c->lead, --stages);
-
-        code = control_write_announcement(&record, c->text, CHECKPOINT_TEXT_BYTES);
-        free_placements(&record);
-        assert(code == 0 || stages > 0);
-    } while (code != 0);
-    return stages;
-}
-
 static void commit(struct checkpoint *c, uint64_t now_us)
 {
     struct checkpoint_lead *lead = &c->lead;
-    struct control_announcement record = commit_record(lead, lead->placements_max);
+    struct control_announcement record = commit_record(c);
 
     lead->state = LEADER_IDLE;
     announce_outcome(c, &record);
@@ -353,7 +322,6 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
     const struct control_announcement *attempt = &c->lead.attempt;
 
     assert(c->lead.state == LEADER_WAITING);
-    c->lead.placements_max = count_placements_that_fit(c);
     checkpoint_entry_record_step(checkpoint_entry_of(c, attempt), CHECKPOINT_DECIDED, now_us);
     if (!c->options.has_disk) {
         commit(c, now_us);
@@ -431,7 +399,7 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
         size_t failed_count, const char *format, ...)
 {
     struct checkpoint_lead *lead = &c->lead;
-    struct control_announcement record = record_of(&lead->attempt, CHECKPOINT_ABORT);
+    struct control_announcement record = lead->attempt;
     char reason[CHECKPOINT_REASON_BYTES] = "";
     va_list args;
 
@@ -443,6 +411,7 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
     if (!lead->is_automatic) {
         count_failures(c, now_us, failed, failed_count, reason);
     }
+    record.phase = CHECKPOINT_ABORT;
     record.reason = bytes_text(reason);
     record.missing = failed;
     record.missing_count = failed_count;
@@ -620,11 +589,12 @@ void checkpoint_leader_tick(struct checkpoint *c, uint64_t now_us)
  * has begun no other attempt in the meantime. */
 static void end_late(struct checkpoint *c, uint64_t now_us, const char *error)
 {
-    struct control_announcement record = commit_record(&c->lead, c->lead.placements_max);
+    struct control_announcement record = commit_record(c);
 
     if (error != NULL) {
-        free_placements(&record);
-        record = record_of(&c->lead.attempt, CHECKPOINT_ABORT);
+        record.phase = CHECKPOINT_ABORT;
+        record.min_watermark.is_set = false;
+        record.placements_count = 0;
         record.reason = bytes_text("the decision could not be stored on disk");
     }
     announce_outcome(c, &record);

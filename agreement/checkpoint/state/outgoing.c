@@ -73,7 +73,7 @@ static void must_fit(int code)
     assert(code == 0);
 }
 
-/* The leader has checked the size of a Prepare or Commit before it began them. The list of missing
+/* The leader has checked the size of a Prepare or Commit when it built them. The list of missing
  * members in an Abort or an ack has no such check. It only explains a failure, so it is omitted if
  * it does not fit. */
 void checkpoint_encode_announcement(

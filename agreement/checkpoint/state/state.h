@@ -209,8 +209,6 @@ struct checkpoint_lead {
     uint64_t deadline_us;
     /* The lowest watermark in the acks. */
     struct control_watermark watermark;
-    /* The number of stages whose placements fit into the Commit. */
-    size_t placements_max;
     /* The reasons in the refusals, and the members that they blame. */
     char reason[CHECKPOINT_REASON_BYTES];
     uint64_t failed_members[CHECKPOINT_NAMED_MAX];
