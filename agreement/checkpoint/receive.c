@@ -298,21 +298,15 @@ static void begin_laminar_attempt(struct checkpoint *c, uint64_t now_us,
     free(ids);
 }
 
-static void end_laminar_attempt(
-        struct checkpoint *c, uint64_t now_us, const struct control_announcement *announcement)
+static void end_laminar_attempt(struct checkpoint *c, uint64_t now_us, enum checkpoint_phase phase)
 {
-    const struct control_announcement *attempt = &c->participant.attempt;
-    bool is_commit = announcement->phase == CHECKPOINT_COMMIT;
-    enum shuffle_outcome_code code =
-            is_commit ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED;
-    struct control_announcement outcome = {.epoch = announcement->epoch,
-            .reason = bytes_text(is_commit ? "" : "its leader aborted it")};
-    struct checkpoint_entry *entry = checkpoint_entry_of(c, attempt);
+    struct control_announcement outcome = c->participant.attempt;
+    const struct checkpoint_entry *entry = checkpoint_entry_of(c, &outcome);
 
-    if (checkpoint_is_running(c)) {
-        checkpoint_participant_end(c, now_us, code, &outcome);
-    } else if (entry != NULL && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
-        checkpoint_participant_end_late(c, now_us, entry, c->participant.cut_id, code, &outcome);
+    if (entry != NULL && !checkpoint_entry_is_decided(entry)) {
+        outcome.phase = phase;
+        outcome.reason = bytes_text(phase == CHECKPOINT_COMMIT ? "" : "its leader aborted it");
+        checkpoint_participant_apply_outcome(c, now_us, outcome.leader, &outcome);
     }
 }
 
@@ -335,7 +329,7 @@ static void receive_laminar(struct checkpoint *c, uint64_t now_us, uint64_t from
     }
     if (announcement->phase != CHECKPOINT_PREPARE) {
         if (is_same_leader && last->epoch == announcement->epoch && version > last->attempt) {
-            end_laminar_attempt(c, now_us, announcement);
+            end_laminar_attempt(c, now_us, announcement->phase);
         }
     } else if (checkpoint_takes_part(c) && c->lead.state == LEADER_IDLE &&
                !(is_same_leader && version <= last->attempt)) {

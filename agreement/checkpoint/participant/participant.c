@@ -41,6 +41,15 @@ static size_t copy_ids(uint64_t to[static CHECKPOINT_NAMED_MAX], const uint64_t 
 
 /* --- beginning --- */
 
+/* Returns the number by which the streams identify the cut of the attempt. */
+static uint64_t cut_id_of(const struct checkpoint_entry *e)
+{
+    if (e->is_laminar) {
+        return checkpoint_attempt_cut_id(e->leader, e->generation, e->epoch, e->attempt);
+    }
+    return e->checkpoint_id;
+}
+
 static void add_entry(struct checkpoint *c, uint64_t now_us)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
@@ -56,6 +65,7 @@ static void add_entry(struct checkpoint *c, uint64_t now_us)
     entry->members_count = attempt->members_count;
     (void)copy_ids(entry->members, attempt->members, attempt->members_count);
     entry->excluded_count = copy_ids(entry->excluded, attempt->left_out, attempt->left_out_count);
+    c->participant.cut_id = cut_id_of(entry);
 }
 
 static void start_cut(
@@ -67,10 +77,6 @@ static void start_cut(
 
     assert(!checkpoint_is_running(c));
     checkpoint_attempt_copy(&p->attempt, prepare);
-    p->cut_id = p->attempt.is_weft
-                        ? p->attempt.checkpoint_id
-                        : checkpoint_attempt_cut_id(p->attempt.leader, p->attempt.generation,
-                                  p->attempt.epoch, p->attempt.attempt);
     p->attempt.left_ms = MIN(p->attempt.left_ms, left_max_ms);
     outcome_ms = p->attempt.left_ms;
     if (!p->attempt.is_weft && outcome_ms < CHECKPOINT_LAMINAR_MS) {
@@ -221,8 +227,8 @@ static void end_entry(struct checkpoint_entry *entry, uint64_t now_us,
     set_reason(entry, announcement);
 }
 
-static void notify_streams(struct checkpoint *c, uint64_t cut_id,
-        const struct checkpoint_entry *entry, const struct control_announcement *announcement)
+static void notify_streams(struct checkpoint *c, const struct checkpoint_entry *entry,
+        const struct control_announcement *announcement)
 {
     /* Other nodes may ask for the placements later. */
     if (announcement->placements_count > 0 &&
@@ -230,7 +236,7 @@ static void notify_streams(struct checkpoint *c, uint64_t cut_id,
         checkpoint_keep_record(&c->placement, c->text, announcement);
     }
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_OUTCOME,
-                               .outcome = {.cut_id = cut_id,
+                               .outcome = {.cut_id = cut_id_of(entry),
                                        .epoch = announcement->epoch,
                                        .code = entry->outcome,
                                        .text = entry->reason,
@@ -250,25 +256,12 @@ void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
     p->needs_blockers = false;
     end_entry(entry, now_us, code, announcement);
     if (was_cut) {
-        notify_streams(c, p->cut_id, entry, announcement);
+        notify_streams(c, entry, announcement);
     }
     if (!p->attempt.is_weft && p->ack_text != NULL) {
         checkpoint_participant_withdraw_ack(c);
     }
     checkpoint_requests_answer(c, now_us, entry, announcement);
-}
-
-void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
-        struct checkpoint_entry *entry, uint64_t cut_id, enum shuffle_outcome_code code,
-        const struct control_announcement *announcement)
-{
-    assert(!entry->is_running && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN);
-    end_entry(entry, now_us, code, announcement);
-    checkpoint_log(c, false,
-            "checkpoint of epoch %" PRIu64 " led by node %" PRIu64
-            ", whose outcome was unknown, was %s",
-            entry->epoch, entry->leader, shuffle_outcome_name(code));
-    notify_streams(c, cut_id, entry, announcement);
 }
 
 static enum shuffle_outcome_code outcome_code(const struct control_announcement *outcome)
@@ -294,15 +287,20 @@ void checkpoint_participant_apply_outcome(struct checkpoint *c, uint64_t now_us,
         const struct control_announcement *outcome)
 {
     enum shuffle_outcome_code code = outcome_code(outcome);
-    struct checkpoint_entry *entry = checkpoint_history_find(
-            &c->history, outcome->leader, outcome->generation, outcome->epoch, 0);
+    struct checkpoint_entry *entry = checkpoint_history_find(&c->history, outcome->leader,
+            outcome->generation, outcome->epoch, outcome->is_weft ? 0 : outcome->attempt);
 
     if (entry == NULL) {
         add_outcome(c, outcome);
     } else if (entry->is_running) {
         checkpoint_participant_end(c, now_us, code, outcome);
     } else if (entry->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
-        checkpoint_participant_end_late(c, now_us, entry, entry->checkpoint_id, code, outcome);
+        end_entry(entry, now_us, code, outcome);
+        checkpoint_log(c, false,
+                "checkpoint of epoch %" PRIu64 " led by node %" PRIu64
+                ", whose outcome was unknown, was %s",
+                entry->epoch, entry->leader, shuffle_outcome_name(code));
+        notify_streams(c, entry, outcome);
     } else if (entry->outcome != code) {
         c->contradictions++;
         checkpoint_log(c, true,

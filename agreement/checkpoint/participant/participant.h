@@ -13,12 +13,6 @@ void checkpoint_participant_begin(
 void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
         enum shuffle_outcome_code code, const struct control_announcement *announcement);
 
-/* Records the outcome of an attempt that had ended as unknown. `cut_id` is the number by which the
- * streams identify it. */
-void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
-        struct checkpoint_entry *entry, uint64_t cut_id, enum shuffle_outcome_code code,
-        const struct control_announcement *announcement);
-
 /* Stops waiting for the outcome. `failed` is the member that caused it, or 0. If this node leads
  * the attempt, it must have acked; before that, the leader aborts instead. */
 void checkpoint_participant_give_up(struct checkpoint *c, uint64_t now_us, uint64_t failed,
@@ -33,7 +27,8 @@ void checkpoint_participant_resend(struct checkpoint *c, uint64_t leader);
 
 void checkpoint_participant_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id);
 
-/* Records an outcome. If it contradicts a known outcome, it is only counted and logged. */
+/* Records an outcome. If it contradicts a known outcome, it is only counted and logged. The outcome
+ * of a LaminarDB leader must have the number of its attempt. */
 void checkpoint_participant_apply_outcome(struct checkpoint *c, uint64_t now_us, uint64_t from,
         const struct control_announcement *outcome);
 
