@@ -108,10 +108,7 @@ static uint64_t find_conflict(const struct checkpoint *c,
                 c->options.id, running->epoch, running->leader);
         return running->epoch;
     }
-    if (prepare->epoch > highest_acked->epoch ||
-            (prepare->epoch == highest_acked->epoch && prepare->attempt > highest_acked->attempt &&
-                    prepare->leader == highest_acked->leader &&
-                    prepare->generation == highest_acked->generation)) {
+    if (checkpoint_attempt_is_above(prepare, highest_acked)) {
         return 0;
     }
     if (highest_acked->leader == 0) {

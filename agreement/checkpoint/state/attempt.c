@@ -90,6 +90,14 @@ bool checkpoint_attempt_lists(
     return at < announcement->members_count && announcement->generations[at] == generation;
 }
 
+bool checkpoint_attempt_is_above(
+        const struct control_announcement *a, const struct control_announcement *b)
+{
+    return a->epoch > b->epoch ||
+           (a->epoch == b->epoch && a->leader == b->leader && a->generation == b->generation &&
+                   a->attempt > b->attempt);
+}
+
 /* --- stages --- */
 
 static void add_stage(struct checkpoint_stages *s, struct bytes stage)

@@ -29,6 +29,10 @@ bool checkpoint_attempt_has(const struct control_announcement *announcement, uin
 bool checkpoint_attempt_lists(
         const struct control_announcement *announcement, uint64_t id, uint64_t generation);
 
+/* Returns whether `a` has a higher epoch than `b`, or is the same leader's later attempt for it. */
+bool checkpoint_attempt_is_above(
+        const struct control_announcement *a, const struct control_announcement *b);
+
 /* A sorted set of at most CHECKPOINT_STAGES_MAX stage names; further names are ignored. It must not
  * be copied, because `list` points into `names`. */
 struct checkpoint_stages {

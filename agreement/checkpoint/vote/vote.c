@@ -11,16 +11,11 @@
 static void note_highest_acked(struct checkpoint *c)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
-    struct control_announcement *highest_acked = &c->highest_acked;
-    bool is_above =
-            attempt->epoch > highest_acked->epoch ||
-            (attempt->epoch == highest_acked->epoch && attempt->leader == highest_acked->leader &&
-                    attempt->generation == highest_acked->generation &&
-                    attempt->attempt > highest_acked->attempt);
+    bool is_above = checkpoint_attempt_is_above(attempt, &c->highest_acked);
 
     assert(is_above || !attempt->is_weft);
     if (is_above) {
-        *highest_acked = (struct control_announcement){
+        c->highest_acked = (struct control_announcement){
                 .leader = attempt->leader,
                 .generation = attempt->generation,
                 .epoch = attempt->epoch,
