@@ -228,3 +228,28 @@ int control_write_placement(const struct shuffle_wire_sinks *place, char *text, 
 
     return codec_write_value(PLACE, &placement, 0, text, capacity);
 }
+
+/* --- copies --- */
+
+const struct bytes *control_copy_stages(struct actions *q, const struct bytes *stages, size_t count)
+{
+    struct bytes *copy = actions_copy(q, stages, count * sizeof(*copy));
+
+    for (size_t i = 0; i < count; i++) {
+        copy[i] = actions_copy_bytes(q, copy[i]);
+    }
+    return copy;
+}
+
+const struct shuffle_cut_placement *control_copy_placements(
+        struct actions *q, const struct shuffle_cut_placement *placements, size_t count)
+{
+    struct shuffle_cut_placement *copy = actions_copy(q, placements, count * sizeof(*copy));
+
+    for (size_t i = 0; i < count; i++) {
+        copy[i].stage = actions_copy_bytes(q, copy[i].stage);
+        copy[i].sinks.packed = actions_copy_bytes(q, copy[i].sinks.packed);
+        copy[i].sinks.owners = actions_copy_bytes(q, copy[i].sinks.owners);
+    }
+    return copy;
+}

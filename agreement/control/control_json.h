@@ -45,6 +45,7 @@
  * texts are accepted. */
 #pragma once
 
+#include "base/actions.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "shuffle/exactly_once/tables/name_list.h"
@@ -238,6 +239,12 @@ struct control_memory {
 
 void control_memory_init(struct control_memory *m);
 void control_memory_close(struct control_memory *m);
+
+/* These copy a list, with everything that it points to, into the memory of a queue. */
+const struct bytes *control_copy_stages(
+        struct actions *q, const struct bytes *stages, size_t count);
+const struct shuffle_cut_placement *control_copy_placements(
+        struct actions *q, const struct shuffle_cut_placement *placements, size_t count);
 
 /* The readers return false, and leave the message empty, if the text is invalid. A message's
  * pointers are valid until the next read with `m`. If a Weft field is missing, repeated or invalid,

@@ -17,26 +17,9 @@ static const char *keep_text(struct checkpoint *c, const char *text)
 
 static void keep_order(struct actions *q, struct shuffle_cut_order *o)
 {
-    struct bytes *rotate = actions_copy(q, o->rotate, o->rotate_count * sizeof(*rotate));
-
-    for (size_t i = 0; i < o->rotate_count; i++) {
-        rotate[i] = actions_copy_bytes(q, rotate[i]);
-    }
-    o->rotate = rotate;
+    o->rotate = control_copy_stages(q, o->rotate, o->rotate_count);
     o->members = actions_copy(q, o->members, o->members_count * sizeof(*o->members));
     o->excluded = actions_copy(q, o->excluded, o->excluded_count * sizeof(*o->excluded));
-}
-
-static void keep_placements(struct actions *q, struct shuffle_cut_outcome *o)
-{
-    struct shuffle_cut_placement *placements =
-            actions_copy(q, o->placements, o->placements_count * sizeof(*placements));
-
-    for (size_t i = 0; i < o->placements_count; i++) {
-        placements[i].stage = actions_copy_bytes(q, placements[i].stage);
-        placements[i].sinks.packed = actions_copy_bytes(q, placements[i].sinks.packed);
-    }
-    o->placements = placements;
 }
 
 static void push(struct checkpoint *c, const struct checkpoint_action *action)
@@ -49,7 +32,8 @@ void checkpoint_emit(struct checkpoint *c, struct checkpoint_action action)
     action.text = keep_text(c, action.text);
     action.outcome.text = keep_text(c, action.outcome.text);
     keep_order(&c->actions, &action.order);
-    keep_placements(&c->actions, &action.outcome);
+    action.outcome.placements = control_copy_placements(
+            &c->actions, action.outcome.placements, action.outcome.placements_count);
     push(c, &action);
 }
 
@@ -114,19 +98,14 @@ void checkpoint_send_request(
 
 void checkpoint_send_all(struct checkpoint *c, const struct control_request *request)
 {
-    struct checkpoint_action action = {.type = CHECKPOINT_CONTROL, .kind = SHUFFLE_CONTROL_REQUEST};
-
-    must_fit(control_write_request(request, c->text, CHECKPOINT_TEXT_BYTES));
-    /* All recipients share one copy of the text. */
-    action.text = keep_text(c, c->text);
     for (size_t i = 0; i < c->peers_count; i++) {
         if (c->peers[i].facts.live && c->peers[i].facts.speaks_weft) {
-            action.peer = c->peers[i].facts.id;
-            push(c, &action);
+            checkpoint_send_request(c, c->peers[i].facts.id, request);
         }
     }
 }
 
+/* All recipients share one copy of the text. */
 void checkpoint_announce(struct checkpoint *c)
 {
     const struct control_announcement *attempt = &c->lead.attempt;

@@ -2,16 +2,6 @@
 
 #include <string.h>
 
-static const struct bytes *copy_stages(struct commit *c, const struct bytes *stages, size_t count)
-{
-    struct bytes *copy = actions_copy(&c->actions, stages, count * sizeof(*copy));
-
-    for (size_t i = 0; i < count; i++) {
-        copy[i] = actions_copy_bytes(&c->actions, copy[i]);
-    }
-    return copy;
-}
-
 static const struct stage_reason *copy_waits(
         struct commit *c, const struct stage_reason *waits, size_t count)
 {
@@ -26,17 +16,11 @@ static const struct stage_reason *copy_waits(
 
 static struct epoch_value copy_value(struct commit *c, struct epoch_value value)
 {
-    struct shuffle_cut_placement *placements = actions_copy(
-            &c->actions, value.placements, value.placements_count * sizeof(*placements));
-
-    for (size_t i = 0; i < value.placements_count; i++) {
-        placements[i].stage = actions_copy_bytes(&c->actions, placements[i].stage);
-        placements[i].sinks.packed = actions_copy_bytes(&c->actions, placements[i].sinks.packed);
-        placements[i].sinks.owners = actions_copy_bytes(&c->actions, placements[i].sinks.owners);
-    }
-    value.placements = placements;
+    value.placements =
+            control_copy_placements(&c->actions, value.placements, value.placements_count);
     value.skipped_stages = copy_waits(c, value.skipped_stages, value.skipped_stages_count);
-    value.only_stages = copy_stages(c, value.only_stages, value.only_stages_count);
+    value.only_stages =
+            control_copy_stages(&c->actions, value.only_stages, value.only_stages_count);
     value.names_count = 0;
     value.partitions_count = 0;
     value.roster.voters_count = 0;
@@ -56,7 +40,7 @@ void commit_action_queue_push(struct commit *c, struct commit_action action)
                 &c->actions, action.members, action.members_count * sizeof(*action.members));
     }
     if (action.spared != NULL) {
-        action.spared = copy_stages(c, action.spared, action.spared_count);
+        action.spared = control_copy_stages(&c->actions, action.spared, action.spared_count);
     }
     action.name = commit_copy_name(&c->actions, action.name);
     action.previous_name = commit_copy_name(&c->actions, action.previous_name);
