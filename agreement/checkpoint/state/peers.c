@@ -2,7 +2,6 @@
 
 #include "base/array.h"
 #include "base/sort.h"
-#include "agreement/control/leader_choice.h"
 
 /* Returns the member's index, or the index at which it would be inserted. */
 static size_t index_of(const struct checkpoint *c, uint64_t id)
@@ -91,19 +90,16 @@ bool checkpoint_peers_is_minority(
     return true;
 }
 
-static bool can_lead(const void *member, const void *unused)
-{
-    const struct checkpoint_peer *peer = member;
-
-    (void)unused;
-    return peer->facts.live && peer->facts.active;
-}
-
 uint64_t checkpoint_peers_find_leader(const struct checkpoint *c, bool includes_self)
 {
-    const struct control_members others = {c->peers, c->peers_count, sizeof(*c->peers)};
+    for (size_t i = 0; i < c->peers_count; i++) {
+        const struct checkpoint_member *m = &c->peers[i].facts;
 
-    return control_leader(others, includes_self ? c->options.id : 0, can_lead, NULL);
+        if (m->live && m->active && (!includes_self || m->id < c->options.id)) {
+            return m->id;
+        }
+    }
+    return includes_self ? c->options.id : 0;
 }
 
 bool checkpoint_leads(const struct checkpoint *c)

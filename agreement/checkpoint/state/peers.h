@@ -24,7 +24,8 @@ size_t checkpoint_peers_list(const struct checkpoint *c,
 bool checkpoint_peers_is_minority(
         const struct checkpoint *c, char reason[static CHECKPOINT_REASON_BYTES]);
 
-/* Returns the live, active node with the lowest id, or 0 if there is none. */
+/* Returns the live, active node with the lowest id, or 0 if there is none. Every node applies this
+ * rule to its own view of the members, so two nodes can both believe that they lead. */
 uint64_t checkpoint_peers_find_leader(const struct checkpoint *c, bool includes_self);
 
 /* Returns whether this node is the leader and is not fenced. */
