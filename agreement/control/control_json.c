@@ -111,62 +111,46 @@ static bool is_consistent(const struct control_announcement *a)
                                    a->left_out, a->left_out_count, a->members, a->members_count)));
 }
 
+static unsigned announced_phase(const void *announcement)
+{
+    return 1U << ((const struct control_announcement *)announcement)->phase;
+}
+
+static unsigned all_phases(const void *ack)
+{
+    (void)ack;
+    return ALL;
+}
+
 bool control_read_announcement(
         struct control_memory *m, struct bytes json, struct control_announcement *a)
 {
-    struct control_announcement laminar = {.epoch = 0};
-    struct field_text values[FIELDS_MAX];
     size_t count = COUNT_OF(ANNOUNCEMENT);
 
-    *a = laminar;
-    if (!codec_read_message(m, json, ANNOUNCEMENT, count, values, &laminar)) {
-        return false;
-    }
-    *a = laminar;
-    a->is_weft = codec_read_fields(m, ANNOUNCEMENT, count, values, 1U << a->phase, a) &&
+    a->is_weft = codec_read_message(m, json, ANNOUNCEMENT, count, announced_phase, a, sizeof(*a)) &&
                  is_consistent(a);
-    if (!a->is_weft) {
-        *a = laminar;
-    }
-    return true;
+    return a->is_weft || codec_read_message(m, json, ANNOUNCEMENT, count, NULL, a, sizeof(*a));
 }
 
 bool control_read_ack(struct control_memory *m, struct bytes json, struct control_ack *ack)
 {
-    struct control_ack laminar = {.epoch = 0};
-    struct field_text values[FIELDS_MAX];
-
-    *ack = laminar;
-    if (!codec_read_message(m, json, ACK, COUNT_OF(ACK), values, &laminar)) {
-        return false;
-    }
-    *ack = laminar;
-    ack->is_weft = codec_read_fields(m, ACK, COUNT_OF(ACK), values, ALL, ack);
-    if (!ack->is_weft) {
-        *ack = laminar;
-    }
-    return true;
+    ack->is_weft = codec_read_message(m, json, ACK, COUNT_OF(ACK), all_phases, ack, sizeof(*ack));
+    return ack->is_weft || codec_read_message(m, json, ACK, COUNT_OF(ACK), NULL, ack, sizeof(*ack));
 }
 
 bool control_read_request(
         struct control_memory *m, struct bytes json, struct control_request *request)
 {
-    struct control_request read = {.asked = 0};
-    struct field_text values[FIELDS_MAX];
-    bool ok = codec_read_message(m, json, REQUEST, COUNT_OF(REQUEST), values, &read);
-
-    *request = ok ? read : (struct control_request){.asked = 0};
-    return ok;
+    return codec_read_message(m, json, REQUEST, COUNT_OF(REQUEST), NULL, request, sizeof(*request));
 }
 
 bool control_read_placing(
         struct control_memory *m, struct bytes json, struct control_placing *placing)
 {
-    struct control_placing read = {.ballot = 0};
-    struct field_text values[FIELDS_MAX];
-    bool ok =
-            codec_read_message(m, json, PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), values, &read) &&
-            read.placements_count <= 1 && !has_owners(read.placements, read.placements_count);
+    struct control_placing read;
+    bool ok = codec_read_message(m, json, PLACING_FIELDS, COUNT_OF(PLACING_FIELDS), NULL, &read,
+                      sizeof(read)) &&
+              read.placements_count <= 1 && !has_owners(read.placements, read.placements_count);
 
     *placing = ok ? read : (struct control_placing){.ballot = 0};
     return ok;

@@ -195,8 +195,9 @@ static const struct format {
 };
 
 /* Returns the bits that select the fields of this message from its table. */
-static unsigned phases_of(const struct epoch_message *msg)
+static unsigned phases_of(const void *message)
 {
+    const struct epoch_message *msg = message;
     unsigned step = 1U << msg->kind;
 
     if (FORMATS[msg->kind].fields == VALUE_FIELDS) {
@@ -252,18 +253,13 @@ static bool has_valid_roster(const struct epoch_message *msg)
 
 static bool read_step(struct control_memory *m, struct bytes json, struct epoch_message *msg)
 {
-    struct field_text values[FIELDS_MAX];
-    const struct format *format;
     struct bytes object;
 
     memset(msg, 0, sizeof(*msg));
-    if (!codec_begin(m, json, &object) || !codec_read_object(m, object, &STEP_FIELD, 1, msg)) {
-        return false;
-    }
-    format = &FORMATS[msg->kind];
-    return codec_find_fields(object, format->fields, format->count, values) &&
-           codec_read_fields(m, format->fields, format->count, values, 0, msg) &&
-           codec_read_fields(m, format->fields, format->count, values, phases_of(msg), msg) &&
+    return codec_begin(m, json, &object) &&
+           codec_read_object(m, object, &STEP_FIELD, 1, NULL, msg) &&
+           codec_read_object(m, object, FORMATS[msg->kind].fields, FORMATS[msg->kind].count,
+                   phases_of, msg) &&
            has_valid_roster(msg);
 }
 
