@@ -9,9 +9,7 @@
 
 #include "base/macros.h"
 #include "agreement/checkpoint/leader/leader.h"
-#include "agreement/checkpoint/leader/rotation.h"
 #include "agreement/checkpoint/leader/suspension.h"
-#include "agreement/checkpoint/participant/inquiry.h"
 #include "agreement/checkpoint/participant/participant.h"
 #include "agreement/checkpoint/participant/requests.h"
 #include "agreement/checkpoint/state/outgoing.h"

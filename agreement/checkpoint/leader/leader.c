@@ -7,7 +7,6 @@
 #include "base/macros.h"
 #include "base/writer.h"
 #include "base/xmalloc.h"
-#include "agreement/checkpoint/leader/rotation.h"
 #include "agreement/checkpoint/leader/suspension.h"
 #include "agreement/checkpoint/participant/participant.h"
 #include "agreement/checkpoint/participant/requests.h"

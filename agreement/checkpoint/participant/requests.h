@@ -1,5 +1,5 @@
-/* Requests for a checkpoint from programs and members, and the moving of stages before a
- * shutdown. */
+/* Requests for a checkpoint from programs and members, the moving of stages before a shutdown,
+ * and the checkpoints that place new sinks. */
 #pragma once
 
 #include "agreement/checkpoint/state/state.h"
@@ -41,3 +41,20 @@ void checkpoint_drain_begin(struct checkpoint *c, uint64_t now_us);
 /* Notes another member's request for a checkpoint. */
 void checkpoint_requests_on_member(
         struct checkpoint *c, struct checkpoint_peer *peer, const struct control_request *request);
+
+/* --- new sinks --- */
+
+/* Checkpoints that the leader starts by itself, to give new sinks their share of the keys. */
+
+/* Returns when the next checkpoint for new sinks is due, or UINT64_MAX. */
+uint64_t checkpoint_rotation_due(const struct checkpoint *c);
+
+/* Returns the time that members get for their part. `usual_ms` is the time in an ordinary
+ * checkpoint. */
+uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t usual_ms);
+
+/* Schedules the next attempt after an attempt has ended or could not begin. */
+void checkpoint_rotation_ended(struct checkpoint *c, uint64_t now_us, bool is_committed);
+
+/* Implements checkpoint_rotate_soon. */
+void checkpoint_rotation_schedule(struct checkpoint *c, uint64_t now_us, uint64_t due);

@@ -336,7 +336,7 @@ struct checkpoint_unlisted {
     uint64_t since_us;
 };
 
-/* The periodic requests for outcomes that this node does not know (inquiry.c). */
+/* The periodic requests for outcomes that this node does not know (participant.c). */
 struct checkpoint_inquiry {
     uint64_t due_us;
     /* The number of older unknown outcomes that the next round skips, so that each is eventually

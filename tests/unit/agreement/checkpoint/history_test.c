@@ -1,7 +1,7 @@
 /* The history of outcomes, and the small types of the checkpoint core. */
 #include "tests/unit/agreement/checkpoint/fixture.h"
 
-#include "agreement/checkpoint/participant/inquiry.h"
+#include "agreement/checkpoint/participant/participant.h"
 #include "agreement/checkpoint/participant/requests.h"
 
 static struct checkpoint_entry *add(struct checkpoint_history *h, uint64_t leader, uint64_t epoch)
