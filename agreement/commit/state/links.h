@@ -23,13 +23,6 @@ enum {
     COMMIT_REPORTS_MAX = 64,
 };
 
-/* The number of nodes that report one node as unreachable. */
-struct commit_reports {
-    size_t total;
-    /* The part of `total` that comes from nodes that are still in use. */
-    size_t in_use;
-};
-
 /* Returns how long to wait for an answer from the node. This follows its measured delay, but leaves
  * a stopping node the time to commit without it. */
 uint64_t commit_links_timeout_ms(const struct commit *c, uint64_t id);
@@ -61,11 +54,14 @@ bool commit_links_is_in_use(const struct commit *c);
  * its other end. */
 void commit_set_stream_use(struct commit *c, bool is_in_use, const struct stage_reasons *stalled);
 
+/* Returns whether the record reports that node as unreachable. */
+static inline bool commit_links_has_report(const struct control_epochs *record, uint64_t id)
+{
+    return array_has_u64(record->unreachable, record->unreachable_count, id);
+}
+
 /* Returns whether that member reports this node as unreachable. */
 bool commit_links_is_reported_by(const struct commit *c, uint64_t id);
-
-/* Counts the participants, including this node, that report the node as unreachable. */
-struct commit_reports commit_links_count_reports(const struct commit *c, uint64_t id);
 
 /* Updates the summary of what the other nodes have published. */
 void commit_links_on_members_changed(struct commit *c);
