@@ -51,20 +51,12 @@ static void check_running_write(struct commit_disk_speed *speed, uint64_t now_ms
     }
 }
 
-/* Every write that is synced is timed, whether or not it succeeds. */
-static void begin_timing(struct commit *c, uint64_t now_ms)
+/* Returns when the running write is so late that the disk is considered to be failing. A disk that
+ * suddenly hangs must not hold up other stages, so that is soon unless the disk has already shown
+ * that it completes slow writes. */
+static uint64_t overdue_at_ms(const struct commit_disk_speed *speed)
 {
-    assert(c->disk_speed.begun_ms == DEADLINE_NEVER);
-    c->disk_speed.begun_ms = now_ms;
-    c->disk_speed.was_slow = c->disk_speed.is_slow;
-}
-
-/* Returns how long the running write may take before the disk is considered to be failing. A disk
- * that suddenly hangs must not hold up other stages, so this is short unless the disk has already
- * shown that it completes slow writes. */
-static uint64_t patience_ms(const struct commit *c)
-{
-    return c->disk_speed.was_slow ? SLOW_PATIENCE_MS : PATIENCE_MS;
+    return speed->begun_ms + (speed->was_slow ? SLOW_PATIENCE_MS : PATIENCE_MS);
 }
 
 static void end_timing(struct commit *c, uint64_t now_ms)
@@ -167,7 +159,10 @@ void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
     c->disk.writing_version = c->disk.changed_version;
     c->disk.deferred_ms = DEADLINE_NEVER;
     c->disk.lacks_deferred_value = false;
-    begin_timing(c, now_ms);
+    /* Every write that is synced is timed, whether or not it succeeds. */
+    assert(c->disk_speed.begun_ms == DEADLINE_NEVER);
+    c->disk_speed.begun_ms = now_ms;
+    c->disk_speed.was_slow = c->disk_speed.is_slow;
     commit_action_queue_push(c, (struct commit_action){.type = COMMIT_STORE, .write = write});
 }
 
@@ -251,7 +246,7 @@ void commit_disk_tick(struct commit *c, uint64_t now_ms)
         c->disk.changed_version++;
     }
     commit_disk_begin_write(c, now_ms);
-    if (is_writing(c) && now_ms >= c->disk_speed.begun_ms + patience_ms(c)) {
+    if (is_writing(c) && now_ms >= overdue_at_ms(&c->disk_speed)) {
         c->disk.is_failing = true;
     }
     check_running_write(&c->disk_speed, now_ms);
@@ -263,7 +258,7 @@ void commit_disk_tick(struct commit *c, uint64_t now_ms)
 static uint64_t write_deadline_ms(const struct commit *c)
 {
     if (is_writing(c)) {
-        return c->disk.is_failing ? DEADLINE_NEVER : c->disk_speed.begun_ms + patience_ms(c);
+        return c->disk.is_failing ? DEADLINE_NEVER : overdue_at_ms(&c->disk_speed);
     }
     return commit_is_durable(c) ? c->disk.deferred_ms : c->disk.retry_ms;
 }

@@ -248,10 +248,9 @@ enum commit_trouble commit_find_trouble(const struct commit *c, struct error *wh
 uint64_t commit_trouble_find_node(const struct commit *c, enum commit_trouble trouble)
 {
     const struct shuffle_member *foreign = find_foreign(c);
-    struct error unused;
 
     if (trouble == COMMIT_TROUBLE_MAJORITY) {
-        return commit_trouble_explain_quorum(c, &unused);
+        return commit_trouble_explain_quorum(c, NULL);
     }
     return trouble == COMMIT_TROUBLE_HISTORY && foreign != NULL ? foreign->id : 0;
 }

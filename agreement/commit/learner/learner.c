@@ -9,6 +9,10 @@
 #include "agreement/commit/state/leadership.h"
 #include "agreement/commit/state/state.h"
 
+enum {
+    FORMER_MS = 5000, /* The time that gossip needs to spread the history of a recovery. */
+};
+
 /* --- reactions to changes --- */
 
 /* Passes the table to the streams. This must precede the placements that depend on it. */
@@ -69,7 +73,7 @@ static void react(struct commit *c, uint64_t now_ms, struct commit_changes *chan
     commit_messenger_drop_cached_state(c);
     report_names(c, changes);
     if (changes->is_recovery) {
-        commit_history_note_recovery(c, now_ms);
+        c->histories.former_until_ms = now_ms + FORMER_MS;
     }
     if (changes->has_new_history) {
         commit_self(c)->epochs->history = c->decided.roster.history;

@@ -2,10 +2,6 @@
 
 #include "base/hash.h"
 
-enum {
-    FORMER_MS = 5000, /* The time that gossip needs to spread the history of a recovery. */
-};
-
 static bool is_history_id(uint64_t history)
 {
     return history != 0 && history != COMMIT_HISTORY_DIVERGED;
@@ -59,11 +55,6 @@ enum commit_standing commit_history_classify(
 bool commit_history_is_overtaken(const struct commit *c, const struct epoch_state *state)
 {
     return state->roster.history == c->decided.roster.history && state->epoch > commit_head(c);
-}
-
-void commit_history_note_recovery(struct commit *c, uint64_t now_ms)
-{
-    c->histories.former_until_ms = now_ms + FORMER_MS;
 }
 
 uint64_t commit_history_find_holder(const struct commit *c)

@@ -51,9 +51,6 @@ enum commit_standing commit_history_classify(
  * history, whether or not this node can adopt them. */
 bool commit_history_is_overtaken(const struct commit *c, const struct epoch_state *state);
 
-/* Notes that a forced recovery is replacing this node's history. */
-void commit_history_note_recovery(struct commit *c, uint64_t now_ms);
-
 /* If this node can still join any history, returns a member, live or not, that has one. Otherwise
  * returns 0. */
 uint64_t commit_history_find_holder(const struct commit *c);
