@@ -124,17 +124,14 @@ struct bytes bytes_shorten_utf8(struct bytes text, size_t size_max)
 
 struct bytes bytes_cut(struct bytes *text, uint8_t end)
 {
-    size_t size = 0;
+    const uint8_t *found = text->size == 0 ? NULL : memchr(text->data, end, text->size);
     struct bytes before;
 
-    while (size < text->size && text->data[size] != end) {
-        size++;
-    }
-    if (size == text->size) {
+    if (found == NULL) {
         return bytes_of(NULL, 0);
     }
-    before = bytes_of(text->data, size);
-    *text = bytes_skip(*text, size + 1);
+    before = bytes_of(text->data, (size_t)(found - text->data));
+    *text = bytes_skip(*text, before.size + 1);
     return before;
 }
 

@@ -30,43 +30,30 @@ bool edit_is_same(struct bytes a, struct bytes b)
     return true;
 }
 
-static size_t compared_size(const char *word)
-{
-    size_t size = strlen(word);
-
-    return MIN(size, EDIT_WORD_BYTES);
-}
-
-/* Dynamic programming that keeps only the last three rows of the table. row[j] is the cost of
- * turning the first i bytes of `a` into the first j bytes of `b`. `above` is the row for i - 1, and
- * `second` is the row for i - 2. */
+/* cost[i][j] is the cost of turning the first i bytes of `a` into the first j bytes of `b`. */
 size_t edit_distance(const char *a, const char *b)
 {
-    size_t rows[3][EDIT_WORD_BYTES + 1];
-    size_t a_size = compared_size(a);
-    size_t b_size = compared_size(b);
+    size_t cost[EDIT_WORD_BYTES + 1][EDIT_WORD_BYTES + 1];
+    size_t a_size = MIN(strlen(a), EDIT_WORD_BYTES);
+    size_t b_size = MIN(strlen(b), EDIT_WORD_BYTES);
 
     for (size_t j = 0; j <= b_size; j++) {
-        rows[0][j] = j;
+        cost[0][j] = j;
     }
     for (size_t i = 1; i <= a_size; i++) {
-        size_t *row = rows[i % 3];
-        const size_t *above = rows[(i + 2) % 3];
-        const size_t *second = rows[(i + 1) % 3];
-
-        row[0] = i;
+        cost[i][0] = i;
         for (size_t j = 1; j <= b_size; j++) {
-            size_t replaced = above[j - 1] + (fold(a[i - 1]) != fold(b[j - 1]));
-            size_t inserted_or_deleted = MIN(row[j - 1], above[j]) + 1;
+            size_t replaced = cost[i - 1][j - 1] + (fold(a[i - 1]) != fold(b[j - 1]));
+            size_t inserted_or_deleted = MIN(cost[i][j - 1], cost[i - 1][j]) + 1;
 
-            row[j] = MIN(replaced, inserted_or_deleted);
+            cost[i][j] = MIN(replaced, inserted_or_deleted);
             if (i > 1 && j > 1 && fold(a[i - 1]) == fold(b[j - 2]) &&
                     fold(a[i - 2]) == fold(b[j - 1])) {
-                row[j] = MIN(row[j], second[j - 2] + 1);
+                cost[i][j] = MIN(cost[i][j], cost[i - 2][j - 2] + 1);
             }
         }
     }
-    return rows[a_size % 3][b_size];
+    return cost[a_size][b_size];
 }
 
 static bool is_prefix_of(const char *word, const char *name)

@@ -34,14 +34,13 @@ static size_t width_of(const char *text)
 
 void columns_coloured(struct columns *c, struct bytes text, enum columns_colour colour)
 {
-    struct columns_cell *cell;
+    size_t column = c->cells_count % c->columns_count;
+    char *copy = escaped(text);
+    size_t width = width_of(copy);
 
     c->cells = array_reserve(c->cells, &c->capacity, c->cells_count + 1, sizeof(*c->cells));
-    cell = &c->cells[c->cells_count];
-    c->cells_count++;
-    cell->text = escaped(text);
-    cell->width = width_of(cell->text);
-    cell->colour = colour;
+    c->cells[c->cells_count++] = (struct columns_cell){copy, width, colour};
+    c->widths[column] = MAX(c->widths[column], width);
 }
 
 void columns_cell(struct columns *c, struct bytes text)
@@ -63,56 +62,23 @@ void columns_init(struct columns *c, const struct column *columns, size_t column
     }
 }
 
-/* Which columns are printed, and how wide each is. */
-struct layout {
-    size_t widths[COLUMNS_MAX];
-    bool is_dropped[COLUMNS_MAX];
-    size_t last; /* The index of the last column that is printed. */
-};
-
-static void measure(const struct columns *c, size_t widths[COLUMNS_MAX])
-{
-    for (size_t i = 0; i < c->cells_count; i++) {
-        size_t *width = &widths[i % c->columns_count];
-
-        *width = c->cells[i].width > *width ? c->cells[i].width : *width;
-    }
-}
-
-static size_t total_width(const struct columns *c, const struct layout *layout)
+static size_t total_width(const struct columns *c)
 {
     size_t total = 0;
 
     for (size_t i = 0; i < c->columns_count; i++) {
-        total += layout->is_dropped[i] ? 0 : layout->widths[i] + GAP;
+        total += c->is_dropped[i] ? 0 : c->widths[i] + GAP;
     }
     return total - GAP;
 }
 
-static void drop_columns(const struct columns *c, struct layout *layout)
+static void drop_columns(struct columns *c)
 {
-    for (unsigned rank = 1; rank <= COLUMNS_MAX; rank++) {
-        if (total_width(c, layout) <= c->style.width) {
-            return;
-        }
+    for (unsigned rank = 1; rank <= COLUMNS_MAX && total_width(c) > c->style.width; rank++) {
         for (size_t i = 0; i < c->columns_count; i++) {
-            layout->is_dropped[i] |= c->columns[i].drop_rank == rank;
+            c->is_dropped[i] |= c->columns[i].drop_rank == rank;
         }
     }
-}
-
-static struct layout lay_out(const struct columns *c)
-{
-    struct layout layout = {0};
-
-    measure(c, layout.widths);
-    if (c->style.width > 0) {
-        drop_columns(c, &layout);
-    }
-    for (size_t i = 0; i < c->columns_count; i++) {
-        layout.last = layout.is_dropped[i] ? layout.last : i;
-    }
-    return layout;
 }
 
 static const char *const colour_codes[] = {
@@ -135,14 +101,14 @@ static void put_spaces(size_t count, FILE *out)
 }
 
 /* Prints one cell, padded unless it is the last in its row. */
-static void put_cell(const struct columns *c, const struct layout *layout, size_t column,
+static void put_cell(const struct columns *c, size_t column, bool is_last,
         const struct columns_cell *cell, FILE *out)
 {
-    size_t padding = layout->widths[column] - cell->width;
+    size_t padding = c->widths[column] - cell->width;
     bool is_number = c->columns[column].is_number;
     bool is_coloured = c->style.is_coloured && cell->colour != COLUMNS_PLAIN;
 
-    if (layout->is_dropped[column]) {
+    if (c->is_dropped[column]) {
         return;
     }
     put_spaces(is_number ? padding : 0, out);
@@ -151,27 +117,30 @@ static void put_cell(const struct columns *c, const struct layout *layout, size_
     } else {
         (void)fputs(cell->text, out);
     }
-    if (column < layout->last) {
+    if (!is_last) {
         put_spaces((is_number ? 0 : padding) + GAP, out);
     }
 }
 
 void columns_finish(struct columns *c, FILE *out)
 {
-    struct layout layout = lay_out(c);
+    size_t last = c->columns_count - 1;
 
     assert(c->cells_count % c->columns_count == 0);
+    if (c->style.width > 0) {
+        drop_columns(c);
+    }
+    while (last > 0 && c->is_dropped[last]) {
+        last--;
+    }
     for (size_t i = 0; i < c->cells_count; i++) {
         size_t column = i % c->columns_count;
 
-        if (column == 0 && i > 0) {
+        put_cell(c, column, column == last, &c->cells[i], out);
+        free(c->cells[i].text);
+        if (column == c->columns_count - 1) {
             (void)fputc('\n', out);
         }
-        put_cell(c, &layout, column, &c->cells[i], out);
-    }
-    (void)fputc('\n', out);
-    for (size_t i = 0; i < c->cells_count; i++) {
-        free(c->cells[i].text);
     }
     free(c->cells);
 }

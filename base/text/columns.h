@@ -46,6 +46,8 @@ struct columns {
     size_t cells_count;
     size_t capacity;
     struct columns_style style;
+    size_t widths[COLUMNS_MAX];
+    bool is_dropped[COLUMNS_MAX];
 };
 
 /* `columns` is borrowed until columns_finish. */

@@ -44,11 +44,7 @@ struct json_object *json_field(struct json_object *object, const char *name)
         char part[NAME_BYTES] = "";
 
         memcpy(part, name, MIN(size, sizeof(part) - 1));
-        object = field;
-        field = NULL;
-        if (json_object_is_type(object, json_type_object)) {
-            (void)json_object_object_get_ex(object, part, &field);
-        }
+        field = json_object_object_get(field, part);
         name += size + (name[size] == '.');
     }
     return field;
