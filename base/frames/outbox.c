@@ -50,41 +50,22 @@ static struct block *new_block(struct outbox *q, enum outbox_kind kind, size_t b
     return block_new(kind == OUTBOX_BULK ? q->bulk : q->control, bytes);
 }
 
-static void count_frame(struct outbox *q, size_t bytes)
+/* Queues a block of whole frames, after which small frames need a new chunk. */
+static void push_block(struct outbox *q, int lane, struct block *b)
 {
-    q->copied_bytes += bytes;
-    q->queued_bytes += bytes;
-    q->queued_frames++;
-}
-
-/* Starts a new chunk in the frame's lane, for a small frame that did not fit into the current
- * chunk. */
-static int begin_chunk(struct outbox *q, const struct outbox_frame *frame)
-{
-    int lane = lane_of(frame->kind);
-    size_t bytes = frame->kind == OUTBOX_BULK ? (size_t)OUTBOX_CHUNK_BYTES
-                                              : (size_t)OUTBOX_CONTROL_CHUNK_BYTES;
-    struct block *chunk = new_block(q, frame->kind, bytes);
-
-    if (chunk == NULL) {
-        return ERR_FULL;
-    }
-    block_list_push(&q->lanes[lane], chunk);
-    q->open[lane] = chunk;
-    outbox_copy(q, chunk, frame->tag, frame->head, frame->body);
-    return 0;
+    block_list_push(&q->lanes[lane], b);
+    q->open[lane] = NULL;
+    q->queued_bytes += b->size;
+    q->queued_frames += b->frames;
 }
 
 /* Queues a block that contains the whole payload of one frame. */
 static void push_large(struct outbox *q, const struct outbox_frame *frame, struct block *b)
 {
-    int lane = lane_of(frame->kind);
-
     block_frame(b, frame->tag);
     b->copied_bytes = b->size;
-    block_list_push(&q->lanes[lane], b);
-    q->open[lane] = NULL;
-    count_frame(q, b->size);
+    q->copied_bytes += b->size;
+    push_block(q, lane_of(frame->kind), b);
 }
 
 /* A large frame gets a block of its own. A short head goes into the head room, so
@@ -113,7 +94,8 @@ static int copy_large(struct outbox *q, const struct outbox_frame *frame)
 int outbox_push(struct outbox *q, const struct outbox_frame *frame)
 {
     size_t bytes = FRAME_HEADER_BYTES + frame->head.size + frame->body.size;
-    struct block *chunk = q->open[lane_of(frame->kind)];
+    int lane = lane_of(frame->kind);
+    struct block *chunk = q->open[lane];
 
     if (!has_room(q, frame->kind, bytes)) {
         return ERR_FULL;
@@ -128,7 +110,13 @@ int outbox_push(struct outbox *q, const struct outbox_frame *frame)
         return copy_large(q, frame);
     }
     if (chunk == NULL || bytes > block_room(chunk)) {
-        return begin_chunk(q, frame);
+        chunk = new_block(q, frame->kind,
+                frame->kind == OUTBOX_BULK ? OUTBOX_CHUNK_BYTES : OUTBOX_CONTROL_CHUNK_BYTES);
+        if (chunk == NULL) {
+            return ERR_FULL;
+        }
+        block_list_push(&q->lanes[lane], chunk);
+        q->open[lane] = chunk;
     }
     outbox_copy(q, chunk, frame->tag, frame->head, frame->body);
     return 0;
@@ -136,10 +124,7 @@ int outbox_push(struct outbox *q, const struct outbox_frame *frame)
 
 void outbox_push_block(struct outbox *q, struct block *b)
 {
-    block_list_push(&q->lanes[OUTBOX_IN_ORDER], b);
-    q->open[OUTBOX_IN_ORDER] = NULL;
-    q->queued_bytes += b->size;
-    q->queued_frames += b->frames;
+    push_block(q, OUTBOX_IN_ORDER, b);
 }
 
 void outbox_take(struct outbox *q, struct outbox *from)
