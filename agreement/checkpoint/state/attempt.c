@@ -26,22 +26,13 @@ uint64_t checkpoint_attempt_cut_id(
 
 /* --- lists --- */
 
-static struct writer allocate_lists(const struct control_announcement *prepare)
-{
-    size_t size = (2 * prepare->members_count + prepare->left_out_count) * sizeof(uint64_t) +
-                  prepare->rotate_count * sizeof(struct bytes);
-
-    for (size_t i = 0; i < prepare->rotate_count; i++) {
-        size += prepare->rotate[i].size;
-    }
-    return writer_of(xmalloc(size), size);
-}
-
 void checkpoint_attempt_copy(
         struct control_announcement *to, const struct control_announcement *prepare)
 {
     struct control_announcement copy = *prepare;
-    struct writer w = allocate_lists(prepare);
+    size_t size = (2 * copy.members_count + copy.left_out_count) * sizeof(uint64_t) +
+                  copy.rotate_count * (sizeof(struct bytes) + SHUFFLE_STAGE_MAX);
+    struct writer w = writer_of(xmalloc(size), size);
     struct bytes *rotate;
 
     copy.asked_count = 0;
