@@ -1,6 +1,7 @@
 #include "agreement/checkpoint/leader/suspension.h"
 
 #include "base/array.h"
+#include "base/macros.h"
 #include "agreement/checkpoint/state/outgoing.h"
 #include "agreement/checkpoint/state/peers.h"
 
@@ -11,18 +12,6 @@ void checkpoint_suspension_set(struct checkpoint *c, struct checkpoint_peer *pee
         checkpoint_emit(c, (struct checkpoint_action){
                                    .type = CHECKPOINT_SUSPENDED, .peer = peer->facts.id, .on = on});
     }
-}
-
-static void suspend(
-        struct checkpoint *c, uint64_t now_us, struct checkpoint_peer *peer, bool has_timed_out)
-{
-    peer->suspended_us = now_us;
-    if (peer->suspensions < CHECKPOINT_EXCLUDED_MAX) {
-        peer->suspensions++;
-    }
-    peer->checkpoints_to_skip = has_timed_out ? 0 : peer->suspensions;
-    c->probe_due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);
-    checkpoint_suspension_set(c, peer, true);
 }
 
 bool checkpoint_suspension_count_failure(
@@ -40,7 +29,11 @@ bool checkpoint_suspension_count_failure(
     if (c->options.patience == 0 || peer->failures < c->options.patience || peer->is_suspended) {
         return false;
     }
-    suspend(c, now_us, peer, has_timed_out);
+    peer->suspended_us = now_us;
+    peer->suspensions = MIN(peer->suspensions + 1, CHECKPOINT_EXCLUDED_MAX);
+    peer->checkpoints_to_skip = has_timed_out ? 0 : peer->suspensions;
+    c->probe_due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);
+    checkpoint_suspension_set(c, peer, true);
     return true;
 }
 

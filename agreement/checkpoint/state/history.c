@@ -90,29 +90,19 @@ void checkpoint_entry_record_step(
 
 /* --- reasons --- */
 
-static void append(char *reason, const char *more)
-{
-    size_t size = strlen(reason);
-    size_t room = CHECKPOINT_REASON_BYTES - 1 - size;
-    size_t end;
-
-    if (strlen(more) <= room) {
-        strcpy(reason + size, more);
-        return;
-    }
-    memcpy(reason + size, more, room);
-    end = bytes_trim_partial_utf8(bytes_of(reason, CHECKPOINT_REASON_BYTES - 4)).size;
-    strcpy(reason + end, "...");
-}
-
 void checkpoint_reason_add_list(
         char reason[static CHECKPOINT_REASON_BYTES], const char *format, va_list arguments)
 {
-    char clause[CHECKPOINT_REASON_BYTES + 1];
+    char joined[2 * CHECKPOINT_REASON_BYTES];
+    size_t size =
+            (size_t)snprintf(joined, sizeof(joined), "%s%s", reason, reason[0] == '\0' ? "" : "; ");
 
-    (void)vsnprintf(clause, sizeof(clause), format, arguments);
-    append(reason, reason[0] == '\0' ? "" : "; ");
-    append(reason, clause);
+    (void)vsnprintf(joined + size, sizeof(joined) - size, format, arguments);
+    if (strlen(joined) >= CHECKPOINT_REASON_BYTES) {
+        size = bytes_shorten_utf8(bytes_text(joined), CHECKPOINT_REASON_BYTES - sizeof("...")).size;
+        strcpy(joined + size, "...");
+    }
+    strcpy(reason, joined);
 }
 
 void checkpoint_reason_add(char reason[static CHECKPOINT_REASON_BYTES], const char *format, ...)

@@ -1,9 +1,9 @@
 #include "agreement/checkpoint/vote/vote.h"
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "agreement/checkpoint/leader/leader.h"
 #include "agreement/checkpoint/participant/participant.h"
-#include "agreement/checkpoint/state/attempt.h"
 #include "agreement/checkpoint/vote/reservation.h"
 
 /* Records the attempt as the highest that this node has acked. Attempts of Weft leaders must be
@@ -36,11 +36,8 @@ static size_t list_sinks(
         return 0;
     }
     for (size_t i = 0; i < c->sinks.count; i++) {
-        for (size_t j = 0; j < attempt->rotate_count; j++) {
-            if (bytes_equal(c->sinks.items[i].stage, attempt->rotate[j])) {
-                sinks[count++] = c->sinks.items[i];
-                break;
-            }
+        if (array_has_bytes(attempt->rotate, attempt->rotate_count, c->sinks.items[i].stage)) {
+            sinks[count++] = c->sinks.items[i];
         }
     }
     return count;
@@ -129,21 +126,27 @@ static void cut_failed(struct checkpoint *c, uint64_t now_us, uint64_t peer, con
     reject_attempt(c, now_us, error, &peer, peer == 0 ? 0 : 1);
 }
 
-static void take_event(struct checkpoint *c, uint64_t now_us, enum shuffle_cut_event event,
-        uint64_t peer, const char *text)
+void checkpoint_vote_on_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
+        enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes)
 {
     struct checkpoint_participant *p = &c->participant;
+    struct checkpoint_entry *entry;
 
+    if (!checkpoint_is_running(c) || p->state == PARTICIPANT_WATCHING || p->cut_id != cut_id) {
+        return;
+    }
+    entry = checkpoint_participant_entry(c);
+    entry->parked_bytes = MAX(entry->parked_bytes, parked_bytes);
     switch (event) {
     case SHUFFLE_CUT_MARKED:
         c->unlisted.since_us = 0;
-        checkpoint_entry_record_step(checkpoint_participant_entry(c), CHECKPOINT_MARKED, now_us);
+        checkpoint_entry_record_step(entry, CHECKPOINT_MARKED, now_us);
         break;
     case SHUFFLE_CUT_ALIGNED:
-        checkpoint_entry_record_step(checkpoint_participant_entry(c), CHECKPOINT_ALIGNED, now_us);
+        checkpoint_entry_record_step(entry, CHECKPOINT_ALIGNED, now_us);
         break;
     case SHUFFLE_CUT_WRITTEN:
-        checkpoint_entry_record_step(checkpoint_participant_entry(c), CHECKPOINT_WRITTEN, now_us);
+        checkpoint_entry_record_step(entry, CHECKPOINT_WRITTEN, now_us);
         if (p->state == PARTICIPANT_CUTTING) {
             p->state = PARTICIPANT_READY;
             p->needs_blockers = false;
@@ -155,18 +158,6 @@ static void take_event(struct checkpoint *c, uint64_t now_us, enum shuffle_cut_e
             cut_failed(c, now_us, peer, text);
         }
         break;
-    }
-}
-
-void checkpoint_vote_on_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
-        enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes)
-{
-    if (checkpoint_is_running(c) && c->participant.state != PARTICIPANT_WATCHING &&
-            c->participant.cut_id == cut_id) {
-        struct checkpoint_entry *entry = checkpoint_participant_entry(c);
-
-        entry->parked_bytes = MAX(entry->parked_bytes, parked_bytes);
-        take_event(c, now_us, event, peer, text);
     }
 }
 
