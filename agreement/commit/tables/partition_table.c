@@ -22,12 +22,9 @@ static_assert(SHUFFLE_PARTITIONS_MAX <= UINT8_MAX + 1, "an owner is an index of 
 /* Returns the position of the stage's first entry, or the number of entries if it has none. */
 static size_t find_stage(const struct shuffle_partitions *entries, struct bytes stage)
 {
-    size_t at = 0;
+    const struct shuffle_partition *first = shuffle_partitions_of(entries, stage);
 
-    while (at < entries->count && !bytes_equal_text(stage, entries->items[at].stage)) {
-        at += entries->items[at].count;
-    }
-    return at;
+    return first == NULL ? entries->count : (size_t)(first - entries->items);
 }
 
 bool commit_partition_table_has_holder(const struct commit_partition_table *table,
