@@ -10,7 +10,6 @@
 #include "agreement/commit/acceptor/messenger.h"
 #include "agreement/commit/state/action_queue.h"
 #include "agreement/commit/state/history.h"
-#include "agreement/commit/state/state.h"
 
 enum {
     STORE_RETRY_MS = 1000,

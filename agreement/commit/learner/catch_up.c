@@ -8,7 +8,6 @@
 #include "agreement/commit/learner/learner.h"
 #include "agreement/commit/state/history.h"
 #include "agreement/commit/state/participants.h"
-#include "agreement/commit/state/state.h"
 
 enum {
     /* The interval between requests for the state while this node has no history. */

@@ -7,7 +7,6 @@
 #include "agreement/commit/state/action_queue.h"
 #include "agreement/commit/state/history.h"
 #include "agreement/commit/state/leadership.h"
-#include "agreement/commit/state/state.h"
 
 enum {
     FORMER_MS = 5000, /* The time that gossip needs to spread the history of a recovery. */

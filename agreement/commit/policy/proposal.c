@@ -10,7 +10,6 @@
 #include "agreement/commit/policy/placement_plan.h"
 #include "agreement/commit/policy/schedule.h"
 #include "agreement/commit/policy/voters.h"
-#include "agreement/commit/state/state.h"
 #include "shuffle/exactly_once/tables/unfinished.h"
 
 /* --- reasons for an epoch --- */
