@@ -99,20 +99,16 @@ bool commit_log_shares(const struct commit_log *a, const struct commit_log *b, u
 
 /* --- text --- */
 
-void commit_log_write_range(const struct commit_range *r, struct writer *w)
+void commit_log_write(const struct commit_log *log, size_t first, struct writer *w)
 {
-    char line[COMMIT_RANGE_BYTES + 1];
+    for (size_t i = first; i < log->count; i++) {
+        const struct commit_range *r = &log->ranges[i];
+        char line[COMMIT_RANGE_BYTES + 1];
 
-    (void)snprintf(line, sizeof(line),
-            "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", r->first, r->last,
-            r->leader, r->generation, r->attempt);
-    writer_put(w, bytes_text(line));
-}
-
-void commit_log_write(const struct commit_log *log, struct writer *w)
-{
-    for (size_t i = 0; i < log->count; i++) {
-        commit_log_write_range(&log->ranges[i], w);
+        (void)snprintf(line, sizeof(line),
+                "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", r->first, r->last,
+                r->leader, r->generation, r->attempt);
+        writer_put(w, bytes_text(line));
     }
 }
 

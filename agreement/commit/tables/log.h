@@ -59,8 +59,8 @@ bool commit_log_extends(const struct commit_log *log, const struct commit_log *p
 /* Returns whether both logs know that epoch, with the same cut. */
 bool commit_log_shares(const struct commit_log *a, const struct commit_log *b, uint64_t epoch);
 
-void commit_log_write_range(const struct commit_range *r, struct writer *w);
-void commit_log_write(const struct commit_log *log, struct writer *w);
+/* Encodes the ranges from the index `first` on. */
+void commit_log_write(const struct commit_log *log, size_t first, struct writer *w);
 
 /* Adds the ranges of another node's log. Returns false, and changes nothing, if `text` is
  * malformed. */

@@ -146,7 +146,7 @@ TEST(full_log_forgets_its_oldest_range_and_can_be_read_back)
     for (uint64_t i = 0; i <= COMMIT_RANGES_MAX; i++) {
         commit_log_add(&log, base + i, base, base, base + 2 * i);
     }
-    commit_log_write(&log, &w);
+    commit_log_write(&log, 0, &w);
     assert_false(w.failed);
     assert_true(commit_log_merge(&copy, writer_bytes(&w)));
     for (uint64_t i = 0; i <= COMMIT_RANGES_MAX; i++) {
