@@ -208,7 +208,7 @@ static void begin_resolving(struct shuffle_pool *pool, struct shuffle_remote *re
 {
     shuffle_remote_set_state(remote, SHUFFLE_REMOTE_RESOLVING);
     set_deadline(pool, remote, pool->now_ms + pool->options.connect_timeout_ms);
-    shuffle_pool_emit(pool, SHUFFLE_POOL_RESOLVE)->action.node = remote->id;
+    shuffle_pool_emit(pool, SHUFFLE_POOL_RESOLVE)->node = remote->id;
 }
 
 static bool has_keys(const struct shuffle_pool *pool)
@@ -286,8 +286,8 @@ static void report_barriers(
         struct shuffle_pool *pool, struct shuffle_remote *remote, int code, const char *why)
 {
     for (size_t i = 0; i < remote->barriers_count; i++) {
-        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, remote->id, code, why)
-                ->action.cut_id = remote->barriers[i];
+        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, remote->id, code, why)->cut_id =
+                remote->barriers[i];
     }
     remote->barriers_count = 0;
 }
@@ -303,13 +303,13 @@ void shuffle_connect_drop_pending(
 static struct shuffle_pool_action *emit_unreachable(
         struct shuffle_pool *pool, const struct shuffle_remote *remote, int code)
 {
-    struct shuffle_pool_event *event =
+    struct shuffle_pool_action *action =
             shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, remote->id, code, remote->why);
 
-    event->action.has_tried_address = remote->close_message_at != 0;
-    event->action.reason = remote->close_reason;
-    event->action.was_just_reachable = remote->ups != remote->ups_at_failure;
-    return &event->action;
+    action->has_tried_address = remote->close_message_at != 0;
+    action->reason = remote->close_reason;
+    action->was_just_reachable = remote->ups != remote->ups_at_failure;
+    return action;
 }
 
 /* Gives up connecting: reports UNREACHABLE, drops the queued frames, and enters the state `next`.

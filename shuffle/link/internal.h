@@ -28,11 +28,6 @@ enum {
     SHUFFLE_SUPERSEDED_QUIET_MS = 20,
 };
 
-struct shuffle_pool_event {
-    struct shuffle_pool_action action;
-    char text[SHUFFLE_TEXT_BYTES];
-};
-
 /* The reason for closing a link, as reported in the DOWN action and in the Close frame. */
 struct shuffle_ending {
     enum shuffle_close_reason reason;
@@ -43,11 +38,11 @@ struct shuffle_ending {
 /* --- shuffle/link/pool.c --- */
 
 /* Queues an action, and returns it so that the caller can fill in its fields. */
-struct shuffle_pool_event *shuffle_pool_emit(
+struct shuffle_pool_action *shuffle_pool_emit(
         struct shuffle_pool *pool, enum shuffle_pool_action_type type);
 
 /* Queues a BARRIER_SENT or UNREACHABLE action and returns it. `why` is copied. */
-struct shuffle_pool_event *shuffle_pool_emit_result(struct shuffle_pool *pool,
+struct shuffle_pool_action *shuffle_pool_emit_result(struct shuffle_pool *pool,
         enum shuffle_pool_action_type type, uint64_t node, int code, const char *why);
 
 /* Requests a tick no later than `deadline_ms`. */

@@ -133,20 +133,20 @@ static void add_loss(const struct shuffle_link *link, struct shuffle_pool_action
 struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_pool_action_type type, const struct shuffle_ending *ending)
 {
-    struct shuffle_pool_event *event = shuffle_pool_emit(pool, type);
+    struct shuffle_pool_action *action = shuffle_pool_emit(pool, type);
 
-    event->action.link = link->number;
-    event->action.node = link->node;
-    event->action.outgoing = link->outgoing;
-    event->action.dialect = link->dialect;
-    event->action.address = link->address;
-    event->action.scouted = link->scouted;
+    action->link = link->number;
+    action->node = link->node;
+    action->outgoing = link->outgoing;
+    action->dialect = link->dialect;
+    action->address = link->address;
+    action->scouted = link->scouted;
     if (ending != NULL) {
-        add_loss(link, &event->action);
-        event->action.reason = ending->reason;
-        (void)snprintf(event->text, sizeof(event->text), "%s", ending->text);
+        add_loss(link, action);
+        action->reason = ending->reason;
+        (void)snprintf(action->text, sizeof(action->text), "%s", ending->text);
     }
-    return &event->action;
+    return action;
 }
 
 /* Reports the link as DOWN and detaches it from its remote. If a newer link from the same remote
@@ -206,7 +206,7 @@ void shuffle_link_end(
     if (!shuffle_link_is_closing(link)) {
         detach_link(pool, link, ending);
     }
-    shuffle_pool_emit(pool, SHUFFLE_POOL_CLOSE)->action.link = link->number;
+    shuffle_pool_emit(pool, SHUFFLE_POOL_CLOSE)->link = link->number;
     free_link(pool, link);
 }
 
@@ -337,7 +337,7 @@ void shuffle_link_request_write(struct shuffle_pool *pool, struct shuffle_link *
     link->progress_ms = pool->now_ms;
     link->queued_since_ms = pool->now_ms;
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
-    shuffle_pool_emit(pool, SHUFFLE_POOL_WRITE)->action.link = link->number;
+    shuffle_pool_emit(pool, SHUFFLE_POOL_WRITE)->link = link->number;
 }
 
 int shuffle_link_push_number(
@@ -431,6 +431,6 @@ void shuffle_pool_written(struct shuffle_pool *pool, uint64_t now_ms, uint32_t n
         shuffle_link_set_state(link, SHUFFLE_LINK_FINISHING);
         link->deadline_ms = now_ms + SHUFFLE_CLOSE_MS;
         shuffle_pool_arm(pool, link->deadline_ms);
-        shuffle_pool_emit(pool, SHUFFLE_POOL_FINISH)->action.link = number;
+        shuffle_pool_emit(pool, SHUFFLE_POOL_FINISH)->link = number;
     }
 }

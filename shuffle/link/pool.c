@@ -54,7 +54,7 @@ void shuffle_pool_init(
     block_pool_init(&pool->pieces, &pool->pieces_reserve, KEPT_BYTES);
     pool->pieces.fallback = options->granted;
     prng_init(&pool->prng, options->seed);
-    actions_init(&pool->events, sizeof(struct shuffle_pool_event));
+    actions_init(&pool->events, sizeof(struct shuffle_pool_action));
     shuffle_remotes_init(&pool->remotes, options->remotes_max);
     pool->links = xcalloc(options->links_max, sizeof(pool->links[0]));
     pool->serials = xcalloc(options->links_max, sizeof(pool->serials[0]));
@@ -86,34 +86,24 @@ void shuffle_pool_close(struct shuffle_pool *pool)
 
 /* --- actions --- */
 
-struct shuffle_pool_event *shuffle_pool_emit(
+struct shuffle_pool_action *shuffle_pool_emit(
         struct shuffle_pool *pool, enum shuffle_pool_action_type type)
 {
-    struct shuffle_pool_event *event = actions_push(&pool->events);
+    struct shuffle_pool_action *action = actions_push(&pool->events);
 
-    event->action = (struct shuffle_pool_action){.type = type};
-    event->text[0] = '\0';
-    return event;
+    *action = (struct shuffle_pool_action){.type = type};
+    return action;
 }
 
-struct shuffle_pool_event *shuffle_pool_emit_result(struct shuffle_pool *pool,
+struct shuffle_pool_action *shuffle_pool_emit_result(struct shuffle_pool *pool,
         enum shuffle_pool_action_type type, uint64_t node, int code, const char *why)
 {
-    struct shuffle_pool_event *event = shuffle_pool_emit(pool, type);
+    struct shuffle_pool_action *action = shuffle_pool_emit(pool, type);
 
-    event->action.node = node;
-    event->action.code = code;
-    (void)snprintf(event->text, sizeof(event->text), "%.*s", (int)sizeof(event->text) - 1, why);
-    return event;
-}
-
-static void take_event(struct shuffle_pool *pool, struct shuffle_pool_action *action)
-{
-    const struct shuffle_pool_event *event = actions_pop(&pool->events);
-
-    *action = event->action;
-    memcpy(pool->text, event->text, strlen(event->text) + 1);
-    action->text = pool->text;
+    action->node = node;
+    action->code = code;
+    (void)snprintf(action->text, sizeof(action->text), "%.*s", (int)sizeof(action->text) - 1, why);
+    return action;
 }
 
 /* Wipes the plaintext buffer if it contained a secret. No frame in it may still be in use. */
@@ -135,7 +125,7 @@ bool shuffle_pool_next(struct shuffle_pool *pool, struct shuffle_pool_action *ac
 {
     for (;;) {
         if (pool->events.count > 0) {
-            take_event(pool, action);
+            *action = *(const struct shuffle_pool_action *)actions_pop(&pool->events);
             return true;
         }
         if (pool->reading == 0) {
@@ -434,8 +424,8 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t n
     shuffle_wire_encode(&w, SHUFFLE_TAG_BARRIER, barrier);
     code = send_barrier(pool, node, writer_bytes(&w), barrier->cut_id, &err);
     if (code <= 0) {
-        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, node, code, err.text)
-                ->action.cut_id = barrier->cut_id;
+        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, node, code, err.text)->cut_id =
+                barrier->cut_id;
     }
 }
 

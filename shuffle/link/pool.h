@@ -128,7 +128,7 @@ enum shuffle_pool_action_type {
 };
 
 /* An action for the adaptor or the owner. Only the fields listed next to its type are set.
- * `text` and `payload` are valid until the next call on the pool. */
+ * `payload` is valid until the next call on the pool. */
 struct shuffle_pool_action {
     enum shuffle_pool_action_type type;
     uint32_t link;
@@ -158,7 +158,7 @@ struct shuffle_pool_action {
     /* For DOWN, an upper bound on the number of frames lost, or UINT64_MAX if unknown. */
     uint64_t unacked_frames;
     struct addr address;
-    const char *text;
+    char text[SHUFFLE_TEXT_BYTES];
 };
 
 struct shuffle_pool;
@@ -383,6 +383,5 @@ struct shuffle_pool {
     uint64_t resumed_ms; /* when the latest pause of this process ended */
     struct shuffle_count count; /* traffic on all links */
     uint64_t drops[SHUFFLE_DROP_COUNT];
-    struct actions events; /* pending actions, each a struct shuffle_pool_event */
-    char text[SHUFFLE_TEXT_BYTES]; /* the text of the latest action */
+    struct actions events; /* pending actions, each a struct shuffle_pool_action */
 };

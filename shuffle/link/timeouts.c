@@ -313,7 +313,7 @@ static void retry_output(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (link->secure != NULL && link->secure->is_starved) {
         link->secure->is_starved = false;
-        shuffle_pool_emit(pool, SHUFFLE_POOL_WRITE)->action.link = link->number;
+        shuffle_pool_emit(pool, SHUFFLE_POOL_WRITE)->link = link->number;
     }
 }
 
