@@ -101,7 +101,7 @@ void shuffle_congestion_measure(
     if (link != NULL && link->outgoing && link->state == SHUFFLE_LINK_UP &&
             pool->now_ms >= link->asked_ms + interval_ms) {
         link->asked_ms = pool->now_ms;
-        (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PING, pool->now_ms);
+        (void)shuffle_link_push_urgent(pool, link, SHUFFLE_TAG_PING, &pool->now_ms);
     }
 }
 
@@ -232,8 +232,7 @@ static void exercise_outgoing_link(struct shuffle_pool *pool, uint64_t node, boo
             shuffle_pool_want(pool, pool->now_ms, node);
         }
     } else if (link->dialect == SHUFFLE_WEFT_DIALECT && !shuffle_link_has_output(link)) {
-        link->asked_ms = pool->now_ms;
-        (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PING, pool->now_ms);
+        shuffle_congestion_measure(pool, link, 0);
     }
 }
 
@@ -252,7 +251,7 @@ static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *lin
         }
     }
     if (!shuffle_link_has_output(link)) {
-        (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, CONFIRM_TOKEN);
+        (void)shuffle_link_push_urgent(pool, link, SHUFFLE_TAG_PONG, &(uint64_t){CONFIRM_TOKEN});
     }
     exercise_outgoing_link(pool, link->node, is_same_frame);
     link->confirmed_frames = link->count.frames_in;
@@ -302,7 +301,7 @@ void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link 
     }
 }
 
-/* A PONG has the layout of a PING, and repeats the time at which that PING was sent. */
+/* A PONG repeats the time at which its PING was sent. */
 void shuffle_congestion_on_pong(
         struct shuffle_pool *pool, struct shuffle_link *link, struct bytes payload)
 {
@@ -311,7 +310,7 @@ void shuffle_congestion_on_pong(
     bool is_loaded;
 
     remote->traffic.was_stuck = false;
-    if (!shuffle_wire_decode(SHUFFLE_TAG_PING, payload, &token)) {
+    if (!shuffle_wire_decode(SHUFFLE_TAG_PONG, payload, &token)) {
         return;
     }
     if (token != CONFIRM_TOKEN) {

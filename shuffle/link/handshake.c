@@ -53,19 +53,17 @@ static struct shuffle_wire_greet greeting(
     };
 }
 
-/* Sends GREET, WELCOME or an introduction. Returns false if there is no memory. */
+/* Sends GREET, WELCOME or an introduction. Without memory, ends the link and returns false. */
 static bool push_greeting(struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag)
 {
     struct shuffle_wire_greet greet = greeting(pool, link);
-    uint8_t payload[SHUFFLE_GREET_MAX];
-    struct writer w = writer_of(payload, sizeof(payload));
+    int code = link->is_introduction ? shuffle_introduction_push(pool, link, &greet)
+                                     : shuffle_link_push_urgent(pool, link, tag, &greet);
 
-    shuffle_wire_encode(&w, SHUFFLE_TAG_GREET, &greet);
-    assert(!w.failed);
-    if (link->is_introduction) {
-        return shuffle_introduction_push(pool, link, writer_bytes(&w));
+    if (code != 0) {
+        shuffle_link_end(pool, link, &shuffle_link_no_memory);
     }
-    return shuffle_link_push_urgent(pool, link, tag, &w) == 0;
+    return code == 0;
 }
 
 /* Starts encryption if there is a cluster key for the remote. Returns false if out of memory. */
@@ -93,7 +91,7 @@ void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t
         return;
     }
     if (!encrypt(pool, link) ||
-            shuffle_link_push_number(pool, link, SHUFFLE_TAG_HELLO, pool->options.id) != 0) {
+            shuffle_link_push_urgent(pool, link, SHUFFLE_TAG_HELLO, &pool->options.id) != 0) {
         shuffle_link_end(pool, link, &shuffle_link_no_memory);
         return;
     }
@@ -106,9 +104,7 @@ void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t
     link->asked_ms = now_ms;
     link->deadline_ms = now_ms + pool->options.connect_timeout_ms;
     shuffle_pool_arm(pool, link->deadline_ms);
-    if (!push_greeting(pool, link, SHUFFLE_TAG_GREET)) {
-        shuffle_link_end(pool, link, &shuffle_link_no_memory);
-    }
+    (void)push_greeting(pool, link, SHUFFLE_TAG_GREET);
 }
 
 void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number,
@@ -282,8 +278,6 @@ static void welcome(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (push_greeting(pool, link, SHUFFLE_TAG_WELCOME)) {
         shuffle_handshake_up(pool, link);
-    } else {
-        shuffle_link_end(pool, link, &shuffle_link_no_memory);
     }
 }
 

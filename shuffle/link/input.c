@@ -121,7 +121,7 @@ static void handle_ping(
                 pool, link, SHUFFLE_DROP_MALFORMED, frame->tag, frame->payload.size);
         return;
     }
-    (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, token);
+    (void)shuffle_link_push_urgent(pool, link, SHUFFLE_TAG_PONG, &token);
 }
 
 static void handle_pong(

@@ -78,37 +78,16 @@ void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *l
 /* Queues a WRITE action. Call it after adding a frame to an empty queue. */
 void shuffle_link_request_write(struct shuffle_pool *pool, struct shuffle_link *link);
 
-static inline bool shuffle_link_is_queue_empty(const struct shuffle_link *link)
-{
-    return outbox_is_empty(&link->out) && link->streams.blocks_count == 0;
-}
+/* Counts a frame that has just been queued, and requests a write if it is the only one. */
+void shuffle_link_note_queued(struct shuffle_pool *pool, struct shuffle_link *link);
 
 /* Queues a frame. Returns ERR_FULL, and counts the drop, if the outbox rejects it. */
-static inline int shuffle_link_push(
-        struct shuffle_pool *pool, struct shuffle_link *link, const struct outbox_frame *frame)
-{
-    bool was_empty = shuffle_link_is_queue_empty(link);
+int shuffle_link_push(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct outbox_frame *frame);
 
-    assert(link->outgoing || link->dialect == SHUFFLE_WEFT_DIALECT);
-    if (outbox_push(&link->out, frame) != 0) {
-        pool->drops[SHUFFLE_DROP_QUEUE]++;
-        return ERR_FULL;
-    }
-    link->count.frames_out++;
-    pool->count.frames_out++;
-    if (was_empty) {
-        shuffle_link_request_write(pool, link);
-    }
-    return 0;
-}
-
-/* Queues the contents of `payload` as an urgent frame, which overtakes queued data. */
-int shuffle_link_push_urgent(struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag,
-        const struct writer *payload);
-
-/* Queues an urgent frame whose payload is one number: Hello, PING or PONG. */
-int shuffle_link_push_number(
-        struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag, uint64_t number);
+/* Encodes a frame of the handshake, a PING or a PONG, and queues it ahead of all data. */
+int shuffle_link_push_urgent(
+        struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag, const void *fields);
 
 /* Closes the connection at once and frees the link. */
 void shuffle_link_end(
@@ -163,9 +142,9 @@ bool shuffle_congestion_is_stuck(
 
 /* --- shuffle/link/introduction.c --- */
 
-/* Sends INTRODUCE. Returns false if there is no memory. */
-bool shuffle_introduction_push(
-        struct shuffle_pool *pool, struct shuffle_link *link, struct bytes greeting);
+/* Sends INTRODUCE, like shuffle_link_push. */
+int shuffle_introduction_push(struct shuffle_pool *pool, struct shuffle_link *link,
+        const struct shuffle_wire_greet *greet);
 void shuffle_introduction_ended(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
 void shuffle_introduction_receive(

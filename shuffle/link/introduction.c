@@ -52,21 +52,19 @@ void shuffle_introduction_start(struct shuffle_pool *pool, uint64_t now_ms, uint
     (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_CONNECT, NULL);
 }
 
-bool shuffle_introduction_push(
-        struct shuffle_pool *pool, struct shuffle_link *link, struct bytes greeting)
+int shuffle_introduction_push(struct shuffle_pool *pool, struct shuffle_link *link,
+        const struct shuffle_wire_greet *greet)
 {
     char address[ADDR_TEXT_BYTES];
-    const struct shuffle_wire_introduce introduce = {
-            .history = pool->introductions.history,
-            .address = bytes_text(addr_format(&pool->introductions.gossip, address)),
-            .greeting = greeting,
-    };
-    uint8_t payload[sizeof(introduce.history) + ADDR_TEXT_BYTES + SHUFFLE_GREET_MAX];
-    struct writer w = writer_of(payload, sizeof(payload));
+    uint8_t greeting[SHUFFLE_GREET_MAX];
+    struct writer w = writer_of(greeting, sizeof(greeting));
 
-    shuffle_wire_encode(&w, SHUFFLE_TAG_INTRODUCE, &introduce);
+    shuffle_wire_encode(&w, SHUFFLE_TAG_GREET, greet);
     assert(!w.failed);
-    return shuffle_link_push_urgent(pool, link, SHUFFLE_TAG_INTRODUCE, &w) == 0;
+    return shuffle_link_push_urgent(pool, link, SHUFFLE_TAG_INTRODUCE,
+            &(struct shuffle_wire_introduce){.history = pool->introductions.history,
+                    .address = bytes_text(addr_format(&pool->introductions.gossip, address)),
+                    .greeting = writer_bytes(&w)});
 }
 
 void shuffle_introduction_ended(

@@ -340,27 +340,37 @@ void shuffle_link_request_write(struct shuffle_pool *pool, struct shuffle_link *
     shuffle_pool_emit(pool, SHUFFLE_POOL_WRITE)->link = link->number;
 }
 
-int shuffle_link_push_number(
-        struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag, uint64_t number)
+void shuffle_link_note_queued(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    uint8_t payload[sizeof(number)];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    writer_u64le(&w, number);
-    return shuffle_link_push_urgent(pool, link, tag, &w);
+    link->count.frames_out++;
+    pool->count.frames_out++;
+    if (link->out.queued_frames + link->streams.blocks_count == 1) {
+        shuffle_link_request_write(pool, link);
+    }
 }
 
-int shuffle_link_push_urgent(struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag,
-        const struct writer *payload)
+int shuffle_link_push(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct outbox_frame *frame)
 {
-    struct outbox_frame frame = {
-            .kind = OUTBOX_URGENT,
-            .tag = tag,
-            .body = writer_bytes(payload),
-    };
+    assert(link->outgoing || link->dialect == SHUFFLE_WEFT_DIALECT);
+    if (outbox_push(&link->out, frame) != 0) {
+        pool->drops[SHUFFLE_DROP_QUEUE]++;
+        return ERR_FULL;
+    }
+    shuffle_link_note_queued(pool, link);
+    return 0;
+}
 
-    assert(!payload->failed);
-    return shuffle_link_push(pool, link, &frame);
+int shuffle_link_push_urgent(
+        struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag, const void *fields)
+{
+    uint8_t payload[sizeof(uint64_t) + ADDR_TEXT_BYTES + SHUFFLE_GREET_MAX]; /* INTRODUCE fits. */
+    struct writer w = writer_of(payload, sizeof(payload));
+
+    shuffle_wire_encode(&w, tag, fields);
+    assert(!w.failed);
+    return shuffle_link_push(pool, link,
+            &(struct outbox_frame){.kind = OUTBOX_URGENT, .tag = tag, .body = writer_bytes(&w)});
 }
 
 bool shuffle_link_has_output(const struct shuffle_link *link)

@@ -225,20 +225,14 @@ int shuffle_pool_block(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, struct block *block)
 {
     struct shuffle_link *link = weft_link(pool, number);
-    bool was_empty;
 
     pool->now_ms = now_ms;
     if (link == NULL) {
         return ERR_NOT_FOUND;
     }
-    was_empty = shuffle_link_is_queue_empty(link);
     shuffle_fair_queue_push(
             &link->streams, flow_of(bytes_skip(block_outline(block), FRAME_HEADER_BYTES)), block);
-    link->count.frames_out++;
-    pool->count.frames_out++;
-    if (was_empty) {
-        shuffle_link_request_write(pool, link);
-    }
+    shuffle_link_note_queued(pool, link);
     shuffle_congestion_measure(pool, link, SHUFFLE_MEASURE_RECORDS_MS);
     return 0;
 }

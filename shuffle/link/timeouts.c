@@ -298,7 +298,7 @@ static bool tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
         return true;
     }
     if (link->outgoing && link->ping_ms == 0 && pool->now_ms - quiet_ms >= SHUFFLE_PING_AFTER_MS) {
-        if (shuffle_link_push_number(pool, link, SHUFFLE_TAG_PING, pool->now_ms) == 0) {
+        if (shuffle_link_push_urgent(pool, link, SHUFFLE_TAG_PING, &pool->now_ms) == 0) {
             link->ping_ms = pool->now_ms;
         }
         awaits = true;

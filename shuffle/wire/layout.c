@@ -77,7 +77,7 @@ struct field {
     uint8_t max;
 };
 
-/* The payload of HELLO and PING, for which callers pass a plain uint64_t. */
+/* The payload of HELLO, PING and PONG, for which callers pass a plain uint64_t. */
 struct shuffle_wire_number {
     uint64_t value;
 };
@@ -122,10 +122,12 @@ static const struct field *layout_of(uint8_t tag)
     switch (tag) {
         LAYOUT(BARRIER, barrier, U64(cut_id), U64(epoch), U64(flags));
         LAYOUT(HELLO, number, U64(value));
+    case SHUFFLE_TAG_WELCOME:
         LAYOUT(GREET, greet, U16(version), U16(highest_version), U64(own_id), U64(own_generation),
                 U64(remote_id), U64(remote_generation), U16(hash), U32(vnodes), STRING(cluster));
         LAYOUT(INTRODUCE, introduce, U64(history), STRING(address), BYTES(greeting));
         LAYOUT(CONTROL, control, U8(kind), BYTES(text));
+    case SHUFFLE_TAG_PONG:
         LAYOUT(PING, number, U64(value), OPTIONAL);
         LAYOUT(OPEN, open, U32(stream), U64(source.node), U64(source.generation),
                 U32(source.number), U64(placement_id), U8(format), STRING(stage), SINKS(sinks));
