@@ -260,37 +260,17 @@ void shuffle_pool_stream_open(
 
 /* --- frames for a remote --- */
 
-/* Returns 0 if frames for the remote can be sent or queued, and an error otherwise. */
-static int check_remote_state(const struct shuffle_pool *pool, const struct shuffle_remote *remote,
-        uint64_t id, struct error *err)
-{
-    if (remote == NULL || !shuffle_remote_is_known(remote)) {
-        return error_set(err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown", id);
-    }
-    if (remote->state == SHUFFLE_REMOTE_BACKOFF || remote->state == SHUFFLE_REMOTE_STOPPED) {
-        return error_set(err, ERR_IO, "%s", remote->why);
-    }
-    return pool->leaving ? error_set(err, ERR_IO, "this node is leaving") : 0;
-}
-
-static int fail_full(uint64_t id, struct error *err)
-{
-    return error_set(err, ERR_FULL, "the queue for node %" PRIu64 " is full", id);
-}
-
 /* Sends a frame on the link to the remote, or queues it until that link is up. */
-static int send_to(struct shuffle_pool *pool, struct shuffle_remote *remote,
-        const struct outbox_frame *frame, struct error *err)
+static int queue_for(
+        struct shuffle_pool *pool, struct shuffle_remote *remote, const struct outbox_frame *frame)
 {
-    struct shuffle_link *link = shuffle_link_find(pool, remote->link);
-
     if (remote->state == SHUFFLE_REMOTE_LINKED) {
-        assert(link != NULL);
-        return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(remote->id, err);
+        pool->latest = remote->link;
+        return shuffle_link_push(pool, shuffle_link_find(pool, remote->link), frame);
     }
     if (outbox_push(&remote->pending, frame) != 0) {
         pool->drops[SHUFFLE_DROP_QUEUE]++;
-        return fail_full(remote->id, err);
+        return ERR_FULL;
     }
     if (remote->state == SHUFFLE_REMOTE_IDLE) {
         shuffle_connect_start(pool, remote);
@@ -298,45 +278,35 @@ static int send_to(struct shuffle_pool *pool, struct shuffle_remote *remote,
     return 0;
 }
 
-/* Returns the most recently used link if it is still up and leads to this remote, or else NULL. */
-static struct shuffle_link *cached_link(const struct shuffle_pool *pool, uint64_t node)
-{
-    struct shuffle_link *link = shuffle_link_find(pool, pool->latest);
-    bool is_same =
-            link != NULL && link->node == node && link->outgoing && link->state == SHUFFLE_LINK_UP;
-
-    return is_same ? link : NULL;
-}
-
 int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
         const struct outbox_frame *frame, struct error *err)
 {
-    struct shuffle_link *link = cached_link(pool, id);
-    struct shuffle_remote *remote;
-    int code;
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
 
     pool->now_ms = now_ms;
-    if (link != NULL) { /* This is the usual case of several frames in a row to one remote. */
-        return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(id, err);
+    if (remote == NULL || !shuffle_remote_is_known(remote)) {
+        return error_set(err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown", id);
     }
-    remote = shuffle_remotes_find(&pool->remotes, id);
-    code = check_remote_state(pool, remote, id, err);
-    if (code == 0) {
-        code = send_to(pool, remote, frame, err);
+    if (remote->state == SHUFFLE_REMOTE_BACKOFF || remote->state == SHUFFLE_REMOTE_STOPPED) {
+        return error_set(err, ERR_IO, "%s", remote->why);
     }
-    if (code == 0) {
-        pool->latest = remote->state == SHUFFLE_REMOTE_LINKED ? remote->link : 0;
+    if (pool->leaving) {
+        return error_set(err, ERR_IO, "this node is leaving");
     }
-    return code;
+    if (queue_for(pool, remote, frame) != 0) {
+        return error_set(err, ERR_FULL, "the queue for node %" PRIu64 " is full", id);
+    }
+    return 0;
 }
 
 /* Fast path for consecutive small frames to the same remote. Returns false if it does not apply. */
 static inline bool append_vnode_data(
         struct shuffle_pool *pool, uint64_t node, struct bytes head, struct bytes arrow)
 {
-    struct shuffle_link *link = cached_link(pool, node);
+    struct shuffle_link *link = shuffle_link_find(pool, pool->latest);
 
-    if (link == NULL || !outbox_append(&link->out, SHUFFLE_TAG_VNODE_DATA, head, arrow)) {
+    if (link == NULL || link->node != node || link->state != SHUFFLE_LINK_UP ||
+            !outbox_append(&link->out, SHUFFLE_TAG_VNODE_DATA, head, arrow)) {
         return false;
     }
     link->count.frames_out++;
@@ -377,50 +347,35 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
     return code;
 }
 
-/* Returns 0 if the barrier was queued on an established link, and a negative code on error. Returns
- * 1 if the link is not up yet, in which case BARRIER_SENT is reported later. */
-static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes payload,
-        uint64_t cut_id, struct error *err)
-{
-    struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
-    int code = check_remote_state(pool, remote, id, err);
-    struct outbox_frame frame = {.tag = SHUFFLE_TAG_BARRIER, .body = payload};
-
-    if (code != 0) {
-        return code;
-    }
-    frame.kind = remote->speaks_weft ? OUTBOX_URGENT : OUTBOX_CONTROL;
-    if (remote->state == SHUFFLE_REMOTE_LINKED) {
-        return send_to(pool, remote, &frame, err);
-    }
-    if (remote->barriers_count == SHUFFLE_REMOTE_BARRIERS_MAX) {
-        return error_set(err, ERR_FULL, "%d barriers are already queued for node %" PRIu64,
-                SHUFFLE_REMOTE_BARRIERS_MAX, id);
-    }
-    remote->barriers[remote->barriers_count++] = cut_id;
-    code = send_to(pool, remote, &frame, err);
-    if (code != 0) {
-        remote->barriers_count--;
-        return code;
-    }
-    return 1;
-}
-
 void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t node,
         const struct shuffle_wire_barrier *barrier)
 {
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, node);
     uint8_t payload[SHUFFLE_BARRIER_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
+    const struct outbox_frame frame = {
+            .kind = remote != NULL && remote->speaks_weft ? OUTBOX_URGENT : OUTBOX_CONTROL,
+            .tag = SHUFFLE_TAG_BARRIER,
+            .body = bytes_of(payload, sizeof(payload))};
     struct error err = {.text = ""};
     int code;
 
-    pool->now_ms = now_ms;
     shuffle_wire_encode(&w, SHUFFLE_TAG_BARRIER, barrier);
-    code = send_barrier(pool, node, writer_bytes(&w), barrier->cut_id, &err);
-    if (code <= 0) {
-        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, node, code, err.text)->cut_id =
-                barrier->cut_id;
+    if (remote == NULL || remote->state == SHUFFLE_REMOTE_LINKED) {
+        code = shuffle_pool_send(pool, now_ms, node, &frame, &err);
+    } else if (remote->barriers_count == SHUFFLE_REMOTE_BARRIERS_MAX) {
+        code = error_set(&err, ERR_FULL, "%d barriers are already queued for node %" PRIu64,
+                SHUFFLE_REMOTE_BARRIERS_MAX, node);
+    } else {
+        remote->barriers[remote->barriers_count++] = barrier->cut_id;
+        code = shuffle_pool_send(pool, now_ms, node, &frame, &err);
+        if (code == 0) {
+            return; /* The end of the attempt to connect reports BARRIER_SENT. */
+        }
+        remote->barriers_count--;
     }
+    shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, node, code, err.text)->cut_id =
+            barrier->cut_id;
 }
 
 bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t number)
