@@ -1,10 +1,34 @@
-/* Connects to remotes: chooses addresses, retries with back-off, and queues frames meanwhile. */
-#include "base/macros.h"
+/* Keeps the table of remotes (remote.h), and connects to them: chooses addresses, retries with
+ * back-off, and queues frames meanwhile. */
 #include "shuffle/link/internal.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/macros.h"
+#include "base/sort.h"
+#include "base/xmalloc.h"
+
+/* For each state, a bit mask of the states that may follow it (see remote.h). */
+static const uint8_t next_states[] = {
+        [SHUFFLE_REMOTE_IDLE] = 1 << SHUFFLE_REMOTE_RESOLVING | 1 << SHUFFLE_REMOTE_CONNECTING |
+                                1 << SHUFFLE_REMOTE_BACKOFF,
+        [SHUFFLE_REMOTE_RESOLVING] = 1 << SHUFFLE_REMOTE_CONNECTING | 1 << SHUFFLE_REMOTE_BACKOFF,
+        [SHUFFLE_REMOTE_CONNECTING] = 0xff & ~(1 << SHUFFLE_REMOTE_IDLE),
+        [SHUFFLE_REMOTE_LINKED] = 1 << SHUFFLE_REMOTE_IDLE | 1 << SHUFFLE_REMOTE_BACKOFF |
+                                  1 << SHUFFLE_REMOTE_STOPPED,
+        [SHUFFLE_REMOTE_BACKOFF] = 1 << SHUFFLE_REMOTE_IDLE,
+        [SHUFFLE_REMOTE_STOPPED] = 1 << SHUFFLE_REMOTE_IDLE,
+};
+
+static void set_state(struct shuffle_remote *remote, enum shuffle_remote_state state)
+{
+    assert((next_states[remote->state] & 1 << state) != 0);
+    remote->state = state;
+}
 
 /* Records the error message for a connection attempt that failed before any address was tried. */
 __attribute__((format(printf, 2, 3))) static void store_failure(
@@ -19,23 +43,67 @@ __attribute__((format(printf, 2, 3))) static void store_failure(
     remote->close_reason = SHUFFLE_CLOSE_NONE;
 }
 
-/* --- facts about remotes --- */
+/* --- the table of remotes --- */
+
+static int compare_id(const void *id, const void *item)
+{
+    struct shuffle_remote *const *remote = item;
+
+    return sort_compare_id(id, &(*remote)->id);
+}
+
+/* Returns the index at which the remote with this id is stored, or would be inserted. */
+static size_t position_of(const struct shuffle_remotes *remotes, uint64_t id)
+{
+    return sort_position(
+            &id, remotes->items, remotes->count, sizeof(remotes->items[0]), compare_id);
+}
+
+struct shuffle_remote *shuffle_remotes_find(const struct shuffle_remotes *remotes, uint64_t id)
+{
+    size_t position = position_of(remotes, id);
+
+    if (position < remotes->count && remotes->items[position]->id == id) {
+        return remotes->items[position];
+    }
+    return NULL;
+}
 
 struct shuffle_remote *shuffle_connect_add_remote(struct shuffle_pool *pool, uint64_t id)
 {
-    struct shuffle_remote *remote = shuffle_remotes_find(&pool->remotes, id);
+    struct shuffle_remotes *remotes = &pool->remotes;
+    struct shuffle_remote *remote = shuffle_remotes_find(remotes, id);
+    size_t position = position_of(remotes, id);
 
-    if (remote != NULL) {
+    if (remote != NULL || remotes->count == pool->options.remotes_max) {
         return remote;
     }
-    remote = shuffle_remotes_add(&pool->remotes, id);
-    if (remote != NULL) {
-        outbox_init(&remote->pending, pool->options.blocks, &pool->control,
-                pool->options.queue_max_bytes);
-        remote->backoff_ms = pool->options.reconnect_min_ms;
-    }
+    remote = xmalloc(sizeof(*remote));
+    *remote = (struct shuffle_remote){.id = id, .backoff_ms = pool->options.reconnect_min_ms};
+    outbox_init(
+            &remote->pending, pool->options.blocks, &pool->control, pool->options.queue_max_bytes);
+    remotes->items = array_grow(remotes->items, remotes->count, sizeof(*remotes->items));
+    array_insert(remotes->items, &remotes->count, position, sizeof(*remotes->items));
+    remotes->items[position] = remote;
     return remote;
 }
+
+void shuffle_connect_free_remote(struct shuffle_pool *pool, struct shuffle_remote *remote)
+{
+    struct shuffle_remotes *remotes = &pool->remotes;
+    bool is_busy = remote->state == SHUFFLE_REMOTE_RESOLVING ||
+                   remote->state == SHUFFLE_REMOTE_CONNECTING ||
+                   remote->state == SHUFFLE_REMOTE_LINKED;
+
+    if (!shuffle_remote_is_known(remote) && !is_busy && remote->accepted_count == 0) {
+        assert(outbox_is_empty(&remote->pending));
+        array_remove(remotes->items, &remotes->count, position_of(remotes, remote->id), 1,
+                sizeof(*remotes->items));
+        free(remote);
+    }
+}
+
+/* --- facts about remotes --- */
 
 static bool is_wanted(const struct shuffle_pool *pool, const struct shuffle_remote *remote)
 {
@@ -44,7 +112,7 @@ static bool is_wanted(const struct shuffle_pool *pool, const struct shuffle_remo
 
 static void end_backoff(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    shuffle_remote_set_state(remote, SHUFFLE_REMOTE_IDLE);
+    set_state(remote, SHUFFLE_REMOTE_IDLE);
     if (is_wanted(pool, remote)) {
         shuffle_connect_start(pool, remote);
     }
@@ -184,17 +252,6 @@ int shuffle_pool_register(
     return 0;
 }
 
-void shuffle_connect_free_remote(struct shuffle_pool *pool, struct shuffle_remote *remote)
-{
-    bool is_busy = remote->state == SHUFFLE_REMOTE_RESOLVING ||
-                   remote->state == SHUFFLE_REMOTE_CONNECTING ||
-                   remote->state == SHUFFLE_REMOTE_LINKED;
-
-    if (!shuffle_remote_is_known(remote) && !is_busy && remote->accepted_count == 0) {
-        shuffle_remotes_remove(&pool->remotes, remote);
-    }
-}
-
 /* --- attempts --- */
 
 static void set_deadline(
@@ -206,7 +263,7 @@ static void set_deadline(
 
 static void begin_resolving(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    shuffle_remote_set_state(remote, SHUFFLE_REMOTE_RESOLVING);
+    set_state(remote, SHUFFLE_REMOTE_RESOLVING);
     set_deadline(pool, remote, pool->now_ms + pool->options.connect_timeout_ms);
     shuffle_pool_emit(pool, SHUFFLE_POOL_RESOLVE)->node = remote->id;
 }
@@ -256,7 +313,7 @@ static void begin_connecting(
     link->dialect = remote->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT;
     remote->link = link->number;
     remote->tried = *address;
-    shuffle_remote_set_state(remote, SHUFFLE_REMOTE_CONNECTING);
+    set_state(remote, SHUFFLE_REMOTE_CONNECTING);
     (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_CONNECT, NULL);
 }
 
@@ -322,7 +379,7 @@ static void end_failed_round(struct shuffle_pool *pool, struct shuffle_remote *r
     remote->is_port_closed = false;
     remote->ups_at_failure = remote->ups;
     shuffle_connect_drop_pending(pool, remote, code, remote->why);
-    shuffle_remote_set_state(remote, next);
+    set_state(remote, next);
 }
 
 /* Returns the maximum back-off while a link to the remote is needed. The maximum is low, because
@@ -414,7 +471,7 @@ static void lost_while_linked(struct shuffle_pool *pool, struct shuffle_remote *
     end_round(remote);
     remote->was_short = was_short;
     if (advice == SHUFFLE_ADVICE_STOP) {
-        shuffle_remote_set_state(remote, SHUFFLE_REMOTE_STOPPED);
+        set_state(remote, SHUFFLE_REMOTE_STOPPED);
         return;
     }
     if (advice == SHUFFLE_ADVICE_RESOLVE && addr_equal(&remote->discovered, &remote->tried)) {
@@ -425,14 +482,14 @@ static void lost_while_linked(struct shuffle_pool *pool, struct shuffle_remote *
         remote->backoff_ms = pool->options.reconnect_min_ms;
     }
     if (is_repeated) {
-        shuffle_remote_set_state(remote, SHUFFLE_REMOTE_BACKOFF);
+        set_state(remote, SHUFFLE_REMOTE_BACKOFF);
         set_deadline(pool, remote, pool->now_ms + next_backoff_ms(pool, remote));
         return;
     }
     if (!was_short) {
         remote->backoff_ms = pool->options.reconnect_min_ms;
     }
-    shuffle_remote_set_state(remote, SHUFFLE_REMOTE_IDLE);
+    set_state(remote, SHUFFLE_REMOTE_IDLE);
 }
 
 void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_remote *remote,
@@ -454,7 +511,7 @@ void shuffle_connect_up(
 {
     bool was_empty = outbox_is_empty(&link->out);
 
-    shuffle_remote_set_state(remote, SHUFFLE_REMOTE_LINKED);
+    set_state(remote, SHUFFLE_REMOTE_LINKED);
     remote->up_ms = pool->now_ms;
     remote->ups++;
     remote->wanted_until_ms = 0;

@@ -1,5 +1,7 @@
 #include "shuffle/link/info.h"
 
+#include <string.h>
+
 #include "shuffle/link/internal.h"
 
 static const char *const remote_states[] = {

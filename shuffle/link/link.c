@@ -1,6 +1,7 @@
 #include "shuffle/link/link.h"
 
 #include <assert.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -55,7 +55,6 @@ void shuffle_pool_init(
     pool->pieces.fallback = options->granted;
     prng_init(&pool->prng, options->seed);
     actions_init(&pool->events, sizeof(struct shuffle_pool_action));
-    shuffle_remotes_init(&pool->remotes, options->remotes_max);
     pool->links = xcalloc(options->links_max, sizeof(pool->links[0]));
     pool->serials = xcalloc(options->links_max, sizeof(pool->serials[0]));
 }
@@ -73,8 +72,10 @@ void shuffle_pool_close(struct shuffle_pool *pool)
     }
     for (size_t i = 0; i < pool->remotes.count; i++) {
         shuffle_connect_drop_pending(pool, pool->remotes.items[i], ERR_IO, ending.text);
+        free(pool->remotes.items[i]);
     }
-    shuffle_remotes_close(&pool->remotes);
+    free(pool->remotes.items);
+    pool->remotes = (struct shuffle_remotes){0}; /* The streams still ask for conditions. */
     block_pool_close(&pool->pieces);
     block_pool_close(&pool->control);
     budget_release(pool->options.blocks->budget, pool->options.reserve_bytes);

@@ -123,22 +123,12 @@ struct shuffle_remote {
 struct shuffle_remotes {
     struct shuffle_remote **items; /* sorted by id */
     size_t count;
-    size_t max;
 };
-
-void shuffle_remotes_init(struct shuffle_remotes *remotes, size_t max);
-void shuffle_remotes_close(struct shuffle_remotes *remotes);
 
 struct shuffle_remote *shuffle_remotes_find(const struct shuffle_remotes *remotes, uint64_t id);
 
-/* Adds a remote, whose id must not be in the table yet. The caller initialises `pending`. Returns
- * NULL if the table is full. */
-struct shuffle_remote *shuffle_remotes_add(struct shuffle_remotes *remotes, uint64_t id);
-
-void shuffle_remotes_remove(struct shuffle_remotes *remotes, struct shuffle_remote *remote);
-
 /* True if the remote is a member or is registered. Frames can be sent only to such remotes. */
-bool shuffle_remote_is_known(const struct shuffle_remote *remote);
-
-/* Changes the state, and asserts that the diagram at the top of this file allows the transition. */
-void shuffle_remote_set_state(struct shuffle_remote *remote, enum shuffle_remote_state state);
+static inline bool shuffle_remote_is_known(const struct shuffle_remote *remote)
+{
+    return remote->is_member || remote->is_registered;
+}
