@@ -30,19 +30,6 @@ static void set_state(struct shuffle_remote *remote, enum shuffle_remote_state s
     remote->state = state;
 }
 
-/* Records the error message for a connection attempt that failed before any address was tried. */
-__attribute__((format(printf, 2, 3))) static void store_failure(
-        struct shuffle_remote *remote, const char *format, ...)
-{
-    va_list args;
-
-    va_start(args, format);
-    (void)vsnprintf(remote->why, sizeof(remote->why), format, args);
-    va_end(args);
-    remote->close_message_at = 0;
-    remote->close_reason = SHUFFLE_CLOSE_NONE;
-}
-
 /* --- the table of remotes --- */
 
 static int compare_id(const void *id, const void *item)
@@ -159,6 +146,20 @@ static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_remote *re
 
 static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *remote, int code);
 
+/* Fails an attempt that has not tried any address. */
+__attribute__((format(printf, 4, 5))) static void give_up(
+        struct shuffle_pool *pool, struct shuffle_remote *remote, int code, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(remote->why, sizeof(remote->why), format, args);
+    va_end(args);
+    remote->has_tried_address = false;
+    remote->close_reason = SHUFFLE_CLOSE_NONE;
+    attempt_failed(pool, remote, code);
+}
+
 /* Continues connecting once the remote's address has been looked up. If the lookup has returned the
  * same address that has just failed, gives up instead. */
 static void continue_resolving(struct shuffle_pool *pool, struct shuffle_remote *remote)
@@ -226,8 +227,7 @@ void shuffle_pool_remove_remote(struct shuffle_pool *pool, uint64_t now_ms, uint
     remote->key = 0;
     remote->discovered = (struct addr){.family = ADDR_NONE};
     if (remote->state == SHUFFLE_REMOTE_RESOLVING) {
-        store_failure(remote, "node %" PRIu64 " is unknown", id);
-        attempt_failed(pool, remote, ERR_NOT_FOUND);
+        give_up(pool, remote, ERR_NOT_FOUND, "node %" PRIu64 " is unknown", id);
     }
     shuffle_connect_free_remote(pool, remote);
 }
@@ -298,15 +298,14 @@ static void begin_connecting(
     struct shuffle_link *link;
 
     if (!shuffle_connect_may_connect(pool, remote)) {
-        store_failure(
-                remote, "node %" PRIu64 " has no cluster key in common with this node", remote->id);
-        attempt_failed(pool, remote, ERR_IO);
+        give_up(pool, remote, ERR_IO,
+                "node %" PRIu64 " has no cluster key in common with this node", remote->id);
         return;
     }
     link = shuffle_link_open(pool, true, address);
     if (link == NULL) {
-        store_failure(remote, "all %" PRIu32 " connections are in use", pool->options.links_max);
-        attempt_failed(pool, remote, ERR_FULL);
+        give_up(pool, remote, ERR_FULL, "all %" PRIu32 " connections are in use",
+                pool->options.links_max);
         return;
     }
     link->node = remote->id;
@@ -363,7 +362,7 @@ static struct shuffle_pool_action *emit_unreachable(
     struct shuffle_pool_action *action =
             shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, remote->id, code, remote->why);
 
-    action->has_tried_address = remote->close_message_at != 0;
+    action->has_tried_address = remote->has_tried_address;
     action->reason = remote->close_reason;
     action->was_just_reachable = remote->ups != remote->ups_at_failure;
     return action;
@@ -426,41 +425,6 @@ static void address_failed(struct shuffle_pool *pool, struct shuffle_remote *rem
     shuffle_connect_start(pool, remote);
 }
 
-static void store_reason(struct shuffle_remote *remote, const struct shuffle_ending *ending)
-{
-    char address[ADDR_TEXT_BYTES];
-    size_t at = (size_t)snprintf(remote->why, sizeof(remote->why),
-            "node %" PRIu64 " at %s: ", remote->id, addr_format(&remote->tried, address));
-
-    (void)snprintf(remote->why + at, sizeof(remote->why) - at, "%s", ending->text);
-    remote->close_message_at = at + shuffle_close_reason_message_at(ending->reason, ending->text);
-    remote->close_reason = ending->reason;
-}
-
-static void lost_while_connecting(struct shuffle_pool *pool, struct shuffle_remote *remote,
-        const struct shuffle_ending *ending)
-{
-    switch (ending->reason) {
-    case SHUFFLE_CLOSE_BUSY:
-    case SHUFFLE_CLOSE_LEAVING:
-    case SHUFFLE_CLOSE_SUPERSEDED:
-        attempt_failed(pool, remote, ERR_IO);
-        return;
-    default:
-        break;
-    }
-    if (ending->reason == SHUFFLE_CLOSE_GENERATION && remote->is_registered &&
-            !remote->registered_failed) {
-        /* The expected node answered at the registered address, but it has restarted and gossip has
-         * not reported the new generation yet. */
-        attempt_failed(pool, remote, ERR_IO);
-    } else if (shuffle_close_reason_advice(ending->reason) == SHUFFLE_ADVICE_STOP) {
-        end_failed_round(pool, remote, ERR_INVALID, SHUFFLE_REMOTE_STOPPED);
-    } else {
-        address_failed(pool, remote);
-    }
-}
-
 static void lost_while_linked(struct shuffle_pool *pool, struct shuffle_remote *remote,
         const struct shuffle_ending *ending)
 {
@@ -492,16 +456,35 @@ static void lost_while_linked(struct shuffle_pool *pool, struct shuffle_remote *
     set_state(remote, SHUFFLE_REMOTE_IDLE);
 }
 
+/* True if the expected node has refused the link for now, so no other address would help. */
+static bool is_temporary_refusal(
+        const struct shuffle_remote *remote, enum shuffle_close_reason reason)
+{
+    /* The node at the registered address has restarted, and gossip has not reported that yet. */
+    if (reason == SHUFFLE_CLOSE_GENERATION) {
+        return remote->is_registered && !remote->registered_failed;
+    }
+    return reason == SHUFFLE_CLOSE_BUSY || reason == SHUFFLE_CLOSE_LEAVING ||
+           reason == SHUFFLE_CLOSE_SUPERSEDED;
+}
+
 void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_remote *remote,
         const struct shuffle_ending *ending)
 {
-    store_reason(remote, ending);
+    char address[ADDR_TEXT_BYTES];
+
+    (void)snprintf(remote->why, sizeof(remote->why), "node %" PRIu64 " at %s: %s", remote->id,
+            addr_format(&remote->tried, address), ending->text);
+    remote->has_tried_address = true;
+    remote->close_reason = ending->reason;
     if (remote->state == SHUFFLE_REMOTE_LINKED) {
         lost_while_linked(pool, remote, ending);
-    } else if (pool->leaving) {
+    } else if (pool->leaving || is_temporary_refusal(remote, ending->reason)) {
         attempt_failed(pool, remote, ERR_IO);
+    } else if (shuffle_close_reason_advice(ending->reason) == SHUFFLE_ADVICE_STOP) {
+        end_failed_round(pool, remote, ERR_INVALID, SHUFFLE_REMOTE_STOPPED);
     } else {
-        lost_while_connecting(pool, remote, ending);
+        address_failed(pool, remote);
     }
     shuffle_connect_free_remote(pool, remote);
 }
@@ -527,38 +510,24 @@ void shuffle_connect_up(
 void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
     if (remote->state == SHUFFLE_REMOTE_RESOLVING) {
-        store_failure(remote, "this node is leaving");
-        attempt_failed(pool, remote, ERR_IO);
+        give_up(pool, remote, ERR_IO, "this node is leaving");
     }
-}
-
-static void resolving_timed_out(struct shuffle_pool *pool, struct shuffle_remote *remote)
-{
-    bool has_failed = remote->failed.family != ADDR_NONE || remote->registered_failed;
-
-    if (!has_failed) {
-        store_failure(remote, "node %" PRIu64 " is known, but has not published its shuffle:addr",
-                remote->id);
-    }
-    attempt_failed(pool, remote, has_failed ? ERR_IO : ERR_NOT_FOUND);
 }
 
 void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    bool is_timed =
-            remote->state == SHUFFLE_REMOTE_RESOLVING || remote->state == SHUFFLE_REMOTE_BACKOFF;
-
-    if (!is_timed) {
+    if (remote->state != SHUFFLE_REMOTE_RESOLVING && remote->state != SHUFFLE_REMOTE_BACKOFF) {
         return;
     }
     if (pool->now_ms < remote->deadline_ms) {
         shuffle_pool_arm(pool, remote->deadline_ms);
-        return;
-    }
-    if (remote->state == SHUFFLE_REMOTE_RESOLVING) {
-        resolving_timed_out(pool, remote);
-    } else {
+    } else if (remote->state == SHUFFLE_REMOTE_BACKOFF) {
         end_backoff(pool, remote);
+    } else if (remote->failed.family != ADDR_NONE || remote->registered_failed) {
+        attempt_failed(pool, remote, ERR_IO);
+    } else {
+        give_up(pool, remote, ERR_NOT_FOUND,
+                "node %" PRIu64 " is known, but has not published its shuffle:addr", remote->id);
     }
 }
 

@@ -34,6 +34,7 @@ static void describe_remote(const struct shuffle_pool *pool, const struct shuffl
         struct shuffle_info *row)
 {
     const struct shuffle_link *link = shuffle_link_find(pool, remote->link);
+    const char *keyword = strstr(remote->why, "vnodes: ");
 
     *row = (struct shuffle_info){
             .id = remote->id,
@@ -46,10 +47,10 @@ static void describe_remote(const struct shuffle_pool *pool, const struct shuffl
             .bytes = remote->count.bytes_out,
             .reconnects = remote->ups > 0 ? remote->ups - 1 : 0,
             .last_error = remote->why,
-            .vnodes_mismatch = remote->close_reason == SHUFFLE_CLOSE_VNODES
-                                       ? remote->why + remote->close_message_at
-                                       : NULL,
     };
+    if (remote->close_reason == SHUFFLE_CLOSE_VNODES && keyword != NULL) {
+        row->vnodes_mismatch = keyword + strlen("vnodes: ");
+    }
     if (link != NULL) {
         row->is_encrypted = link->secure != NULL;
         row->cipher = shuffle_secure_cipher_name(link->secure);

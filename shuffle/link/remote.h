@@ -111,11 +111,8 @@ struct shuffle_remote {
     size_t barriers_count;
     uint32_t accepted_count; /* links that the remote has opened */
     char why[128]; /* why the latest attempt failed */
-    /* `why` may have the form "node N at ADDRESS: KEYWORD: MESSAGE". The next two fields are the
-     * offset of MESSAGE and the close reason. If no address was tried, they are 0 and
-     * SHUFFLE_CLOSE_NONE. */
-    size_t close_message_at;
-    enum shuffle_close_reason close_reason;
+    bool has_tried_address; /* `why` has the form "node N at ADDRESS: MESSAGE". */
+    enum shuffle_close_reason close_reason; /* SHUFFLE_CLOSE_NONE if no address was tried. */
 
     struct shuffle_count count; /* traffic sent on links that have ended */
 };

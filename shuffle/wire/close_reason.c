@@ -49,14 +49,6 @@ enum shuffle_close_reason shuffle_close_reason_parse(struct bytes text)
     return SHUFFLE_CLOSE_OTHER;
 }
 
-size_t shuffle_close_reason_message_at(enum shuffle_close_reason reason, const char *text)
-{
-    const char *word = shuffle_close_reason_word(reason);
-    size_t size = strlen(word);
-
-    return strncmp(text, word, size) == 0 && strncmp(text + size, ": ", 2) == 0 ? size + 2 : 0;
-}
-
 enum shuffle_advice shuffle_close_reason_advice(enum shuffle_close_reason reason)
 {
     assert(reason < SHUFFLE_CLOSE_COUNT);

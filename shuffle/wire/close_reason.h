@@ -39,8 +39,4 @@ const char *shuffle_close_reason_word(enum shuffle_close_reason reason);
 /* Parses the text of a Close; the colon may be missing. */
 enum shuffle_close_reason shuffle_close_reason_parse(struct bytes text);
 
-/* Returns the offset at which the message for people begins in a text that may start with the word
- * of `reason`, a colon and a space. */
-size_t shuffle_close_reason_message_at(enum shuffle_close_reason reason, const char *text);
-
 enum shuffle_advice shuffle_close_reason_advice(enum shuffle_close_reason reason);
