@@ -12,7 +12,6 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
 
     shuffle_link_set_state(link, SHUFFLE_LINK_UP);
     link->deadline_ms = DEADLINE_NEVER;
-    link->is_up_reported = true;
     up = shuffle_link_emit(pool, link, SHUFFLE_POOL_UP, NULL);
     if (link->outgoing) {
         struct shuffle_remote *remote = shuffle_link_remote(pool, link);
@@ -124,14 +123,16 @@ void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uin
     }
 }
 
-static size_t count_from_host(const struct shuffle_pool *pool, const struct addr *from)
+/* Counts the links that were accepted from this host, or from any host if `from` is NULL. */
+static size_t count_accepted(const struct shuffle_pool *pool, const struct addr *from)
 {
     size_t count = 0;
 
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
-        if (link != NULL && !link->outgoing && addr_same_host(&link->address, from)) {
+        if (link != NULL && !link->outgoing &&
+                (from == NULL || addr_same_host(&link->address, from))) {
             count++;
         }
     }
@@ -145,10 +146,10 @@ static enum shuffle_drop refusal_reason(const struct shuffle_pool *pool, const s
     if (pool->leaving) {
         return SHUFFLE_DROP_LEAVING;
     }
-    if (pool->accepted_count >= pool->options.links_max - pool->options.links_max / 4) {
+    if (count_accepted(pool, NULL) >= pool->options.links_max - pool->options.links_max / 4) {
         return SHUFFLE_DROP_LINK_LIMIT;
     }
-    if (count_from_host(pool, from) >= pool->options.links_per_host_max) {
+    if (count_accepted(pool, from) >= pool->options.links_per_host_max) {
         return SHUFFLE_DROP_HOST_LIMIT;
     }
     return SHUFFLE_DROP_COUNT;

@@ -82,7 +82,6 @@ struct shuffle_link *shuffle_link_open(
     outbox_init(&link->out, pool->options.blocks, &pool->control, pool->options.queue_max_bytes);
     pool->links[slot] = link;
     pool->links_count++;
-    pool->accepted_count += outgoing ? 0 : 1;
     shuffle_pool_arm(pool, link->deadline_ms);
     return link;
 }
@@ -161,13 +160,12 @@ static void detach_link(
         pool->drops[ending->drop]++;
     }
     stop_input(pool, link);
-    if (remote != NULL && link->outgoing && link->is_up_reported) {
+    if (link->outgoing && link->state == SHUFFLE_LINK_UP) {
         remote->traffic.was_stuck = shuffle_congestion_is_stuck(
                 link, pool->now_ms, shuffle_congestion_timeout_ms(pool, link));
     }
-    if (link->is_up_reported) {
+    if (link->state == SHUFFLE_LINK_UP) {
         shuffle_link_emit(pool, link, SHUFFLE_POOL_DOWN, ending);
-        link->is_up_reported = false;
     }
     if (link->is_introduction) {
         shuffle_introduction_ended(pool, link, ending);
@@ -197,7 +195,6 @@ static void free_link(struct shuffle_pool *pool, struct shuffle_link *link)
     shuffle_secure_close(link->secure);
     pool->links[shuffle_link_slot(link->number)] = NULL;
     pool->links_count--;
-    pool->accepted_count -= link->outgoing ? 0 : 1;
     free(link);
 }
 

@@ -56,7 +56,6 @@ struct shuffle_link {
     /* A newer link from the same remote exists, so this link is drained and then closed. */
     bool is_superseded;
     bool is_introduction; /* This outgoing link never comes up (introduction.h). */
-    bool is_up_reported; /* UP was reported, so DOWN must be reported too */
     bool is_paused; /* the pool's owner has paused reading */
     bool is_read_stopped; /* the adaptor was told to stop reading */
     enum shuffle_dialect dialect;

@@ -581,7 +581,6 @@ static void check_link(const struct shuffle_pool *pool, const struct shuffle_lin
 
     assert(may_write || outbox_is_empty(&link->out));
     assert(link->outgoing || link->node == 0 || remote != NULL);
-    assert(!link->is_up_reported || link->state == SHUFFLE_LINK_UP);
 }
 
 static void check_remote(const struct shuffle_pool *pool, const struct shuffle_remote *remote)
@@ -602,19 +601,16 @@ static void check_remote(const struct shuffle_pool *pool, const struct shuffle_r
 void shuffle_pool_check(const struct shuffle_pool *pool)
 {
     uint32_t links_count = 0;
-    uint32_t accepted_count = 0;
 
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         const struct shuffle_link *link = pool->links[slot];
 
         if (link != NULL) {
             links_count++;
-            accepted_count += link->outgoing ? 0 : 1;
             check_link(pool, link);
         }
     }
     assert(links_count == pool->links_count);
-    assert(accepted_count == pool->accepted_count);
     for (size_t i = 0; i < pool->remotes.count; i++) {
         check_remote(pool, pool->remotes.items[i]);
     }

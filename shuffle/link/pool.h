@@ -370,7 +370,6 @@ struct shuffle_pool {
     uint16_t *serials; /* the serial number of the latest link in each slot */
     uint32_t latest; /* caches the link that shuffle_pool_send used last, or 0 */
     uint32_t links_count; /* all links, outgoing and accepted */
-    uint32_t accepted_count;
     struct shuffle_link *waiting; /* the first link that waits for memory */
     uint32_t reading; /* The link whose frames shuffle_pool_next is returning, or 0. */
     struct frame deferred; /* A received frame whose handling waits until UP has been reported. */
