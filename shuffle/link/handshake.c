@@ -270,6 +270,7 @@ static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
             continue;
         }
         link->is_superseded = true;
+        link->deadline_ms = pool->now_ms + pool->options.connect_timeout_ms / 2;
         must_drain = true;
     }
     return must_drain;
@@ -420,7 +421,6 @@ void shuffle_handshake_greet(
         return;
     }
     shuffle_link_set_state(link, SHUFFLE_LINK_HELD);
-    link->deadline_ms = pool->now_ms + pool->options.connect_timeout_ms / 2;
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_SUPERSEDED_QUIET_MS);
 }
 

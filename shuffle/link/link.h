@@ -53,7 +53,7 @@ struct shuffle_link {
     uint32_t number;
     enum shuffle_link_state state;
     bool outgoing;
-    /* A newer link from the same remote exists, so this link is drained and then closed. */
+    /* A newer link from the same remote exists, so this link is drained until `deadline_ms`. */
     bool is_superseded;
     bool is_introduction; /* This outgoing link never comes up (introduction.h). */
     bool is_paused; /* the pool's owner has paused reading */

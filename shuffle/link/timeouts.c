@@ -130,25 +130,13 @@ static bool end_if_overdue(struct shuffle_pool *pool, struct shuffle_link *link,
     return false;
 }
 
-/* For each state, the counter to increment and the message to report when its deadline passes. */
-static const struct {
-    enum shuffle_drop drop;
-    const char *what; /* NULL if the state has no deadline of its own */
-} late[] = {
-        [SHUFFLE_LINK_CONNECTING] = {SHUFFLE_DROP_CONNECT, "no connection"},
-        [SHUFFLE_LINK_GREETING] = {SHUFFLE_DROP_GREET_LATE, "no WELCOME"},
-        [SHUFFLE_LINK_HELLO] = {SHUFFLE_DROP_HELLO_LATE, "no Hello"},
-        [SHUFFLE_LINK_CLOSING] = {SHUFFLE_DROP_COUNT, "the connection did not close"},
-        [SHUFFLE_LINK_FINISHING] = {SHUFFLE_DROP_COUNT, "the connection did not close"},
-};
-
 /* Returns the time that the measured delay adds to the link's step of a handshake. */
 static uint64_t handshake_extra_ms(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     bool is_handshake = link->state == SHUFFLE_LINK_CONNECTING ||
                         link->state == SHUFFLE_LINK_GREETING || link->state == SHUFFLE_LINK_HELLO;
 
-    if (!is_handshake || link->scouted != 0 || link->deadline_ms == DEADLINE_NEVER) {
+    if (!is_handshake || link->scouted != 0) {
         return 0;
     }
     return shuffle_congestion_timeout_ms(pool, link) - SHUFFLE_ANSWER_MIN_MS;
@@ -156,54 +144,25 @@ static uint64_t handshake_extra_ms(const struct shuffle_pool *pool, const struct
 
 static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    uint64_t timeout_ms = shuffle_link_is_closing(link) ? SHUFFLE_CLOSE_MS
-                                                        : pool->options.connect_timeout_ms +
-                                                                  handshake_extra_ms(pool, link);
+    uint64_t timeout_ms = pool->options.connect_timeout_ms + handshake_extra_ms(pool, link);
 
     if (link->scouted != 0) {
         shuffle_link_end_scout(pool, link, false);
-        return;
-    }
-    if (link->state == SHUFFLE_LINK_CONNECTING) {
+    } else if (link->is_superseded) {
+        shuffle_link_close(pool, link, &shuffle_link_superseded);
+    } else if (link->state == SHUFFLE_LINK_CONNECTING) {
         /* Reset the back-off, because the connect timeout already spaces the attempts out. */
         shuffle_link_remote(pool, link)->backoff_ms = pool->options.reconnect_min_ms;
+        end_timed_out(pool, link, SHUFFLE_DROP_CONNECT, "no connection", timeout_ms);
+    } else if (link->state == SHUFFLE_LINK_GREETING) {
+        end_timed_out(pool, link, SHUFFLE_DROP_GREET_LATE, "no WELCOME", timeout_ms);
+    } else if (link->state == SHUFFLE_LINK_HELLO) {
+        end_timed_out(pool, link, SHUFFLE_DROP_HELLO_LATE, "no Hello", timeout_ms);
+    } else {
+        assert(shuffle_link_is_closing(link));
+        end_timed_out(
+                pool, link, SHUFFLE_DROP_COUNT, "the connection did not close", SHUFFLE_CLOSE_MS);
     }
-    if (late[link->state].what != NULL) {
-        end_timed_out(pool, link, late[link->state].drop, late[link->state].what, timeout_ms);
-    }
-}
-
-/* True if the remote has opened a newer link, and input on this old link has stopped. */
-static bool is_drained(const struct shuffle_pool *pool, const struct shuffle_link *link)
-{
-    return link->is_superseded && pool->now_ms - link->received_ms >= SHUFFLE_SUPERSEDED_QUIET_MS;
-}
-
-/* True if a newer link of the same remote has waited too long for the `older` link to drain. */
-static bool is_held_too_long(const struct shuffle_pool *pool, const struct shuffle_link *older)
-{
-    for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
-        const struct shuffle_link *link = pool->links[slot];
-
-        if (link != NULL && link->state == SHUFFLE_LINK_HELD && link->node == older->node &&
-                pool->now_ms >= link->deadline_ms) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool tick_superseded(struct shuffle_pool *pool, struct shuffle_link *link)
-{
-    if (!link->is_superseded) {
-        return false;
-    }
-    if (is_drained(pool, link) || is_held_too_long(pool, link)) {
-        shuffle_link_close(pool, link, &shuffle_link_superseded);
-        return true;
-    }
-    shuffle_pool_arm(pool, link->received_ms + SHUFFLE_SUPERSEDED_QUIET_MS);
-    return false;
 }
 
 /* Ends a link whose output has made no progress for `peer_timeout`. Returns true if it did. */
@@ -322,14 +281,16 @@ void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link 
     uint64_t deadline_ms = link->deadline_ms + handshake_extra_ms(pool, link);
 
     retry_output(pool, link);
-    if (pool->now_ms >= deadline_ms && link->state != SHUFFLE_LINK_HELD) {
+    if (link->is_superseded) {
+        deadline_ms = MIN(deadline_ms, link->received_ms + SHUFFLE_SUPERSEDED_QUIET_MS);
+    }
+    if (pool->now_ms >= deadline_ms) {
         state_timed_out(pool, link);
         return;
     }
     shuffle_pool_arm(pool, deadline_ms);
-    if (shuffle_link_is_closing(link) || tick_superseded(pool, link) || tick_stalled(pool, link) ||
-            tick_unfinished(pool, link) || tick_after_hello(pool, link) ||
-            tick_keepalive(pool, link)) {
+    if (shuffle_link_is_closing(link) || tick_stalled(pool, link) || tick_unfinished(pool, link) ||
+            tick_after_hello(pool, link) || tick_keepalive(pool, link)) {
         return;
     }
     tick_scout(pool, link);
