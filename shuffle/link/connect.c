@@ -130,8 +130,6 @@ static bool is_valid_target(const struct shuffle_pool *pool, const struct addr *
 /* Closes an outgoing link to an earlier generation of the remote. */
 static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    static const struct shuffle_ending ending = {SHUFFLE_CLOSE_GENERATION, SHUFFLE_DROP_COUNT,
-            "generation: the other node has restarted"};
     struct shuffle_link *link = shuffle_link_find(pool, remote->link);
     bool is_weft;
 
@@ -140,7 +138,8 @@ static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_remote *re
     }
     is_weft = link->dialect == SHUFFLE_WEFT_DIALECT;
     if (is_weft != remote->speaks_weft || (is_weft && link->generation < remote->generation)) {
-        shuffle_link_close(pool, link, &ending);
+        shuffle_link_reject(pool, link, SHUFFLE_CLOSE_GENERATION, SHUFFLE_DROP_COUNT,
+                "the other node has restarted");
     }
 }
 

@@ -234,13 +234,14 @@ void shuffle_handshake_hello(
 
     assert(is_whole);
     if (id == 0 || id == pool->options.id) {
-        shuffle_link_reject(
-                pool, link, SHUFFLE_DROP_HELLO_ID, "protocol: a Hello with an invalid node id");
+        shuffle_link_reject(pool, link, SHUFFLE_CLOSE_PROTOCOL, SHUFFLE_DROP_HELLO_ID,
+                "a Hello with an invalid node id");
         return;
     }
     remote = shuffle_connect_add_remote(pool, id);
     if (remote == NULL) {
-        shuffle_link_reject(pool, link, SHUFFLE_DROP_LINK_LIMIT, "busy: too many peers");
+        shuffle_link_reject(
+                pool, link, SHUFFLE_CLOSE_BUSY, SHUFFLE_DROP_LINK_LIMIT, "too many peers");
         return;
     }
     link->node = id;
@@ -364,14 +365,13 @@ static int check_compatible(const struct shuffle_wire_greet *ours,
  * whether it did. A later generation may have been upgraded. */
 static bool refuse_if_old(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    static const struct shuffle_ending ending = {SHUFFLE_CLOSE_VERSION, SHUFFLE_DROP_GREET,
-            "version: this cluster needs Weft 0.15 or later; upgrade the older node"};
     const struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
     if (!remote->is_too_old || link->generation > remote->generation) {
         return false;
     }
-    shuffle_link_close(pool, link, &ending);
+    shuffle_link_reject(pool, link, SHUFFLE_CLOSE_VERSION, SHUFFLE_DROP_GREET,
+            "this cluster needs Weft 0.15 or later; upgrade the older node");
     return true;
 }
 
@@ -393,16 +393,15 @@ bool shuffle_handshake_check_greeting(
     struct shuffle_wire_greet ours = greeting(pool, link);
     struct shuffle_wire_greet greet;
     struct error err;
-    struct shuffle_ending ending = {.drop = SHUFFLE_DROP_GREET, .text = err.text};
+    enum shuffle_close_reason reason;
 
     if (!shuffle_wire_decode(SHUFFLE_TAG_GREET, payload, &greet)) {
         shuffle_link_reject_frame(pool, link, SHUFFLE_DROP_MALFORMED, tag, payload.size);
         return false;
     }
-    ending.reason = (enum shuffle_close_reason)check_compatible(&ours, &greet, &err);
-    if (ending.reason != SHUFFLE_CLOSE_NONE) {
-        (void)error_prefix(&err, 0, "%s: ", shuffle_close_reason_word(ending.reason));
-        shuffle_link_close(pool, link, &ending);
+    reason = (enum shuffle_close_reason)check_compatible(&ours, &greet, &err);
+    if (reason != SHUFFLE_CLOSE_NONE) {
+        shuffle_link_reject(pool, link, reason, SHUFFLE_DROP_GREET, "%s", err.text);
         return false;
     }
     link->generation = greet.own_generation;

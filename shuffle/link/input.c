@@ -465,12 +465,12 @@ bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *a
         handle_long(pool, link);
         break;
     case INBOX_EMPTY:
-        shuffle_link_reject(pool, link, SHUFFLE_DROP_EMPTY,
-                "protocol: invalid data (empty), a frame of length 0");
+        shuffle_link_reject(pool, link, SHUFFLE_CLOSE_PROTOCOL, SHUFFLE_DROP_EMPTY,
+                "invalid data (empty), a frame of length 0");
         break;
     case INBOX_TOO_LONG:
-        shuffle_link_reject(pool, link, SHUFFLE_DROP_TOO_LONG,
-                "protocol: invalid input (too_long), a frame above max_frame");
+        shuffle_link_reject(pool, link, SHUFFLE_CLOSE_PROTOCOL, SHUFFLE_DROP_TOO_LONG,
+                "invalid input (too_long), a frame above max_frame");
         break;
     case INBOX_NO_MEMORY:
         shuffle_link_close(pool, link, &shuffle_link_no_memory);

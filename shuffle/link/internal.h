@@ -93,15 +93,17 @@ int shuffle_link_push_urgent(
 void shuffle_link_end(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
 
-/* Closes the link gracefully, sending Close first if its state and dialect allow that. */
+/* Closes the link gracefully, sending Close first if its state and dialect allow that. The text of
+ * `ending` must begin with the word of its reason. */
 void shuffle_link_close(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
 
-/* Closes the link after a protocol error. `text` begins with a keyword such as "protocol". */
+/* Like shuffle_link_close, but formats the text, and puts the word of the reason before it. */
 void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
-        enum shuffle_drop drop, const char *text);
+        enum shuffle_close_reason reason, enum shuffle_drop drop, const char *format, ...)
+        __attribute__((format(printf, 5, 6)));
 
-/* Like shuffle_link_reject, with a message that reports the frame's tag and size. */
+/* Closes the link after a protocol error, and reports the frame's tag and size. */
 void shuffle_link_reject_frame(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, uint8_t tag, size_t payload_bytes);
 

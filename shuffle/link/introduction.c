@@ -106,6 +106,6 @@ void shuffle_introduction_answer(struct shuffle_pool *pool, uint32_t number,
     struct shuffle_link *link = shuffle_link_find(pool, number);
 
     if (link != NULL && !shuffle_link_is_closing(link)) {
-        shuffle_link_close(pool, link, &(struct shuffle_ending){reason, SHUFFLE_DROP_COUNT, text});
+        shuffle_link_reject(pool, link, reason, SHUFFLE_DROP_COUNT, "%s", text);
     }
 }

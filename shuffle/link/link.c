@@ -221,29 +221,13 @@ static bool may_write(const struct shuffle_link *link)
     return link->outgoing && link->state == SHUFFLE_LINK_UP;
 }
 
-/* Formats the text of a Close frame so that it begins with a keyword, such as "busy". */
-static void close_text(const struct shuffle_ending *ending, char *text, size_t text_size)
-{
-    if (shuffle_close_reason_parse(bytes_text(ending->text)) == ending->reason) {
-        (void)snprintf(text, text_size, "%s", ending->text);
-    } else {
-        (void)snprintf(
-                text, text_size, "%s: %s", shuffle_close_reason_word(ending->reason), ending->text);
-    }
-}
-
 void shuffle_link_close(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending)
 {
-    char text[SHUFFLE_TEXT_BYTES];
-    struct outbox_frame frame = {
-            .kind = OUTBOX_CONTROL,
-            .tag = SHUFFLE_TAG_CLOSE,
-    };
+    const struct outbox_frame frame = {
+            .kind = OUTBOX_CONTROL, .tag = SHUFFLE_TAG_CLOSE, .body = bytes_text(ending->text)};
 
     assert(!shuffle_link_is_closing(link));
-    close_text(ending, text, sizeof(text));
-    frame.body = bytes_text(text);
     shuffle_fair_queue_fill(&link->streams, &link->out, SIZE_MAX); /* Close must come last. */
     if (!may_write(link) || shuffle_link_push(pool, link, &frame) != 0) {
         shuffle_link_end(pool, link, ending);
@@ -294,11 +278,16 @@ const struct shuffle_ending shuffle_link_superseded = {SHUFFLE_CLOSE_SUPERSEDED,
         SHUFFLE_DROP_SUPERSEDED, "superseded: replaced by a newer connection"};
 
 void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
-        enum shuffle_drop drop, const char *text)
+        enum shuffle_close_reason reason, enum shuffle_drop drop, const char *format, ...)
 {
-    struct shuffle_ending ending = {SHUFFLE_CLOSE_PROTOCOL, drop, text};
+    char text[SHUFFLE_TEXT_BYTES];
+    int at = snprintf(text, sizeof(text), "%s: ", shuffle_close_reason_word(reason));
+    va_list args;
 
-    shuffle_link_close(pool, link, &ending);
+    va_start(args, format);
+    (void)vsnprintf(text + at, sizeof(text) - (size_t)at, format, args);
+    va_end(args);
+    shuffle_link_close(pool, link, &(struct shuffle_ending){reason, drop, text});
 }
 
 void shuffle_link_end_insecure(
@@ -321,11 +310,8 @@ void shuffle_link_end_insecure(
 void shuffle_link_reject_frame(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, uint8_t tag, size_t payload_bytes)
 {
-    char text[SHUFFLE_TEXT_BYTES];
-
-    (void)snprintf(text, sizeof(text), "protocol: %s (%s), tag %02x, %zu bytes",
+    shuffle_link_reject(pool, link, SHUFFLE_CLOSE_PROTOCOL, drop, "%s (%s), tag %02x, %zu bytes",
             shuffle_drop_class(drop), shuffle_drop_name(drop), tag, payload_bytes);
-    shuffle_link_reject(pool, link, drop, text);
 }
 
 /* --- output --- */

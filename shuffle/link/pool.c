@@ -200,8 +200,6 @@ int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t numb
 {
     struct shuffle_link *link = weft_link(pool, number);
     struct outbox_frame frame = {.tag = tag, .head = head, .body = body};
-    static const struct shuffle_ending ending = {
-            SHUFFLE_CLOSE_BUSY, SHUFFLE_DROP_COUNT, "busy: the send queue is full"};
 
     pool->now_ms = now_ms;
     if (link == NULL) {
@@ -216,7 +214,8 @@ int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t numb
         shuffle_fair_queue_flush_flow(&link->streams, &link->out, flow_of(head));
     }
     if (shuffle_link_push(pool, link, &frame) != 0) {
-        shuffle_link_close(pool, link, &ending);
+        shuffle_link_reject(
+                pool, link, SHUFFLE_CLOSE_BUSY, SHUFFLE_DROP_COUNT, "the send queue is full");
         return ERR_FULL;
     }
     return 0;
