@@ -116,14 +116,6 @@ static void on_conn_closed(uv_handle_t *handle)
     uv_close((uv_handle_t *)&conn->race, on_timer_closed);
 }
 
-static void remove_pending(struct shuffle_tcp_conn *conn)
-{
-    if (conn->is_pending) {
-        LIST_UNLINK(shuffle_tcp_conn, &conn->self->pending, conn, next_pending);
-        conn->is_pending = false;
-    }
-}
-
 /* Cancels the competing attempt to connect the same link, and the timer that would start it. */
 static void end_race(struct shuffle_tcp_conn *conn)
 {
@@ -143,7 +135,10 @@ static void close_conn(struct shuffle_tcp_conn *conn)
     uv_handle_t *handle = (uv_handle_t *)&conn->tcp;
 
     end_race(conn);
-    remove_pending(conn);
+    if (conn->is_pending) {
+        LIST_UNLINK(shuffle_tcp_conn, &conn->self->pending, conn, next_pending);
+        conn->is_pending = false;
+    }
     if (conn->link != 0) {
         conn->self->conns[shuffle_link_slot(conn->link)] = NULL;
         conn->link = 0;
@@ -352,12 +347,6 @@ static size_t count_unsent(const struct shuffle_tcp_conn *conn)
     return (size_t)bytes;
 }
 
-static void adjust_unsent_limit(struct shuffle_tcp_conn *conn, uint64_t waited_ms, bool has_run_dry)
-{
-    set_unsent_limit(
-            conn, shuffle_congestion_adjust_limit(conn->unsent_limit, waited_ms, has_run_dry));
-}
-
 static void on_room(uv_write_t *request, int status)
 {
     struct shuffle_tcp_conn *conn = request->data;
@@ -366,13 +355,14 @@ static void on_room(uv_write_t *request, int status)
 
     conn->writing_bytes = 0;
     self->slow_writes--;
-    if (conn->link == 0 || self->closing) {
+    if (conn->link == 0) {
         return;
     }
     if (status < 0) {
         report_end(conn, status);
     } else {
-        adjust_unsent_limit(conn, now_ms(self) - conn->writing_ms, count_unsent(conn) == 0);
+        set_unsent_limit(conn, shuffle_congestion_adjust_limit(conn->unsent_limit,
+                                       now_ms(self) - conn->writing_ms, count_unsent(conn) == 0));
         shuffle_pool_written(self->pool, now_ms(self), conn->link, bytes);
         mark_dirty(conn);
     }
@@ -499,7 +489,7 @@ static void write_some(struct shuffle_tcp_conn *conn)
         return;
     }
     if (reaches_limit(conn, bytes) && count_unsent(conn) == 0) {
-        adjust_unsent_limit(conn, 0, true);
+        set_unsent_limit(conn, shuffle_congestion_adjust_limit(conn->unsent_limit, 0, true));
     }
     if (shuffle_pool_has_output(self->pool, conn->link)) {
         mark_dirty(conn);
@@ -596,25 +586,21 @@ static void delay_acks(int fd)
     set_option(fd, IPPROTO_TCP, TCP_QUICKACK, 0);
 }
 
-/* Keeps TCP from doubling its pause after each loss while only a few packets are in flight. With a
- * deep queue on the path, the second pause would otherwise outlast every timeout. */
-static void shorten_pauses(const struct shuffle_tcp_conn *conn)
-{
-    set_option(fd_of(conn), IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, 1);
-}
-
-/* Returns 0 if the owner admits the remote, and otherwise a libuv error code. */
-static int check_remote(const struct shuffle_tcp_conn *conn, bool is_outgoing)
+/* Tunes a new connection. Returns 0 if the owner admits the remote, or else a libuv error code. */
+static int set_up(struct shuffle_tcp_conn *conn, bool is_outgoing)
 {
     const struct shuffle_tcp *self = conn->self;
     int code = self->check_remote == NULL
                        ? 0
                        : self->check_remote(self->owner, fd_of(conn), is_outgoing);
 
-    if (code == 0) {
-        return 0;
+    if (code != 0) {
+        return code == ERR_DENIED ? UV_EACCES : UV_ECONNRESET;
     }
-    return code == ERR_DENIED ? UV_EACCES : UV_ECONNRESET;
+    /* Keep TCP from doubling its pause after each loss while only a few packets are in flight. With
+     * a deep queue on the path, the second pause would otherwise outlast every timeout. */
+    set_option(fd_of(conn), IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, 1);
+    return uv_tcp_nodelay(&conn->tcp, 1);
 }
 
 static void on_accepted(void *owner, int fd, const struct sockaddr *from)
@@ -630,9 +616,7 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
         return;
     }
     delay_acks(fd);
-    shorten_pauses(conn);
-    if (!addr_posix_from_sockaddr(from, &address) || uv_tcp_nodelay(&conn->tcp, 1) != 0 ||
-            check_remote(conn, false) != 0) {
+    if (!addr_posix_from_sockaddr(from, &address) || set_up(conn, false) != 0) {
         close_conn(conn);
         return;
     }
@@ -741,14 +725,11 @@ static void on_connected(uv_connect_t *request, int status)
     struct shuffle_tcp_conn *conn = request->data;
     struct shuffle_tcp *self = conn->self;
 
-    if (conn->link == 0 || self->closing) {
+    if (conn->link == 0) {
         return;
     }
     if (status == 0) {
-        status = check_remote(conn, true);
-    }
-    if (status == 0) {
-        status = uv_tcp_nodelay(&conn->tcp, 1);
+        status = set_up(conn, true);
     }
     if (status != 0) {
         connect_failed(conn, status);
@@ -757,7 +738,6 @@ static void on_connected(uv_connect_t *request, int status)
         bind_to_link(conn, conn->link);
         conn->is_connected = true;
         set_unsent_limit(conn, SHUFFLE_UNSENT_FIRST_BYTES);
-        shorten_pauses(conn);
         update_reading(conn);
         report_retransmissions(self, conn->scouted);
         shuffle_pool_connected(self->pool, now_ms(self), conn->link);
@@ -835,12 +815,6 @@ static void connect_to(struct shuffle_tcp *self, const struct shuffle_pool_actio
 
 /* --- actions --- */
 
-static void on_finished(uv_shutdown_t *request, int status)
-{
-    (void)request;
-    (void)status; /* The link ends when the remote closes or the pool's deadline passes. */
-}
-
 void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_action *action)
 {
     struct shuffle_tcp_conn *conn = self->conns[shuffle_link_slot(action->link)];
@@ -860,7 +834,8 @@ void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_act
         close_conn(conn);
         break;
     case SHUFFLE_POOL_FINISH:
-        (void)uv_shutdown(&conn->finishing, (uv_stream_t *)&conn->tcp, on_finished);
+        /* Whatever the result is, the link ends when the remote closes or its deadline passes. */
+        (void)uv_shutdown(&conn->finishing, (uv_stream_t *)&conn->tcp, NULL);
         break;
     case SHUFFLE_POOL_WRITE:
         mark_dirty(conn);
