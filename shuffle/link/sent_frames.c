@@ -1,24 +1,6 @@
 #include "shuffle/link/sent_frames.h"
 
-static const struct shuffle_sent_mark *mark_of(const struct shuffle_sent *sent, size_t i)
-{
-    return &sent->marks[(sent->first + i) % SHUFFLE_SENT_MARKS];
-}
-
-/* Returns the index at which to store a new mark. If `bytes` is within SHUFFLE_SENT_STEP_BYTES of
- * the second newest mark, the newest is overwritten, so that small writes do not fill the ring. */
-static size_t next_mark(struct shuffle_sent *sent, uint64_t bytes)
-{
-    if (sent->count >= 2 &&
-            bytes - mark_of(sent, sent->count - 2)->bytes < SHUFFLE_SENT_STEP_BYTES) {
-        return sent->count - 1;
-    }
-    if (sent->count == SHUFFLE_SENT_MARKS) {
-        sent->first = (sent->first + 1) % SHUFFLE_SENT_MARKS;
-        sent->count--;
-    }
-    return sent->count++;
-}
+#include "base/array.h"
 
 void shuffle_sent_note(
         struct shuffle_sent *sent, uint64_t bytes, uint64_t frames, const struct outbox *out)
@@ -27,24 +9,24 @@ void shuffle_sent_note(
     uint64_t begun = out->flight.head == NULL ? 0 : out->flight.head->frames;
     /* In a partly written block, only the last frame is known to be incomplete. */
     uint64_t doubtful = begun == 0 ? 0 : begun - 1;
-    size_t i = next_mark(sent, bytes);
 
-    sent->marks[(sent->first + i) % SHUFFLE_SENT_MARKS] = (struct shuffle_sent_mark){
+    /* A mark near the second newest replaces the newest, so that small writes share a mark. */
+    if (sent->count >= 2 && bytes - sent->marks[sent->count - 2].bytes < SHUFFLE_SENT_STEP_BYTES) {
+        sent->count--;
+    } else if (sent->count == SHUFFLE_SENT_MARKS) {
+        array_remove(sent->marks, &sent->count, 0, 1, sizeof(*sent->marks));
+    }
+    sent->marks[sent->count++] = (struct shuffle_sent_mark){
             .bytes = bytes,
             .frames_min = ended,
             .frames_max = ended + doubtful,
     };
 }
 
-static uint64_t written_bytes(const struct shuffle_sent *sent)
-{
-    return sent->count == 0 ? 0 : mark_of(sent, sent->count - 1)->bytes;
-}
-
 /* Returns the offset that lies `bytes` before the end of the written data. */
 static uint64_t offset_before_end(const struct shuffle_sent *sent, uint64_t bytes)
 {
-    uint64_t written = written_bytes(sent);
+    uint64_t written = sent->count == 0 ? 0 : sent->marks[sent->count - 1].bytes;
 
     return bytes < written ? written - bytes : 0;
 }
@@ -57,10 +39,10 @@ uint64_t shuffle_sent_unsent(const struct shuffle_sent *sent, uint64_t frames)
     if (left_bytes == 0) {
         return frames;
     }
-    while (mark_of(sent, i)->bytes < left_bytes) {
+    while (sent->marks[i].bytes < left_bytes) {
         i++;
     }
-    return frames - mark_of(sent, i)->frames_max;
+    return frames - sent->marks[i].frames_max;
 }
 
 uint64_t shuffle_sent_unacked(const struct shuffle_sent *sent, uint64_t frames)
@@ -72,8 +54,8 @@ uint64_t shuffle_sent_unacked(const struct shuffle_sent *sent, uint64_t frames)
         return UINT64_MAX;
     }
     for (size_t i = 0; i < sent->count; i++) {
-        if (mark_of(sent, i)->bytes <= acked_bytes) {
-            acked_frames = mark_of(sent, i)->frames_min;
+        if (sent->marks[i].bytes <= acked_bytes) {
+            acked_frames = sent->marks[i].frames_min;
         }
     }
     return frames - acked_frames;

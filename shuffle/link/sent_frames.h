@@ -22,8 +22,7 @@ struct shuffle_sent_mark {
 };
 
 struct shuffle_sent {
-    struct shuffle_sent_mark marks[SHUFFLE_SENT_MARKS]; /* a ring */
-    size_t first;
+    struct shuffle_sent_mark marks[SHUFFLE_SENT_MARKS]; /* the oldest first */
     size_t count;
     uint64_t unsent_bytes; /* the kernel's count when the connection ended */
     uint64_t unacked_bytes;
