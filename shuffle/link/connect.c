@@ -137,7 +137,8 @@ static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_remote *re
         return;
     }
     is_weft = link->dialect == SHUFFLE_WEFT_DIALECT;
-    if (is_weft != remote->speaks_weft || (is_weft && link->generation < remote->generation)) {
+    if (is_weft != remote->facts.speaks_weft ||
+            (is_weft && link->generation < remote->facts.generation)) {
         shuffle_link_reject(pool, link, SHUFFLE_CLOSE_GENERATION, SHUFFLE_DROP_COUNT,
                 "the other node has restarted");
     }
@@ -187,12 +188,9 @@ int shuffle_pool_update_remote(
     if (remote == NULL) {
         return ERR_FULL;
     }
-    has_changed = remote->generation != facts->generation;
+    has_changed = remote->facts.generation != facts->generation;
     remote->is_member = true;
-    remote->generation = facts->generation;
-    remote->speaks_weft = facts->speaks_weft;
-    remote->is_too_old = facts->is_too_old;
-    remote->key = facts->key;
+    remote->facts = *facts;
     if (is_valid_target(pool, &facts->address)) {
         has_changed = has_changed || !addr_equal(&facts->address, &remote->tried);
         remote->discovered = facts->address;
@@ -201,7 +199,7 @@ int shuffle_pool_update_remote(
     }
     continue_resolving(pool, remote);
     drop_stale_link(pool, remote);
-    if (remote->is_too_old) {
+    if (remote->facts.is_too_old) {
         shuffle_handshake_refuse_old_links(pool, remote->id);
     }
     if (has_changed) {
@@ -220,10 +218,7 @@ void shuffle_pool_remove_remote(struct shuffle_pool *pool, uint64_t now_ms, uint
     }
     pool->latest = 0; /* the cached link may belong to this remote */
     remote->is_member = false;
-    remote->generation = 0;
-    remote->speaks_weft = false;
-    remote->is_too_old = false;
-    remote->key = 0;
+    remote->facts = (struct shuffle_remote_facts){.id = id};
     remote->discovered = (struct addr){.family = ADDR_NONE};
     if (remote->state == SHUFFLE_REMOTE_RESOLVING) {
         give_up(pool, remote, ERR_NOT_FOUND, "node %" PRIu64 " is unknown", id);
@@ -280,7 +275,7 @@ const struct keyring_key *shuffle_connect_key(
     if (!has_keys(pool)) {
         return NULL;
     }
-    return remote->is_member ? keyring_find(pool->options.keys, remote->key)
+    return remote->is_member ? keyring_find(pool->options.keys, remote->facts.key)
                              : &pool->options.keys->keys[0];
 }
 
@@ -308,7 +303,7 @@ static void begin_connecting(
         return;
     }
     link->node = remote->id;
-    link->dialect = remote->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT;
+    link->dialect = remote->facts.speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT;
     remote->link = link->number;
     remote->tried = *address;
     set_state(remote, SHUFFLE_REMOTE_CONNECTING);

@@ -32,7 +32,7 @@ static uint64_t generation_of(const struct shuffle_pool *pool, const struct shuf
     if (link->generation != 0 || remote == NULL || link->is_introduction) {
         return link->generation;
     }
-    return remote->generation;
+    return remote->facts.generation;
 }
 
 /* Returns the payload that this node sends to the remote in GREET or WELCOME. */
@@ -367,7 +367,7 @@ static bool refuse_if_old(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     const struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
-    if (!remote->is_too_old || link->generation > remote->generation) {
+    if (!remote->facts.is_too_old || link->generation > remote->facts.generation) {
         return false;
     }
     shuffle_link_reject(pool, link, SHUFFLE_CLOSE_VERSION, SHUFFLE_DROP_GREET,

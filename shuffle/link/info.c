@@ -39,7 +39,7 @@ static void describe_remote(const struct shuffle_pool *pool, const struct shuffl
     *row = (struct shuffle_info){
             .id = remote->id,
             .address = remote->tried,
-            .dialect = remote->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT,
+            .dialect = remote->facts.speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT,
             .outgoing = true,
             .state = remote_states[remote->state],
             .queued_bytes = remote->pending.queued_bytes,

@@ -354,7 +354,7 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t n
     uint8_t payload[SHUFFLE_BARRIER_BYTES];
     struct writer w = writer_of(payload, sizeof(payload));
     const struct outbox_frame frame = {
-            .kind = remote != NULL && remote->speaks_weft ? OUTBOX_URGENT : OUTBOX_CONTROL,
+            .kind = remote != NULL && remote->facts.speaks_weft ? OUTBOX_URGENT : OUTBOX_CONTROL,
             .tag = SHUFFLE_TAG_BARRIER,
             .body = bytes_of(payload, sizeof(payload))};
     struct error err = {.text = ""};
@@ -406,7 +406,7 @@ int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t no
 
     assert(text.size < SHUFFLE_FRAME_MAX - sizeof(head));
     pool->now_ms = now_ms;
-    if (remote == NULL || !remote->speaks_weft) {
+    if (remote == NULL || !remote->facts.speaks_weft) {
         return error_set(
                 err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown, or is not a Weft node", node);
     }

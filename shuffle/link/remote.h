@@ -75,12 +75,9 @@ struct shuffle_remote_introduction {
 
 struct shuffle_remote {
     uint64_t id;
-    uint64_t generation; /* 0 if unknown */
+    struct shuffle_remote_facts facts; /* The latest report of gossip, if there is one. */
     uint64_t left_generation; /* the generation that announced it is leaving, or 0 */
     bool is_member; /* known from gossip */
-    bool speaks_weft;
-    bool is_too_old;
-    uint64_t key; /* see struct shuffle_remote_facts */
     bool is_registered; /* registered by the operator or a program */
     struct addr registered_addr;
     struct shuffle_remote_introduction introduction;
