@@ -1,13 +1,8 @@
 #include "shuffle/tables/actions.h"
 
-struct item {
-    struct shuffle_streams_action action;
-    struct bytes copied;
-};
-
 void shuffle_actions_init(struct actions *q)
 {
-    actions_init(q, sizeof(struct item));
+    actions_init(q, sizeof(struct shuffle_streams_action));
 }
 
 void shuffle_actions_close(struct actions *q)
@@ -18,15 +13,6 @@ void shuffle_actions_close(struct actions *q)
         block_free(action.block);
     }
     actions_close(q);
-}
-
-void shuffle_actions_push(
-        struct actions *q, const struct shuffle_streams_action *action, struct bytes copied)
-{
-    if (copied.size > 0) {
-        copied.data = actions_copy(q, copied.data, copied.size);
-    }
-    *(struct item *)actions_push(q) = (struct item){.action = *action, .copied = copied};
 }
 
 /* Points all variable-length fields of the action into the copied data. Only the fields that belong
@@ -41,16 +27,25 @@ static void point_at_copy(struct shuffle_streams_action *action, struct bytes co
     action->sinks.packed = action->name;
 }
 
+void shuffle_actions_push(
+        struct actions *q, const struct shuffle_streams_action *action, struct bytes copied)
+{
+    struct bytes copy = copied.size > 0 ? actions_copy_bytes(q, copied) : copied;
+    struct shuffle_streams_action *item = actions_push(q);
+
+    *item = *action;
+    if (copy.size > 0) {
+        point_at_copy(item, copy);
+    }
+}
+
 bool shuffle_actions_pop(struct actions *q, struct shuffle_streams_action *action)
 {
-    const struct item *item = actions_pop(q);
+    const struct shuffle_streams_action *item = actions_pop(q);
 
     if (item == NULL) {
         return false;
     }
-    *action = item->action;
-    if (item->copied.size > 0) {
-        point_at_copy(action, item->copied);
-    }
+    *action = *item;
     return true;
 }

@@ -123,8 +123,8 @@ void shuffle_actions_init(struct actions *q);
 void shuffle_actions_close(struct actions *q);
 
 /* Queues `action` with a copy of `copied`, which holds its variable-length data: the payload, the
- * rows, the text with its NUL, or the stage followed by a name or by sinks. When the action is
- * popped, these fields point into the copy. */
+ * rows, the text with its NUL, or the stage followed by a name or by sinks. In the queued
+ * action, these fields point into the copy. */
 void shuffle_actions_push(
         struct actions *q, const struct shuffle_streams_action *action, struct bytes copied);
 
