@@ -20,11 +20,6 @@ void shuffle_window_limit_init(struct shuffle_window_limit *limit, uint64_t now_
     shuffle_window_limit_on_grant(limit, now_ms, 0);
 }
 
-void shuffle_window_limit_reset(struct shuffle_window_limit *limit)
-{
-    limit->bytes = SHUFFLE_DEFAULT_WINDOW_BYTES;
-}
-
 void shuffle_window_limit_on_grant(struct shuffle_window_limit *limit, uint64_t now_ms, uint64_t at)
 {
     if (!limit->is_timing) {

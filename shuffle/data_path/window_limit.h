@@ -38,9 +38,6 @@ struct shuffle_window_limit {
 /* Call this when the stream is granted its first credit. */
 void shuffle_window_limit_init(struct shuffle_window_limit *limit, uint64_t now_ms);
 
-/* Returns to the default limit, because the link is no longer the bottleneck. */
-void shuffle_window_limit_reset(struct shuffle_window_limit *limit);
-
 /* Notes that credit beyond the position `at` has been granted. */
 void shuffle_window_limit_on_grant(
         struct shuffle_window_limit *limit, uint64_t now_ms, uint64_t at);

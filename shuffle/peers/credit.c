@@ -94,9 +94,7 @@ static void renew_pace(struct shuffle_streams *st, const struct shuffle_sink *si
             continue;
         }
         set_pace(in, account_of(sink, in->source.node));
-        if (in->link != 0) {
-            shuffle_instream_report(st, in, in->link);
-        }
+        shuffle_instream_report(st, in, in->link);
     }
 }
 
