@@ -28,6 +28,21 @@ void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms)
     st->turn_ms = MIN(st->turn_ms, at_ms);
 }
 
+uint32_t shuffle_streams_find_link(struct shuffle_streams *st, uint64_t node)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
+
+    if (node == st->options.id) {
+        return SHUFFLE_LINK_SELF;
+    }
+    if (entry != NULL && entry->link != 0) {
+        return entry->link;
+    }
+    shuffle_streams_emit(
+            st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_WANT, .node = node});
+    return 0;
+}
+
 void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used)
 {
     struct shuffle_streams_action action = {

@@ -182,6 +182,9 @@ uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st);
  * has not been silent for that long, schedules a tick for the end of that period. */
 bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node);
 
+/* Returns the outgoing link to the node. If there is none, requests one and returns 0. */
+uint32_t shuffle_streams_find_link(struct shuffle_streams *st, uint64_t node);
+
 /* Tells the node that a stream has started or stopped using the link. Does nothing for link 0, or
  * for a stream within this node. */
 void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used);

@@ -105,42 +105,21 @@ void shuffle_channel_add_mark(struct shuffle_streams *st, struct shuffle_channel
     keep(&ch->out, frame);
 }
 
-static struct bytes bytes_of_kept(const struct block *frame)
-{
-    return bytes_of(frame->memory + frame->frame_start, frame->frame_size);
-}
-
-/* The link shares the block with the channel, unless a former link still has it. */
-static struct block *share(struct shuffle_streams *st, struct block *frame)
-{
-    struct block *copy;
-
-    if (frame->owners == 1) {
-        frame->start = frame->frame_start;
-        frame->size = frame->frame_size;
-        frame->owners++;
-        return frame;
-    }
-    copy = new_block(st, frame->frame_size);
-    block_append(copy, bytes_of_kept(frame));
-    copy->frames = 1;
-    return copy;
-}
-
 static void transmit(struct shuffle_streams *st, struct shuffle_channel *ch, struct block *frame)
 {
-    struct bytes bytes = bytes_of_kept(frame);
-    bool is_valid;
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BLOCK, .link = ch->link};
 
-    if (!is_local(st, ch)) {
-        shuffle_streams_emit(st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_BLOCK,
-                                         .link = ch->link,
-                                         .block = share(st, frame)});
+    if (is_local(st, ch)) {
+        struct bytes bytes = block_bytes(frame);
+        bool is_valid = shuffle_channel_receive(
+                st, ch, bytes.data[FRAME_LENGTH_BYTES], bytes_skip(bytes, FRAME_HEADER_BYTES));
+
+        assert(is_valid);
         return;
     }
-    is_valid = shuffle_channel_receive(
-            st, ch, bytes.data[FRAME_LENGTH_BYTES], bytes_skip(bytes, FRAME_HEADER_BYTES));
-    assert(is_valid);
+    action.block = xmalloc_check(
+            shuffle_outstream_share_block(st, frame, frame->frame_start, frame->frame_size));
+    shuffle_streams_emit(st, &action);
 }
 
 void shuffle_channel_send(struct shuffle_streams *st, struct shuffle_channel *ch)
@@ -299,21 +278,9 @@ void shuffle_channel_set_link(struct shuffle_streams *st, struct shuffle_channel
     }
 }
 
-uint32_t shuffle_channel_find_link(struct shuffle_streams *st, uint64_t node)
-{
-    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
-
-    if (entry != NULL && entry->link != 0) {
-        return entry->link;
-    }
-    shuffle_streams_emit(
-            st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_WANT, .node = node});
-    return 0;
-}
-
 void shuffle_channel_connect(struct shuffle_streams *st, struct shuffle_channel *ch)
 {
-    shuffle_channel_set_link(st, ch, shuffle_channel_find_link(st, ch->node));
+    shuffle_channel_set_link(st, ch, shuffle_streams_find_link(st, ch->node));
 }
 
 void shuffle_channel_close(struct shuffle_streams *st, struct shuffle_channel *ch)

@@ -59,9 +59,6 @@ struct shuffle_channel {
 /* Frees the frames and releases the link. */
 void shuffle_channel_close(struct shuffle_streams *st, struct shuffle_channel *ch);
 
-/* Returns the outgoing link to the node. If there is none, requests one and returns 0. */
-uint32_t shuffle_channel_find_link(struct shuffle_streams *st, uint64_t node);
-
 /* Follows the outgoing link to the other member's node. */
 void shuffle_channel_connect(struct shuffle_streams *st, struct shuffle_channel *ch);
 
