@@ -25,18 +25,14 @@ static void push_to_client(struct shuffle_streams *st, const struct shuffle_stre
     }
 }
 
-static void push_frame(
-        struct shuffle_streams *st, const struct shuffle_streams_action *to, const void *frame)
+/* Returns the payload of a frame, which is valid until the next call. */
+static struct bytes encode(struct shuffle_streams *st, enum shuffle_tag tag, const void *frame)
 {
     struct writer w = writer_of(st->scratch, st->scratch_capacity);
 
-    shuffle_wire_encode(&w, to->tag, frame);
+    shuffle_wire_encode(&w, (uint8_t)tag, frame);
     assert(!w.failed);
-    if (to->type == SHUFFLE_STREAMS_CLIENT_FRAME) {
-        push_to_client(st, to, writer_bytes(&w));
-    } else {
-        shuffle_actions_push(&st->actions, to, writer_bytes(&w));
-    }
+    return writer_bytes(&w);
 }
 
 void shuffle_send(
@@ -46,7 +42,7 @@ void shuffle_send(
             .type = SHUFFLE_STREAMS_FRAME, .link = link, .tag = (uint8_t)tag};
 
     assert(link != 0);
-    push_frame(st, &action, frame);
+    shuffle_actions_push(&st->actions, &action, encode(st, tag, frame));
 }
 
 void shuffle_send_fail(struct shuffle_streams *st, uint32_t link, uint32_t stream, uint64_t acked,
@@ -67,7 +63,7 @@ void shuffle_notify(
         st->fanout.notify(st, client, tag, frame);
         return;
     }
-    push_frame(st, &action, frame);
+    push_to_client(st, &action, encode(st, tag, frame));
 }
 
 void shuffle_notify_ready(struct shuffle_streams *st, uint32_t client, const char *text)

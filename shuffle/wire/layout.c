@@ -298,19 +298,6 @@ static bool get_field(struct reader *r, const struct field *field, void *frame)
     return true;
 }
 
-/* A reader that has failed returns zeros from then on, which is the value of a missing field. */
-static bool get_optional_fields(struct bytes rest, const struct field *field, void *frame)
-{
-    struct reader r = reader_of(rest);
-
-    for (; field->type != FIELD_END; field++) {
-        if (!get_field(&r, field, frame) && !r.failed) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static bool get_fields(struct bytes payload, const struct field *field, void *frame)
 {
     struct reader r = reader_of(payload);
@@ -320,10 +307,16 @@ static bool get_fields(struct bytes payload, const struct field *field, void *fr
             return false;
         }
     }
-    if (field->type == FIELD_OPTIONAL) {
-        return get_optional_fields(r.rest, field + 1, frame);
+    if (field->type == FIELD_END) {
+        return r.rest.size == 0;
     }
-    return r.rest.size == 0;
+    /* A reader that has failed returns zeros from then on, as a missing field requires. */
+    for (field++; field->type != FIELD_END; field++) {
+        if (!get_field(&r, field, frame) && !r.failed) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Checks the constraints that the layout table cannot express. */
