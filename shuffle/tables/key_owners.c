@@ -13,8 +13,7 @@ static_assert(SHUFFLE_SINKS_MAX <= UINT16_MAX,
         "an owner is an index of 16 bits, and so is the count on the wire");
 
 enum {
-    NAME_BYTES = 12,
-    HEAD_BYTES = NAME_BYTES + 2 + 4 + 8 + 8,
+    HEAD_BYTES = 12 + 2 + 4 + 8 + 8, /* The fixed part of the input for a placement id. */
     FLAG_PARTITIONS = 1,
 };
 
@@ -32,22 +31,16 @@ static uint32_t count_vnodes(uint32_t configured, const struct shuffle_wire_sink
     return sinks->owners.size > 0 ? (uint32_t)sinks->owners.size : configured;
 }
 
-/* Writes the fixed part of the input from which the placement id is hashed. */
-static void put_head(struct writer *w, uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
-{
-    writer_put(w, bytes_text("weft-place-1"));
-    writer_u16le(w, SHUFFLE_HASH_XXH3);
-    writer_u32le(w, count_vnodes(vnodes, sinks));
-    writer_u64le(w, sinks->epoch);
-    writer_u64le(w, sinks->owners.size > 0 ? FLAG_PARTITIONS : 0);
-}
-
 uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
 {
     uint8_t text[HEAD_BYTES + SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES + SHUFFLE_PARTITIONS_MAX];
     struct writer w = writer_of(text, sizeof(text));
 
-    put_head(&w, vnodes, sinks);
+    writer_put(&w, bytes_text("weft-place-1"));
+    writer_u16le(&w, SHUFFLE_HASH_XXH3);
+    writer_u32le(&w, count_vnodes(vnodes, sinks));
+    writer_u64le(&w, sinks->epoch);
+    writer_u64le(&w, sinks->owners.size > 0 ? FLAG_PARTITIONS : 0);
     assert(w.size == HEAD_BYTES);
     writer_put(&w, sinks->packed);
     writer_put(&w, sinks->owners);
@@ -55,27 +48,19 @@ uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *
     return hash_xxh3(writer_bytes(&w));
 }
 
-/* Returns the rendezvous hash of a vnode and a node. The node with the highest score owns the
- * vnode. */
-static uint64_t score(uint64_t vnode, uint64_t node)
-{
-    const uint64_t words[] = {vnode, node};
-
-    return hash_words(words, COUNT_OF(words));
-}
-
-/* Returns the index of the sink that owns the vnode. The sinks are sorted by node id, so the larger
- * id wins a tie. */
+/* Returns the index of the sink that owns the vnode, because its rendezvous hash is the highest.
+ * The sinks are sorted by node id, so the larger id wins a tie. */
 static uint16_t owner_of(const struct shuffle_owner_table *table, uint32_t vnode)
 {
     uint64_t best = 0;
     size_t owner = 0;
 
     for (size_t i = 0; i < table->nodes_count; i++) {
-        uint64_t s = score(vnode, table->nodes[i]);
+        const uint64_t words[] = {vnode, table->nodes[i]};
+        uint64_t score = hash_words(words, COUNT_OF(words));
 
-        if (s >= best && table->nodes[i] != 0) {
-            best = s;
+        if (score >= best && table->nodes[i] != 0) {
+            best = score;
             owner = i;
         }
     }
