@@ -14,37 +14,47 @@ extern __typeof__(crypto_aead_aes256gcm_decrypt) crypto_aead_aegis128l_decrypt
 extern __typeof__(sodium_runtime_has_neon) sodium_runtime_has_armcrypto __attribute__((weak));
 
 enum {
-    AEGIS_NONCE_BYTES = 16, /* The nonce of ChaCha20 is padded with zeros to this size. */
+    NONCE_BYTES = 16, /* AEGIS needs this many. ChaCha20 reads only the first twelve. */
 };
 
 /* --- ciphers --- */
 
-static void put_nonce(uint64_t number, uint8_t nonce[crypto_aead_chacha20poly1305_IETF_NPUBBYTES])
+/* The nonce is the number as a little-endian u64, with four zeros on either side. */
+static void put_nonce(uint64_t number, uint8_t nonce[static NONCE_BYTES])
 {
-    memset(nonce, 0, 4);
+    memset(nonce, 0, NONCE_BYTES);
     for (size_t i = 0; i < 8; i++) {
         nonce[4 + i] = (uint8_t)(number >> (8 * i));
     }
 }
 
-static void seal(const uint8_t *key, uint64_t number, struct bytes associated, struct bytes plain,
-        uint8_t *message)
+static void seal(const struct shuffle_noise_cipher *c, uint64_t number, struct bytes associated,
+        struct bytes plain, uint8_t *message)
 {
-    uint8_t nonce[crypto_aead_chacha20poly1305_IETF_NPUBBYTES];
+    uint8_t nonce[NONCE_BYTES];
 
     put_nonce(number, nonce);
+    if (c->is_aegis) {
+        (void)crypto_aead_aegis128l_encrypt(message, NULL, plain.data, plain.size, associated.data,
+                associated.size, NULL, nonce, c->aegis_key);
+        return;
+    }
     (void)crypto_aead_chacha20poly1305_ietf_encrypt(message, NULL, plain.data, plain.size,
-            associated.data, associated.size, NULL, nonce, key);
+            associated.data, associated.size, NULL, nonce, c->key);
 }
 
-static bool open_sealed(const uint8_t *key, uint64_t number, struct bytes associated,
-        struct bytes message, uint8_t *plain)
+static bool open_sealed(const struct shuffle_noise_cipher *c, uint64_t number,
+        struct bytes associated, struct bytes message, uint8_t *plain)
 {
-    uint8_t nonce[crypto_aead_chacha20poly1305_IETF_NPUBBYTES];
+    uint8_t nonce[NONCE_BYTES];
 
     put_nonce(number, nonce);
+    if (c->is_aegis) {
+        return crypto_aead_aegis128l_decrypt(plain, NULL, NULL, message.data, message.size,
+                       associated.data, associated.size, nonce, c->aegis_key) == 0;
+    }
     return crypto_aead_chacha20poly1305_ietf_decrypt(plain, NULL, NULL, message.data, message.size,
-                   associated.data, associated.size, nonce, key) == 0;
+                   associated.data, associated.size, nonce, c->key) == 0;
 }
 
 /* Implements REKEY from the specification. */
@@ -53,7 +63,7 @@ static void change_key(struct shuffle_noise_cipher *c)
     static const uint8_t zeros[SHUFFLE_NOISE_KEY_BYTES];
     uint8_t next[SHUFFLE_NOISE_KEY_BYTES + SHUFFLE_NOISE_TAG_BYTES];
 
-    seal(c->key, UINT64_MAX, bytes_of(NULL, 0), bytes_of(zeros, sizeof(zeros)), next);
+    seal(c, UINT64_MAX, bytes_of(NULL, 0), bytes_of(zeros, sizeof(zeros)), next);
     memcpy(c->key, next, sizeof(c->key));
     sodium_memzero(next, sizeof(next));
 }
@@ -107,29 +117,12 @@ static uint64_t next_nonce(struct shuffle_noise_cipher *c)
 
 void shuffle_noise_encrypt(struct shuffle_noise_cipher *c, struct bytes plain, uint8_t *message)
 {
-    uint64_t nonce = next_nonce(c);
-    uint8_t padded[AEGIS_NONCE_BYTES] = {0};
-
-    if (c->is_aegis) {
-        put_nonce(nonce, padded);
-        (void)crypto_aead_aegis128l_encrypt(
-                message, NULL, plain.data, plain.size, NULL, 0, NULL, padded, c->aegis_key);
-        return;
-    }
-    seal(c->key, nonce, bytes_of(NULL, 0), plain, message);
+    seal(c, next_nonce(c), bytes_of(NULL, 0), plain, message);
 }
 
 bool shuffle_noise_decrypt(struct shuffle_noise_cipher *c, struct bytes message, uint8_t *plain)
 {
-    uint64_t nonce = next_nonce(c);
-    uint8_t padded[AEGIS_NONCE_BYTES] = {0};
-
-    if (c->is_aegis) {
-        put_nonce(nonce, padded);
-        return crypto_aead_aegis128l_decrypt(plain, NULL, NULL, message.data, message.size, NULL, 0,
-                       padded, c->aegis_key) == 0;
-    }
-    return open_sealed(c->key, nonce, bytes_of(NULL, 0), message, plain);
+    return open_sealed(c, next_nonce(c), bytes_of(NULL, 0), message, plain);
 }
 
 /* --- the symmetric state --- */
@@ -248,7 +241,7 @@ bool shuffle_noise_write(struct shuffle_noise *n, struct bytes payload, uint8_t 
     if (!mix_shared(n)) {
         return false;
     }
-    seal(n->cipher.key, n->cipher.nonce++, bytes_of(n->hash, sizeof(n->hash)), payload, sealed);
+    seal(&n->cipher, n->cipher.nonce++, bytes_of(n->hash, sizeof(n->hash)), payload, sealed);
     mix_hash(n, bytes_of(sealed, payload.size + SHUFFLE_NOISE_TAG_BYTES));
     return true;
 }
@@ -268,7 +261,7 @@ bool shuffle_noise_read(struct shuffle_noise *n, struct bytes message, uint8_t *
     }
     sealed = bytes_skip(message, SHUFFLE_NOISE_KEY_BYTES);
     is_valid = open_sealed(
-            n->cipher.key, n->cipher.nonce++, bytes_of(n->hash, sizeof(n->hash)), sealed, payload);
+            &n->cipher, n->cipher.nonce++, bytes_of(n->hash, sizeof(n->hash)), sealed, payload);
     mix_hash(n, sealed);
     return is_valid;
 }
