@@ -253,12 +253,9 @@ void shuffle_handshake_hello(
 }
 
 /* Marks the older Weft links from the same remote as replaced by `newer`. Links in state HELD are
- * closed immediately. Established links stay open until their remaining input has been read.
- * Returns true if any older link stays open. */
-static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
+ * closed immediately. Established links stay open until their remaining input has been read. */
+static void supersede(struct shuffle_pool *pool, const struct shuffle_link *newer)
 {
-    bool must_drain = false;
-
     for (uint32_t slot = 0; slot < pool->options.links_max; slot++) {
         struct shuffle_link *link = pool->links[slot];
 
@@ -272,15 +269,7 @@ static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
         }
         link->is_superseded = true;
         link->deadline_ms = pool->now_ms + pool->options.connect_timeout_ms / 2;
-        must_drain = true;
-    }
-    return must_drain;
-}
-
-static void welcome(struct shuffle_pool *pool, struct shuffle_link *link)
-{
-    if (push_greeting(pool, link, SHUFFLE_TAG_WELCOME)) {
-        shuffle_handshake_up(pool, link);
+        shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_SUPERSEDED_QUIET_MS);
     }
 }
 
@@ -301,8 +290,8 @@ void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t node)
             held = link;
         }
     }
-    if (held != NULL) {
-        welcome(pool, held);
+    if (held != NULL && push_greeting(pool, held, SHUFFLE_TAG_WELCOME)) {
+        shuffle_handshake_up(pool, held);
     }
 }
 
@@ -412,15 +401,11 @@ void shuffle_handshake_greet(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     link->dialect = SHUFFLE_WEFT_DIALECT;
-    if (!shuffle_handshake_check_greeting(pool, link, frame->tag, frame->payload)) {
-        return;
+    if (shuffle_handshake_check_greeting(pool, link, frame->tag, frame->payload)) {
+        supersede(pool, link);
+        shuffle_link_set_state(link, SHUFFLE_LINK_HELD);
+        shuffle_handshake_welcome_held(pool, link->node);
     }
-    if (!supersede(pool, link)) {
-        welcome(pool, link);
-        return;
-    }
-    shuffle_link_set_state(link, SHUFFLE_LINK_HELD);
-    shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_SUPERSEDED_QUIET_MS);
 }
 
 void shuffle_handshake_welcome(

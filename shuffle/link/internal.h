@@ -169,8 +169,7 @@ void shuffle_handshake_welcome(
 /* Completes the handshake once the dialect is known, and reports the link as UP. */
 void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Called when a remote's old link has ended. If that was the last old link, sends WELCOME on the
- * remote's new link, which has been waiting in state HELD. */
+/* Sends WELCOME on the remote's link in state HELD, unless an older link is still open. */
 void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t node);
 
 /* Closes the links that a remote had opened before gossip showed that its release is too old. */

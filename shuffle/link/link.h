@@ -2,7 +2,7 @@
  *
  *   outgoing, to Weft        CONNECTING ─► GREETING ─► UP
  *   outgoing, to LaminarDB   CONNECTING ─► UP
- *   accepted                 HELLO ─► NAMED ─► UP, or HELLO ─► NAMED ─► HELD ─► UP
+ *   accepted                 HELLO ─► NAMED ─► HELD ─► UP, without HELD for LaminarDB
  *   graceful close           GREETING, NAMED, HELD or UP ─► CLOSING ─► FINISHING
  *
  *   GREETING    Hello and GREET have been sent, and the link waits for WELCOME.
