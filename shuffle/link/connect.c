@@ -435,17 +435,14 @@ static void lost_while_linked(struct shuffle_pool *pool, struct shuffle_remote *
     if (advice == SHUFFLE_ADVICE_RESOLVE && addr_equal(&remote->discovered, &remote->tried)) {
         remote->discovered = (struct addr){.family = ADDR_NONE};
     }
-    if (ending->reason == SHUFFLE_CLOSE_LOST) {
-        /* The network failed, not the remote, so a longer back-off would not help. */
+    /* If the network has failed, and not the remote, a longer back-off would not help. */
+    if (!was_short || ending->reason == SHUFFLE_CLOSE_LOST) {
         remote->backoff_ms = pool->options.reconnect_min_ms;
     }
     if (is_repeated) {
         set_state(remote, SHUFFLE_REMOTE_BACKOFF);
         set_deadline(pool, remote, pool->now_ms + next_backoff_ms(pool, remote));
         return;
-    }
-    if (!was_short) {
-        remote->backoff_ms = pool->options.reconnect_min_ms;
     }
     set_state(remote, SHUFFLE_REMOTE_IDLE);
 }
@@ -501,19 +498,14 @@ void shuffle_connect_up(
     report_barriers(pool, remote, 0, "");
 }
 
-void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *remote)
-{
-    if (remote->state == SHUFFLE_REMOTE_RESOLVING) {
-        give_up(pool, remote, ERR_IO, "this node is leaving");
-    }
-}
-
 void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
     if (remote->state != SHUFFLE_REMOTE_RESOLVING && remote->state != SHUFFLE_REMOTE_BACKOFF) {
         return;
     }
-    if (pool->now_ms < remote->deadline_ms) {
+    if (pool->leaving && remote->state == SHUFFLE_REMOTE_RESOLVING) {
+        give_up(pool, remote, ERR_IO, "this node is leaving");
+    } else if (pool->now_ms < remote->deadline_ms) {
         shuffle_pool_arm(pool, remote->deadline_ms);
     } else if (remote->state == SHUFFLE_REMOTE_BACKOFF) {
         end_backoff(pool, remote);

@@ -291,12 +291,6 @@ static bool never_waits(const struct shuffle_link *link, uint8_t tag)
     return link->dialect == SHUFFLE_WEFT_DIALECT && tag != SHUFFLE_TAG_VNODE_DATA;
 }
 
-static bool reserve_at_once(struct shuffle_pool *pool, struct shuffle_link *link)
-{
-    return inbox_reserve(&link->in, pool->options.blocks) ||
-           inbox_reserve(&link->in, &pool->pieces);
-}
-
 /* Reserves memory for a long frame, unless that would nearly exhaust the budget. A slow consumer
  * may hold the frame for a long time, so some memory must remain for other allocations. */
 static bool reserve_for_frame(const struct shuffle_pool *pool, struct shuffle_link *link)
@@ -333,7 +327,8 @@ static void handle_long(struct shuffle_pool *pool, struct shuffle_link *link)
         return;
     }
     if (never_waits(link, tag)) {
-        if (!reserve_at_once(pool, link)) {
+        if (!inbox_reserve(&link->in, pool->options.blocks) &&
+                !inbox_reserve(&link->in, &pool->pieces)) {
             shuffle_link_close(pool, link, &shuffle_link_no_memory);
         }
         return;

@@ -221,9 +221,6 @@ void shuffle_connect_up(
 void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_remote *remote,
         const struct shuffle_ending *ending);
 
-/* Stops waiting for the remote's address, because this node is leaving. */
-void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *remote);
-
 /* Drops the frames queued for the remote, and reports a failure for each barrier among them. */
 void shuffle_connect_drop_pending(
         struct shuffle_pool *pool, struct shuffle_remote *remote, int code, const char *why);
@@ -235,5 +232,6 @@ bool shuffle_connect_may_connect(
 /* Frees the remote, unless it is a member, is registered, or is connected or connecting. */
 void shuffle_connect_free_remote(struct shuffle_pool *pool, struct shuffle_remote *remote);
 
-/* Ends the wait for an address, or the back-off, if the remote's deadline has passed. */
+/* Ends the wait for an address, or the back-off, if the remote's deadline has passed. A node that
+ * is leaving waits for no address. */
 void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *remote);

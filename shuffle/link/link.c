@@ -98,7 +98,6 @@ void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *l
         return;
     }
     LIST_UNLINK(shuffle_link, &pool->waiting, link, next_waiting);
-    link->next_waiting = NULL;
     link->waits_for_memory = false;
 }
 
@@ -119,17 +118,6 @@ static bool is_unacknowledged(const struct shuffle_link *link)
     return link->outgoing && link->dialect == SHUFFLE_LAMINAR_DIALECT;
 }
 
-static void add_loss(const struct shuffle_link *link, struct shuffle_pool_action *action)
-{
-    uint64_t frames = link->count.frames_out;
-
-    action->unacked_frames = UINT64_MAX;
-    if (is_unacknowledged(link)) {
-        action->unsent_frames = shuffle_sent_unsent(&link->sent, frames);
-        action->unacked_frames = shuffle_sent_unacked(&link->sent, frames);
-    }
-}
-
 struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_pool_action_type type, const struct shuffle_ending *ending)
 {
@@ -142,9 +130,13 @@ struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct 
     action->address = link->address;
     action->scouted = link->scouted;
     if (ending != NULL) {
-        add_loss(link, action);
+        action->unacked_frames = UINT64_MAX;
         action->reason = ending->reason;
         (void)snprintf(action->text, sizeof(action->text), "%s", ending->text);
+    }
+    if (ending != NULL && is_unacknowledged(link)) {
+        action->unsent_frames = shuffle_sent_unsent(&link->sent, link->count.frames_out);
+        action->unacked_frames = shuffle_sent_unacked(&link->sent, link->count.frames_out);
     }
     return action;
 }

@@ -514,7 +514,7 @@ void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms)
         }
     }
     for (size_t i = pool->remotes.count; i > 0; i--) {
-        shuffle_connect_leave(pool, pool->remotes.items[i - 1]);
+        shuffle_connect_tick(pool, pool->remotes.items[i - 1]);
     }
 }
 
