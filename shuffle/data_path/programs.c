@@ -33,6 +33,40 @@ struct shuffle_program *shuffle_program_find(const struct shuffle_streams *st, u
     return program;
 }
 
+struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client)
+{
+    const struct shuffle_program *program = shuffle_program_find(st, client);
+
+    return program == NULL ? NULL : program->source;
+}
+
+struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client)
+{
+    const struct shuffle_program *program = shuffle_program_find(st, client);
+
+    return program == NULL ? NULL : program->sink;
+}
+
+/* ---- lookup by delivery mode ---- */
+
+struct shuffle_source *shuffle_source_with_mode(
+        struct shuffle_source *first, const struct shuffle_mode *mode)
+{
+    while (first != NULL && first->mode != mode) {
+        first = first->next;
+    }
+    return first;
+}
+
+struct shuffle_sink *shuffle_sink_with_mode(
+        struct shuffle_sink *first, const struct shuffle_mode *mode)
+{
+    while (first != NULL && first->mode != mode) {
+        first = first->next;
+    }
+    return first;
+}
+
 /* ---- programs with pending work ---- */
 
 void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program *program)
@@ -99,6 +133,12 @@ void shuffle_programs_add_sink(
 {
     sink->program = (struct shuffle_program){.client = client, .sink = sink};
     shuffle_program_add(st, &sink->program);
+}
+
+void shuffle_source_enter(struct shuffle_source *source, enum shuffle_source_state state)
+{
+    assert(!shuffle_source_is_established(source) || state == SHUFFLE_SOURCE_DRAINING);
+    source->state = state;
 }
 
 void shuffle_programs_remove_source(struct shuffle_streams *st, struct shuffle_source *source)

@@ -1,24 +1,6 @@
 #include "shuffle/data_path/sink_state.h"
 
 #include "shuffle/data_path/context.h"
-#include "shuffle/data_path/mode.h"
-#include "shuffle/data_path/programs.h"
-
-struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client)
-{
-    const struct shuffle_program *program = shuffle_program_find(st, client);
-
-    return program == NULL ? NULL : program->sink;
-}
-
-struct shuffle_sink *shuffle_sink_with_mode(
-        struct shuffle_sink *first, const struct shuffle_mode *mode)
-{
-    while (first != NULL && first->mode != mode) {
-        first = first->next;
-    }
-    return first;
-}
 
 bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink)
 {

@@ -157,10 +157,8 @@ struct shuffle_source {
      * until all records are committed. */
     uint64_t linger_until_ms;
 
-    /* Written by source_state.c. */
-    enum shuffle_source_state state;
-
     /* Written by programs.c. */
+    enum shuffle_source_state state;
     struct shuffle_program program; /* its `client` is 0 once the program has exited */
 
     /* Written by send.c. */
@@ -261,12 +259,6 @@ static inline size_t shuffle_source_marked_streams(const struct shuffle_source *
 {
     return source->cut.marks == SHUFFLE_MARKS_OMITTED ? 0 : source->streams_count;
 }
-
-struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client);
-
-/* Returns the first source with that delivery mode in the list that starts at `first`, or NULL. */
-struct shuffle_source *shuffle_source_with_mode(
-        struct shuffle_source *first, const struct shuffle_mode *mode);
 
 /* Changes the state. An established source never returns to WAITING or OPENING. */
 void shuffle_source_enter(struct shuffle_source *source, enum shuffle_source_state state);

@@ -1,7 +1,6 @@
 #include "shuffle/wire/drop_counters.h"
 
 #include <assert.h>
-#include <stddef.h>
 
 static const struct {
     const char *name;
