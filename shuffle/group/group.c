@@ -82,6 +82,13 @@ void shuffle_group_start(struct shuffle_groups *all, struct shuffle_group *g)
             &(struct shuffle_wire_members){g->rank, writer_bytes(&w)});
 }
 
+static void warn(struct shuffle_groups *all, const char *text)
+{
+    shuffle_actions_push(&all->streams->actions,
+            &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_GROUP_WARNING},
+            bytes_of(text, strlen(text) + 1));
+}
+
 void shuffle_group_explain(
         struct shuffle_groups *all, struct shuffle_group *g, const struct shuffle_reason *why)
 {
@@ -92,9 +99,7 @@ void shuffle_group_explain(
         g->wait = *why;
         shuffle_notify_waiting(all->streams, g->client, why);
         if (why->code == SHUFFLE_WAIT_GROUP_LAUNCH) {
-            shuffle_actions_push(&all->streams->actions,
-                    &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_GROUP_WARNING},
-                    bytes_text(why->text));
+            warn(all, why->text);
         }
     }
 }
@@ -189,9 +194,7 @@ void shuffle_group_fail_member(struct shuffle_groups *all, struct shuffle_group 
     } else {
         all->failures++;
         shuffle_group_report_end(all, g, true);
-        shuffle_actions_push(&all->streams->actions,
-                &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_GROUP_WARNING},
-                bytes_of(text, strlen(text) + 1));
+        warn(all, text);
     }
     if (g->client != 0) {
         shuffle_notify_fail(all->streams, g->client, 0, code, text);
