@@ -31,13 +31,6 @@ enum {
 
 /* --- the unsent limit --- */
 
-bool shuffle_congestion_needs_limit(const struct shuffle_pool *pool, uint32_t number)
-{
-    const struct shuffle_link *link = shuffle_link_find(pool, number);
-
-    return link != NULL && link->outgoing && link->dialect == SHUFFLE_WEFT_DIALECT;
-}
-
 size_t shuffle_congestion_adjust_limit(size_t limit, uint64_t waited_ms, bool has_run_dry)
 {
     if (waited_ms < DRAIN_MIN_MS || (has_run_dry && waited_ms < LATE_WAKEUP_MS)) {

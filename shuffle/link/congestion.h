@@ -25,9 +25,6 @@ enum {
     SHUFFLE_UNSENT_MAX_BYTES = 4 << 20,
 };
 
-/* Returns true if frames can overtake records on the link, so that it needs an unsent limit. */
-bool shuffle_congestion_needs_limit(const struct shuffle_pool *pool, uint32_t number);
-
 /* Returns the next unsent limit of a connection that has waited `waited_ms` for room. `has_run_dry`
  * means that the kernel had nothing left to send by then. */
 size_t shuffle_congestion_adjust_limit(size_t limit, uint64_t waited_ms, bool has_run_dry);

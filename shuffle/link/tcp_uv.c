@@ -49,6 +49,7 @@ struct shuffle_tcp_conn {
     uv_shutdown_t finishing;
     size_t writing_bytes; /* the size of the write that is waiting for room, or 0 */
     uint64_t writing_ms; /* when that write began to wait */
+    bool needs_limit; /* Frames can overtake records, because the link leads to a Weft node. */
     size_t unsent_limit; /* see shuffle/link/congestion.h */
     bool is_connected;
     bool is_read_stopped; /* paused by the pool */
@@ -331,8 +332,7 @@ static unsigned gather(struct shuffle_tcp_conn *conn, uv_buf_t buffers[], size_t
 
 static void set_unsent_limit(struct shuffle_tcp_conn *conn, size_t limit)
 {
-    if (limit != conn->unsent_limit &&
-            shuffle_congestion_needs_limit(conn->self->pool, conn->link)) {
+    if (conn->needs_limit && limit != conn->unsent_limit) {
         set_option(fd_of(conn), IPPROTO_TCP, TCP_NOTSENT_LOWAT, (int)limit);
         conn->unsent_limit = limit;
     }
@@ -793,6 +793,7 @@ static void start_rival(struct shuffle_tcp_conn *conn)
     rival->rival = conn;
     rival->link = conn->link;
     rival->scouted = conn->scouted;
+    rival->needs_limit = conn->needs_limit;
     rival->connect_error = start_connecting(rival, &conn->to);
 }
 
@@ -804,6 +805,7 @@ static void connect_to(struct shuffle_tcp *self, const struct shuffle_pool_actio
 
     bind_to_link(conn, action->link);
     conn->scouted = action->scouted;
+    conn->needs_limit = action->dialect == SHUFFLE_WEFT_DIALECT;
     bind_source(conn, &action->address);
     status = start_connecting(conn, &action->address);
     if (status != 0) {
