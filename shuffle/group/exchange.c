@@ -6,8 +6,6 @@
 #include "shuffle/data_path/send.h"
 
 enum {
-    /* The member is sent this much, and then nothing until its queue in the node is empty. */
-    OUTPUT_COST_MAX = 512 << 10,
     PLACE_BYTES = sizeof("is at barrier 18446744073709551615"),
 };
 
@@ -111,7 +109,7 @@ static bool deliver_records(struct shuffle_groups *all, struct shuffle_group *g)
     bool has_delivered = false;
     uint32_t idle = 0;
 
-    while (idle < g->size && g->output_cost < OUTPUT_COST_MAX) {
+    while (idle < g->size && g->output_cost < SHUFFLE_GROUP_OUTPUT_COST_MAX) {
         struct shuffle_channel *ch = &g->members[g->turn].channel;
 
         g->turn = (g->turn + 1) % g->size;
@@ -123,15 +121,6 @@ static bool deliver_records(struct shuffle_groups *all, struct shuffle_group *g)
         }
     }
     return has_delivered;
-}
-
-bool shuffle_exchange_resume_output(struct shuffle_group *g)
-{
-    bool was_full = g->output_cost >= OUTPUT_COST_MAX;
-
-    g->output_cost = 0;
-    g->is_due |= was_full;
-    return was_full;
 }
 
 /* ---- barriers ---- */

@@ -15,9 +15,6 @@
 const char *shuffle_exchange_on_member_frame(
         struct shuffle_groups *all, struct shuffle_group *g, uint8_t tag, struct bytes payload);
 
-/* Notes that the member's queue is empty. Returns true if the group needs a turn now. */
-bool shuffle_exchange_resume_output(struct shuffle_group *g);
-
 /* Lets the group linger without its member, which has reached the final barrier. */
 void shuffle_exchange_linger(struct shuffle_groups *all, struct shuffle_group *g);
 

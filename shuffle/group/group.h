@@ -17,6 +17,8 @@ enum {
     SHUFFLE_FAILED_RUNS_MAX = 32,
     SHUFFLE_GROUP_TEXT_BYTES = 256,
     SHUFFLE_GROUP_EXPLAIN_MS = 1000, /* A shorter wait for other members is not reported. */
+    /* The member is sent this much, and then nothing until its queue in the node is empty. */
+    SHUFFLE_GROUP_OUTPUT_COST_MAX = 512 << 10,
 };
 
 enum shuffle_group_state {

@@ -183,9 +183,14 @@ void shuffle_groups_on_client_flushed(struct shuffle_groups *all, uint32_t clien
 {
     struct shuffle_group *g = find_client(all, client);
 
-    if (g != NULL && shuffle_exchange_resume_output(g)) {
+    if (g == NULL) {
+        return;
+    }
+    if (g->output_cost >= SHUFFLE_GROUP_OUTPUT_COST_MAX) {
+        g->is_due = true;
         all->deadline_ms = all->streams->now_ms;
     }
+    g->output_cost = 0;
 }
 
 void shuffle_groups_on_client_closed(struct shuffle_groups *all, uint64_t now_ms, uint32_t client)
@@ -260,8 +265,7 @@ static bool says_started(struct bytes cause)
 
 static const char *copy_cause(struct bytes cause, char text[static SHUFFLE_GROUP_TEXT_BYTES])
 {
-    cause.size = MIN(cause.size, SHUFFLE_GROUP_TEXT_BYTES - 1);
-    cause = bytes_trim_partial_utf8(cause);
+    cause = bytes_shorten_utf8(cause, SHUFFLE_GROUP_TEXT_BYTES - 1);
     (void)snprintf(
             text, SHUFFLE_GROUP_TEXT_BYTES, "%.*s", (int)cause.size, (const char *)cause.data);
     return text;
@@ -465,8 +469,7 @@ static void check_group(struct shuffle_groups *all, struct shuffle_group *g, uin
     }
 }
 
-/* Ends the groups that have not got beyond the state `last`. A lingering group is given up silently,
- * because its member has succeeded. */
+/* A lingering group is given up silently, because its member has succeeded. */
 static void end_group(struct shuffle_groups *all, struct shuffle_group *g, const char *what)
 {
     if (g->state == SHUFFLE_GROUP_LINGERING) {

@@ -1,6 +1,5 @@
 #include "shuffle/peers/envelopes.h"
 
-#include "base/macros.h"
 #include "shuffle/wire/peer_frames.h"
 #include "shuffle/wire/record.h"
 
@@ -42,10 +41,9 @@ static void keep_record(struct block *block, struct bytes body)
 
 static void read_gap(struct shuffle_gap *gap, struct bytes reason)
 {
-    reason.size = MIN(reason.size, sizeof(gap->reason) - 1);
-    reason = bytes_trim_partial_utf8(reason);
+    reason = bytes_shorten_utf8(reason, sizeof(gap->reason) - 1);
     *gap = (struct shuffle_gap){.is_reported = true};
-    if (reason.size > 0 && bytes_is_utf8(reason)) {
+    if (reason.size > 0) {
         memcpy(gap->reason, reason.data, reason.size);
     }
 }
