@@ -1,4 +1,14 @@
-#include "shuffle/group/exchange.h"
+/* The exchange of a running group: all-to-all channels with aligned barriers, as in Chandy and
+ * Lamport's snapshots.
+ *
+ * When the member arrives at a barrier, the node puts a mark into each of its channels. An incoming
+ * channel whose next frame is a mark is held back, within its usual window. When every channel has
+ * a mark next, the member has been sent all earlier records and no later one, and may pass.
+ *
+ * This cannot deadlock. The node stops reading from a member whose records cannot be sent, but all
+ * of that member's earlier marks are then already in its channels. A member that waits keeps
+ * receiving. */
+#include "shuffle/group/group.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -170,3 +170,18 @@ const char *shuffle_group_blame(const struct shuffle_group *g, uint32_t rank, co
 
 /* Frees the group without telling anyone. */
 void shuffle_group_free(struct shuffle_groups *all, struct shuffle_group *g);
+
+/* --- exchange.c --- */
+
+/* Handles RECORDS or MEET from the member. Returns NULL, or what is wrong with the frame. */
+const char *shuffle_exchange_on_member_frame(
+        struct shuffle_groups *all, struct shuffle_group *g, uint8_t tag, struct bytes payload);
+
+/* Lets the group linger without its member, which has reached the final barrier. */
+void shuffle_exchange_linger(struct shuffle_groups *all, struct shuffle_group *g);
+
+/* Sends and delivers as much as possible. This may free the group. */
+void shuffle_exchange_flush(struct shuffle_groups *all, struct shuffle_group *g);
+
+/* If the member waits for others, fills in `why` and returns true. */
+bool shuffle_exchange_why_waiting(const struct shuffle_group *g, struct shuffle_reason *why);

@@ -12,7 +12,6 @@
 #include "shuffle/data_path/network.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/window.h"
-#include "shuffle/group/exchange.h"
 #include "shuffle/wire/record.h"
 
 enum {

@@ -3,7 +3,7 @@
  *
  *   forming.h    how waiting members find each other
  *   channel.h    reliable delivery and flow control between two members
- *   exchange.h   the records and barriers of a running group
+ *   exchange.c   the records and barriers of a running group
  *   group.h      the state of a group, and its failure
  *
  * The node forwards whole frames without looking at records. Groups use the same links as streams, but
