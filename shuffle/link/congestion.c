@@ -296,14 +296,20 @@ void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link 
 
 /* A PONG repeats the time at which its PING was sent. */
 void shuffle_congestion_on_pong(
-        struct shuffle_pool *pool, struct shuffle_link *link, struct bytes payload)
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
     struct shuffle_remote *remote = shuffle_link_remote(pool, link);
     uint64_t token;
     bool is_loaded;
 
+    link->ping_ms = 0;
     remote->traffic.was_stuck = false;
-    if (!shuffle_wire_decode(SHUFFLE_TAG_PONG, payload, &token)) {
+    /* The remote is still receiving, so output is not stalled, even if the socket is still full. */
+    if (shuffle_link_has_output(link)) {
+        link->progress_ms = pool->now_ms;
+    }
+    shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
+    if (!shuffle_wire_decode(SHUFFLE_TAG_PONG, frame->payload, &token)) {
         return;
     }
     if (token != CONFIRM_TOKEN) {

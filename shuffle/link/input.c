@@ -124,19 +124,6 @@ static void handle_ping(
     (void)shuffle_link_push_urgent(pool, link, SHUFFLE_TAG_PONG, &token);
 }
 
-static void handle_pong(
-        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
-{
-    link->ping_ms = 0;
-    shuffle_congestion_on_pong(pool, link, frame->payload);
-    if (shuffle_link_has_output(link)) {
-        /* A PONG shows that the remote is still receiving, so restart the timeout for stalled
-         * output, even if the socket buffer is still too full for a write. */
-        link->progress_ms = pool->now_ms;
-    }
-    shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
-}
-
 static void handle_close(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
@@ -173,7 +160,7 @@ static const struct rule {
         {SHUFFLE_TAG_INTRODUCE, PHASE_SECOND, 0, shuffle_introduction_receive},
         {SHUFFLE_TAG_CONTROL, PHASE_FROM_WEFT | PHASE_TO_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_PING, PHASE_FROM_WEFT, 0, handle_ping},
-        {SHUFFLE_TAG_PONG, PHASE_TO_WEFT, 0, handle_pong},
+        {SHUFFLE_TAG_PONG, PHASE_TO_WEFT, 0, shuffle_congestion_on_pong},
         {SHUFFLE_TAG_OPEN, PHASE_FROM_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_OPENED, PHASE_TO_WEFT, SHUFFLE_POOL_FRAME, NULL},
         {SHUFFLE_TAG_MARK, PHASE_FROM_WEFT, SHUFFLE_POOL_FRAME, NULL},

@@ -125,7 +125,7 @@ bool shuffle_link_has_output(const struct shuffle_link *link);
 void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link *link);
 
 void shuffle_congestion_on_pong(
-        struct shuffle_pool *pool, struct shuffle_link *link, struct bytes payload);
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame);
 
 /* Sends a PING on an outgoing link, unless one was sent within the interval. `link` may be NULL. */
 void shuffle_congestion_measure(
