@@ -2,7 +2,7 @@
  *
  * The modules in this folder make no system calls. Unlike the node's state machines, they cannot
  * just return actions, because most of their decisions depend on the result of a read or write.
- * They call the non-blocking functions of struct peer_io instead. peer_epoll_posix.c implements
+ * They call the non-blocking functions of struct peer_io instead. peer_port_posix.c implements
  * these with sockets, an embedded node with function calls, and the simulator with its own buffers
  * and clock. */
 #pragma once

@@ -1,8 +1,9 @@
 /* A *port* is the way from a handle to its node. It extends struct peer_io by the ways to wait.
  *
- * peer_epoll_posix.h implements a port with sockets. The library of the embedded node implements
- * one with function calls, for the handles whose node is in their own process. It is the only part
- * of that library that libweft knows of. */
+ * By default, a port uses sockets. They are all in one epoll set, so that a call or an event loop
+ * waits for a single descriptor. For a node in the handle's own process, the library of the
+ * embedded node replaces the sockets with function calls. That is the only part of that library
+ * that libweft knows of. */
 #pragma once
 
 #include <sys/types.h>
@@ -19,7 +20,7 @@ enum {
 
 /* Unless noted, the handle's lock protects the fields, and is held for the functions. */
 struct peer_port {
-    /* The implementation sets these fields, and all functions of `io` that concern connections. */
+    /* An embedded node sets these fields, and all functions of `io` that concern connections. */
     struct peer_io io; /* Its owner is the port. */
     void *state;
     int fd; /* Once it is part of an event loop, it is readable while a connection is ready. */
@@ -36,7 +37,8 @@ struct peer_port {
     /* Returns false if the other functions would block for ever, because a signal handler has
      * interrupted one of them and calls exit(). It may be NULL. */
     bool (*is_usable)(struct peer_port *port);
-    /* Frees the port, whose connections have been closed. A forked child may call this too. */
+    /* Frees `state` after the connections have been closed. A forked child may call this too. It
+     * may be NULL. */
     void (*close)(struct peer_port *port);
 
     /* The handle sets the remaining fields. */
@@ -48,6 +50,13 @@ struct peer_port {
     void (*on_source_ready)(void *context);
     void *context;
     struct peer_pins pins;
+
+    /* Only a port with sockets has these. */
+    bool has_waker; /* The descriptor that interrupts a wait is in the epoll set. */
+    /* The keys that the latest wait has found ready, which save the next poll a system call. The
+     * wait runs without the handle's lock, so it writes the keys only while their count is 0. */
+    uint64_t ready[PEER_IO_POLL_MAX];
+    atomic_size_t ready_count;
 };
 
 /* Prepares a zeroed port. Until it is opened, it has no connections, and a poll finds nothing. */
