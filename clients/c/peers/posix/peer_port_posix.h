@@ -6,10 +6,11 @@
  * that libweft knows of. */
 #pragma once
 
+#include <stdatomic.h>
 #include <sys/types.h>
 
 #include "clients/c/peers/peer_io.h"
-#include "clients/c/peers/posix/peer_mapping_posix.h"
+#include "shuffle/wire/area_frames.h"
 
 enum {
     /* Raise this with any change of this file or of peer_io.h, because the two libraries may come
@@ -49,7 +50,12 @@ struct peer_port {
      * this, with any locks. */
     void (*on_source_ready)(void *context);
     void *context;
-    struct peer_pins pins;
+    /* One entry for each block of SHUFFLE_SHARED_MIN_BYTES in the sink's shared memory. At most one
+     * frame begins in each block. If that frame is pinned, the entry is its end offset, and
+     * otherwise 0. The entries are atomic because any thread may fork while they change. With a
+     * lock, a receiving thread could block during a fork, and deadlock with the program's own fork
+     * handlers. */
+    atomic_uint pins[SHUFFLE_AREA_MAX_BYTES / SHUFFLE_SHARED_MIN_BYTES];
 
     /* Only a port with sockets has these. */
     bool has_waker; /* The descriptor that interrupts a wait is in the epoll set. */
