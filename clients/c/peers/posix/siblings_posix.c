@@ -1,6 +1,7 @@
 #include "clients/c/peers/posix/siblings_posix.h"
 
 #include <pthread.h>
+#include <stdlib.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -18,6 +19,8 @@ static atomic_size_t list_length;
 static uint64_t last_serial;
 static uint64_t process;
 static atomic_uint_fast64_t wakeups;
+static pthread_key_t key;
+static bool has_key;
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
 
 static void choose_process(void)
@@ -40,18 +43,20 @@ static void init_registry(void)
 {
     choose_process();
     (void)pthread_atfork(NULL, NULL, clear_list);
+    /* The destructor is a function of libc, so that threads can outlive an unloaded library. */
+    has_key = pthread_key_create(&key, free) == 0;
 }
 
-static void ensure_registry(void)
+bool siblings_init(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
     (void)pthread_once(&once, init_registry);
+    return has_key;
 }
 
 uint64_t siblings_process(void)
 {
-    ensure_registry();
     return process;
 }
 
@@ -71,7 +76,6 @@ void siblings_add(struct sibling *s)
 {
     struct sibling **place = &list;
 
-    ensure_registry();
     (void)pthread_mutex_lock(&list_mutex);
     s->serial = ++last_serial;
     for (s->index = 0; *place != NULL && (*place)->index == s->index; s->index++) {
@@ -157,4 +161,60 @@ void siblings_try_each(void (*visit)(struct handle *handle))
         visit(s->handle);
     }
     (void)pthread_mutex_unlock(&list_mutex);
+}
+
+/* --- what each handle keeps about a thread --- */
+
+/* Each thread that sends has an array, which is freed when the thread ends. A handle uses the same
+ * index in all of these arrays. Any number of threads can therefore share a handle, and no thread
+ * inherits the state of an earlier one, although its pthread_t may be the same. An array is only as
+ * long as the largest number of handles that the process has had open at the same time. */
+
+struct slot {
+    uint64_t serial; /* The handle to which the entry belongs, which may have been closed. */
+    struct peer_thread entry;
+};
+
+struct slots {
+    size_t count;
+    struct slot items[];
+};
+
+/* Replaces the thread's array, which may be NULL. If that fails, the old array remains. */
+static struct slots *grow(struct slots *old, size_t count)
+{
+    struct slots *slots = calloc(1, sizeof(*slots) + count * sizeof(*slots->items));
+
+    if (slots == NULL || pthread_setspecific(key, slots) != 0) {
+        free(slots);
+        return NULL;
+    }
+    slots->count = count;
+    if (old != NULL) {
+        memcpy(slots->items, old->items, old->count * sizeof(*old->items));
+        free(old);
+    }
+    return slots;
+}
+
+struct peer_thread *siblings_caller(const struct sibling *handle)
+{
+    struct slots *slots;
+    struct slot *slot;
+
+    if (!has_key) {
+        return NULL;
+    }
+    slots = pthread_getspecific(key);
+    if (slots == NULL || slots->count <= handle->index) {
+        slots = grow(slots, handle->index + 1);
+    }
+    if (slots == NULL) {
+        return NULL;
+    }
+    slot = &slots->items[handle->index];
+    if (slot->serial != handle->serial) {
+        *slot = (struct slot){handle->serial, peer_handle_new_caller()};
+    }
+    return &slot->entry;
 }

@@ -34,6 +34,10 @@ struct sibling {
     atomic_bool is_read; /* The owner has received from the handle. */
 };
 
+/* Call this before the other functions. It returns false if the process has no thread-specific key
+ * left, and siblings_caller() then always fails. */
+bool siblings_init(void);
+
 /* Returns a random number that identifies this process. Its id would not, because every container
  * has a process 1. */
 uint64_t siblings_process(void);
@@ -46,6 +50,10 @@ uint64_t siblings_wakeups(void);
 /* These register and unregister a handle. The caller must not hold the handle's lock. */
 void siblings_add(struct sibling *s);
 void siblings_remove(struct sibling *s);
+
+/* Returns the calling thread's entry for the handle, or NULL if there is no memory for it. The
+ * entry may move when the thread calls this function for another handle. */
+struct peer_thread *siblings_caller(const struct sibling *handle);
 
 /* Updates the handle's owner for a call by `thread`. The caller holds the handle's lock. This runs
  * for every message. */
