@@ -1,5 +1,6 @@
 #include "clients/c/peers/peer_tasks.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/macros.h"
@@ -15,7 +16,7 @@ void peer_tasks_init(struct peer_tasks *all, struct peer_handle *handle)
 
 void peer_tasks_close(struct peer_tasks *all)
 {
-    peer_timers_close(&all->timers);
+    free(all->heap);
     peer_tasks_init(all, all->handle);
 }
 
@@ -37,11 +38,85 @@ void peer_task_close(struct peer_task *t)
     free(t->call.sends);
 }
 
+/* --- timers --- */
+
+/* The timers are a binary min-heap, which grows with the number of pending calls and never shrinks.
+ *
+ * The red-black tree of <bsd/sys/tree.h> is not used. With 1,000 sleeping tasks it needs four times
+ * as long to restart a timer, which happens whenever a call waits, and everybody who installs the
+ * Python library from source would need libbsd-dev. */
+
+static bool reserve_timers(struct peer_tasks *all, size_t count)
+{
+    struct peer_task **heap;
+
+    if (count <= all->heap_capacity) {
+        return true;
+    }
+    heap = realloc(all->heap, (2 * count + 1) * sizeof(struct peer_task *));
+    if (heap == NULL) {
+        return false;
+    }
+    all->heap = heap;
+    all->heap_capacity = 2 * count;
+    return true;
+}
+
+static void put_timer(struct peer_task *t, size_t position)
+{
+    t->all->heap[position] = t;
+    t->heap_position = position;
+}
+
+/* Puts the task into the hole at `position`, and moves it up or down to where it belongs. */
+static void settle_timer(struct peer_task *t, size_t position)
+{
+    struct peer_task **heap = t->all->heap;
+    size_t count = t->all->heap_count;
+
+    assert(count <= t->all->heap_capacity);
+    while (position > 1 && heap[position / 2]->due_ms > t->due_ms) {
+        put_timer(heap[position / 2], position);
+        position /= 2;
+    }
+    for (size_t child = 2 * position; child <= count; child = 2 * position) {
+        if (child < count && heap[child + 1]->due_ms < heap[child]->due_ms) {
+            child++;
+        }
+        if (heap[child]->due_ms >= t->due_ms) {
+            break;
+        }
+        put_timer(heap[child], position);
+        position = child;
+    }
+    put_timer(t, position);
+}
+
+static void stop_timer(struct peer_task *t)
+{
+    if (t->heap_position != 0) {
+        settle_timer(t->all->heap[t->all->heap_count--], t->heap_position);
+        t->heap_position = 0;
+    }
+}
+
+void peer_task_wake_by(struct peer_task *t, uint64_t due_ms)
+{
+    if (t->state != PEER_TASK_SLEEPING || due_ms == UINT64_MAX) {
+        return;
+    }
+    if (t->heap_position == 0 || due_ms < t->due_ms) {
+        stop_timer(t);
+        t->due_ms = due_ms;
+        settle_timer(t, ++t->all->heap_count);
+    }
+}
+
 /* --- waking --- */
 
 static void stop_sleeping(struct peer_task *t, enum peer_task_state state)
 {
-    peer_timers_stop(&t->all->timers, &t->timer);
+    stop_timer(t);
     ring_remove(&t->ready_link);
     if (t->call.kind == PEER_CALL_SEND) {
         ring_remove(&t->line_link);
@@ -109,10 +184,8 @@ void peer_tasks_review(struct peer_tasks *all)
 
 void peer_tasks_expire(struct peer_tasks *all, uint64_t now_ms)
 {
-    struct peer_timer *first;
-
-    while ((first = peer_timers_first(&all->timers)) != NULL && first->due_ms <= now_ms) {
-        wake_task(RING_ITEM(first, peer_task, timer));
+    while (all->heap_count > 0 && all->heap[1]->due_ms <= now_ms) {
+        wake_task(all->heap[1]);
     }
 }
 
@@ -126,15 +199,6 @@ struct peer_task *peer_tasks_next_ready(struct peer_tasks *all)
     t = RING_ITEM(all->ready.next, peer_task, ready_link);
     stop_sleeping(t, PEER_TASK_WOKEN);
     return t;
-}
-
-void peer_task_wake_by(struct peer_task *t, uint64_t due_ms)
-{
-    if (t->state == PEER_TASK_SLEEPING && due_ms != UINT64_MAX &&
-            (t->timer.position == 0 || due_ms < t->timer.due_ms)) {
-        peer_timers_stop(&t->all->timers, &t->timer);
-        peer_timers_start(&t->all->timers, &t->timer, due_ms);
-    }
 }
 
 /* --- the lines of lists, flushes and receives --- */
@@ -212,7 +276,7 @@ static void copy_sends(struct peer_task *t, const struct peer_call *request)
 /* Makes the request the task's call. Returns false if there is no memory. */
 static bool accept_request(struct peer_task *t, const struct peer_call *request)
 {
-    if (!peer_timers_reserve(&t->all->timers, t->all->pending_calls + 1) ||
+    if (!reserve_timers(t->all, t->all->pending_calls + 1) ||
             !reserve_sends(t, request->sends_count)) {
         return false;
     }

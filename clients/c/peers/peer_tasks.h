@@ -24,7 +24,6 @@
 
 #include "base/ring.h"
 #include "clients/c/peers/peer_calls.h"
-#include "clients/c/peers/peer_timers.h"
 
 #define PEER_TASK_BUSY_TEXT "this task has another call pending; repeat or cancel that call first"
 
@@ -42,7 +41,9 @@ struct peer_tasks {
      * in the line of a source. */
     struct ring lines[PEER_CALL_RECEIVE + 1];
     struct ring ready;
-    struct peer_timers timers;
+    struct peer_task **heap; /* The tasks whose timers are running, from index 1. */
+    size_t heap_count;
+    size_t heap_capacity;
     size_t pending_calls;
     /* The handle's counters at the latest review. */
     uint64_t sink_changes;
@@ -62,7 +63,8 @@ struct peer_task {
     uint8_t barrier[SHUFFLE_BARRIER_BYTES];
     struct ring line_link;
     struct ring ready_link;
-    struct peer_timer timer;
+    size_t heap_position; /* 0 while the timer is stopped. */
+    uint64_t due_ms;
 };
 
 void peer_tasks_init(struct peer_tasks *all, struct peer_handle *handle);
@@ -76,12 +78,10 @@ void peer_tasks_expire(struct peer_tasks *all, uint64_t now_ms);
 /* Returns when the next timer expires, 0 if a task is ready, and otherwise UINT64_MAX. */
 static inline uint64_t peer_tasks_deadline_ms(const struct peer_tasks *all)
 {
-    const struct peer_timer *first = peer_timers_first(&all->timers);
-
     if (!ring_is_empty(&all->ready)) {
         return 0;
     }
-    return first == NULL ? UINT64_MAX : first->due_ms;
+    return all->heap_count == 0 ? UINT64_MAX : all->heap[1]->due_ms;
 }
 
 /* Returns the task that has been ready for longest, or NULL. */
