@@ -114,15 +114,9 @@ static inline void peer_handle_note_sender(const struct peer_handle *h, struct p
     caller->known_losses = MIN(caller->known_losses, h->reported_losses);
 }
 
-/* True unless the fast path of a send is ruled out for reasons other than the receiver. */
-static inline bool peer_handle_may_append(const struct peer_handle *h, struct bytes record)
-{
-    return h->sink.failure == 0 && record.data != NULL && record.size < PACKER_ROOM_BYTES;
-}
-
 /* The fast path of a send. Returns false if the record must be sent with peer_calls_begin(). */
-bool peer_handle_append(
-        struct peer_handle *h, struct peer_thread *caller, uint64_t node, struct bytes record);
+bool peer_handle_append(struct peer_handle *h, struct peer_thread *caller, uint64_t node,
+        struct bytes record, bool may_overtake);
 
 /* Completes a flush after its streams have ended. Returns PEER_LOSS if messages may be lost. */
 int peer_handle_end_flush(struct peer_handle *h, struct peer_thread *caller, struct error *err);

@@ -267,7 +267,7 @@ static void copy_sends(struct peer_task *t, const struct peer_call *request)
         send->order = PEER_SEND_OF_TASK;
         if (is_barrier(send)) {
             memcpy(t->barrier, send->content.data, sizeof(t->barrier));
-        } else if (t->may_overtake) {
+        } else if ((t->options & WEFT_TASK_OVERTAKE) != 0) {
             send->order = PEER_SEND_OVERTAKING;
         }
     }
@@ -285,7 +285,7 @@ static bool accept_request(struct peer_task *t, const struct peer_call *request)
             .caller = &t->caller,
             .is_task = true,
             .timeout_ms = request->timeout_ms,
-            .is_hasty = request->is_hasty,
+            .is_hasty = (t->options & WEFT_TASK_HASTY) != 0,
             .awaits_lines = true,
             .wanted = request->wanted,
             .sends = t->call.sends,
@@ -369,6 +369,12 @@ int peer_task_run(struct peer_task *t, const struct peer_call *request, struct e
     if (!is_new && !is_repetition(t, request)) {
         return refuse(request, PEER_INVALID, PEER_TASK_BUSY_TEXT, err);
     }
+    if (is_new && request->kind == PEER_CALL_SEND && (t->options & WEFT_TASK_DEFER) != 0) {
+        t->state = PEER_TASK_WOKEN;
+        peer_calls_enqueue(h, &t->call);
+        return_arguments(t, request, WEFT_PENDING);
+        return WEFT_PENDING;
+    }
     stop_sleeping(t, PEER_TASK_RUNNING);
     lend_arguments(t, request);
     t->call.is_queued = !is_first(t);
@@ -382,20 +388,6 @@ int peer_task_run(struct peer_task *t, const struct peer_call *request, struct e
         end_call(t);
     }
     return rc == WEFT_OK ? rc : error_set_text(err, rc, t->call.outcome.reason.text);
-}
-
-int peer_task_enqueue(struct peer_task *t, const struct peer_call *request, struct error *err)
-{
-    if (peer_task_is_pending(t)) {
-        return refuse(request, PEER_INVALID, PEER_TASK_BUSY_TEXT, err);
-    }
-    if (!accept_request(t, request)) {
-        return refuse(request, PEER_NO_MEMORY, PEER_NO_MEMORY_TEXT, err);
-    }
-    t->state = PEER_TASK_WOKEN;
-    peer_calls_enqueue(t->all->handle, &t->call);
-    return_arguments(t, request, WEFT_PENDING);
-    return WEFT_PENDING;
 }
 
 void peer_task_cancel(struct peer_task *t)

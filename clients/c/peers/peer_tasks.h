@@ -55,7 +55,7 @@ struct peer_task {
     struct peer_tasks *all;
     uintptr_t id;
     struct peer_thread caller;
-    bool may_overtake; /* Its records are PEER_SEND_OVERTAKING. The owner sets this. */
+    unsigned options; /* The owner sets these WEFT_TASK_* flags. */
     enum peer_task_state state;
     /* The pending or latest call. Its sends and their reasons are the task's own copies. */
     struct peer_call call;
@@ -106,11 +106,9 @@ static inline bool peer_task_is_pending(const struct peer_task *t)
 /* The fast path of a send. Returns false if the record needs peer_task_run(). */
 static inline bool peer_task_append(struct peer_task *t, uint64_t node, struct bytes record)
 {
-    struct peer_handle *h = t->all->handle;
-
-    peer_handle_note_sender(h, &t->caller);
-    return !peer_task_is_pending(t) && peer_handle_may_append(h, record) &&
-           peer_sources_append(&h->sources, node, record, t->may_overtake);
+    return !peer_task_is_pending(t) && (t->options & WEFT_TASK_DEFER) == 0 &&
+           peer_handle_append(t->all->handle, &t->caller, node, record,
+                   (t->options & WEFT_TASK_OVERTAKE) != 0);
 }
 
 /* Begins the call that `request` describes, or repeats the pending call, which must have the same
@@ -118,13 +116,9 @@ static inline bool peer_task_append(struct peer_task *t, uint64_t node, struct b
  * peer_handle_begin_receive().
  *
  * Returns WEFT_PENDING or the call's result, and stores the results of the sends in the request,
- * with pointers to their reasons. Unless the result is WEFT_OK, `err` has the call's reason. */
+ * with pointers to their reasons. Unless the result is WEFT_OK, `err` has the call's reason. A
+ * send that WEFT_TASK_DEFER has deferred leaves the task WOKEN. */
 int peer_task_run(struct peer_task *t, const struct peer_call *request, struct error *err);
-
-/* Begins a SEND by only taking its places in line, so that the task can let others run first and
- * still keep the order of the calls. Returns WEFT_PENDING or a failure. The task must repeat the
- * call without waiting to be woken. */
-int peer_task_enqueue(struct peer_task *t, const struct peer_call *request, struct error *err);
 
 /* Wakes a sleeping task at this time at the latest. */
 void peer_task_wake_by(struct peer_task *t, uint64_t due_ms);

@@ -33,7 +33,7 @@ void event_loop_start(struct event_loops *all, uint64_t node)
     for (size_t i = 0; i < LOOP_SENDERS; i++) {
         loop->senders[i] = (struct loop_task){.flushed_calls = loop->calls_count};
         peer_task_init(&loop->senders[i].core, &loop->tasks, i + 1);
-        loop->senders[i].core.may_overtake = i < 2 * node;
+        loop->senders[i].core.options = i < 2 * node ? WEFT_TASK_OVERTAKE : 0;
     }
 }
 
@@ -148,7 +148,7 @@ static void choose_call(struct event_loops *all, struct event_loop *loop, struct
     t->request.sends_count = is_barrier ? LOOP_NODES : 1;
     t->numbers[0] = loop->calls_count++;
     loop->calls[t->numbers[0]] = (struct loop_call){.sender = (uint8_t)(t - loop->senders),
-            .may_overtake = t->core.may_overtake && !is_barrier};
+            .may_overtake = (t->core.options & WEFT_TASK_OVERTAKE) != 0 && !is_barrier};
     for (size_t i = 0; i < t->request.sends_count; i++) {
         t->sends[i] = (struct peer_send){.node = is_barrier ? i + 1 : 1 + below(all, LOOP_NODES),
                 .kind = is_barrier ? SHUFFLE_ENVELOPE_BARRIER : SHUFFLE_ENVELOPE_RECORD,
@@ -188,10 +188,10 @@ static int run_call(struct event_loops *all, struct loop_task *t, bool is_new)
         t->sends[i].content.data = content;
     }
     if (is_new && t->request.kind == PEER_CALL_SEND && below(all, 20) == 0) {
-        rc = peer_task_enqueue(&t->core, &t->request, &err);
-    } else {
-        rc = peer_task_run(&t->core, &t->request, &err);
+        t->core.options |= WEFT_TASK_DEFER;
     }
+    rc = peer_task_run(&t->core, &t->request, &err);
+    t->core.options &= ~(unsigned)WEFT_TASK_DEFER;
     free(content);
     return rc;
 }

@@ -14,7 +14,6 @@ struct task *task_open(struct handle *h, weft_wake_function *wake, void *context
     t->front = (struct weft_peers){.handle = h, .task = t, .timeout_ms = -1};
     t->wake = wake;
     t->context = context;
-    t->options = 0;
     t->visit_ms = 0;
     t->has_received = false;
     if (handle_lock(h)) {
@@ -57,14 +56,9 @@ int task_run(struct task *t, struct peer_call *request)
     int rc;
 
     request->timeout_ms = t->front.timeout_ms;
-    request->is_hasty = (t->options & WEFT_TASK_HASTY) != 0;
     siblings_note_call(&h->sibling, t->core.id, CLOCK_MONOTONIC, false);
-    if ((t->options & WEFT_TASK_DEFER) != 0 && request->kind == PEER_CALL_SEND &&
-            !peer_task_is_pending(&t->core)) {
-        return peer_task_enqueue(&t->core, request, &t->front.error);
-    }
     rc = handle_run_task(h, &t->core, request, &t->front.error);
-    if (rc == WEFT_PENDING) {
+    if (rc == WEFT_PENDING && t->core.state == PEER_TASK_SLEEPING) {
         peer_task_wake_by(&t->core, handle_visit_siblings(h, &t->core.call, &t->visit_ms));
     }
     /* A task always counts as sending, because it may flush for tasks that have ended. */

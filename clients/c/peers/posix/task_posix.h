@@ -12,7 +12,6 @@ struct task {
     struct weft_peers front;
     weft_wake_function *wake;
     void *context;
-    unsigned options;
     bool has_received;
     uint64_t visit_ms; /* When a blocked call may next serve the task's other handles. */
 };
@@ -32,7 +31,7 @@ static inline void task_wake_others(const struct task *t)
 {
     struct handle *h = t->front.handle;
 
-    if ((t->options & WEFT_TASK_QUIET) != 0) {
+    if ((t->core.options & WEFT_TASK_QUIET) != 0) {
         return;
     }
     if (h->announced_changes != peer_handle_changes(&h->core) || !ring_is_empty(&h->tasks.ready)) {

@@ -129,7 +129,7 @@ TASKS_TEST(tasks_with_room_are_woken_together_and_keep_their_order)
 TASKS_TEST(overtaking_record_passes_waiting_records_but_no_barrier)
 {
     for (size_t i = 0; i < 4; i++) {
-        tasks[i].may_overtake = true;
+        tasks[i].options = WEFT_TASK_OVERTAKE;
     }
     fill_line(2);
     node.connections[2].is_full = false;
