@@ -17,12 +17,26 @@
 
 #define HANDLE_CLOSED_TEXT "the handle has been closed"
 
-/* What the program holds: the handle itself, or one of its tasks (task_posix.h). */
+/* What the program holds: the handle itself, or one of its tasks. */
 struct weft_peers {
     struct handle *handle;
     struct task *task; /* NULL for the handle itself. */
     int timeout_ms;
     struct error error;
+};
+
+/* A task of weft.h, which gives a task of the core (peer_tasks.h) a wake function.
+ *
+ * That function runs only at the end of a task's call, and in weft_peers_serve. If the background
+ * thread or a blocking call makes a task ready, the handle's timer asks for weft_peers_serve. A
+ * program whose tasks all run on one thread is therefore woken only on that thread. */
+struct task {
+    struct peer_task core;
+    struct weft_peers front;
+    weft_wake_function *wake;
+    void *context;
+    bool has_received;
+    uint64_t visit_ms; /* When a blocked call may next serve the task's other handles. */
 };
 
 struct handle {
@@ -74,11 +88,7 @@ static inline clockid_t handle_thread_clock(void)
     return clock;
 }
 
-/* Returns NULL if there is no memory. Any other failure leaves a failed handle. */
-struct handle *handle_open(const char *path, const char *stage, unsigned options);
-
-/* These two implement weft_peers_shut_down and weft_peers_close. They need no lock. */
-void handle_shut_down(struct handle *h, unsigned ending);
+/* Implements weft_peers_close for the handle itself. It needs no lock. */
 void handle_close(struct handle *h);
 
 /* Subtracts one of the `users`, and frees the handle after the last. */
@@ -105,14 +115,6 @@ void handle_acknowledge_timer(struct handle *h);
 /* Returns the calling thread's entry (siblings_posix.h). Without memory for it, the handle fails. */
 struct peer_thread *handle_caller(struct handle *h);
 
-/* Runs a call with the handle's timeout. The lock is released while the call sleeps. If the result
- * is not WEFT_OK, the reason is stored in `front.error`. */
-int handle_run(struct handle *h, struct peer_call *call);
-
-/* Works like peer_task_run. */
-int handle_run_task(
-        struct handle *h, struct peer_task *t, const struct peer_call *request, struct error *err);
-
-/* Serves the other handles of the thread or task whose call is blocked (siblings_posix.h). Returns
- * when to do so again. Each thread or task has a `due_ms` of its own, which begins as 0. */
-uint64_t handle_visit_siblings(struct handle *h, const struct peer_call *call, uint64_t *due_ms);
+/* Runs a call with the timeout of `p`. A thread releases the lock while the call sleeps, and a task
+ * begins or repeats the call. If the result is not WEFT_OK, the reason is stored in `p->error`. */
+int handle_run(struct weft_peers *p, struct peer_call *call);
