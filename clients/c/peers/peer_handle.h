@@ -60,15 +60,13 @@ struct peer_handle {
 void peer_handle_init(
         struct peer_handle *h, const struct peer_io *io, const char *stage, unsigned options);
 
-/* Applies a set of enum weft_ending to the coming close or exit. */
-void peer_handle_note_ending(struct peer_handle *h, unsigned ending);
-
-/* Writes the handle's last frames. A forked child must not call this. */
-void peer_handle_prepare_close(struct peer_handle *h);
+/* Writes the handle's last frames, for a set of enum weft_ending. A forked child must not call
+ * this. */
+void peer_handle_prepare_close(struct peer_handle *h, unsigned ending);
 
 /* Writes the buffers and a final report when the process exits with the handle open. The handle
  * remains usable. */
-void peer_handle_prepare_exit(struct peer_handle *h);
+void peer_handle_prepare_exit(struct peer_handle *h, unsigned ending);
 
 /* Clears the wait status that is reported to the node, unless a list, send or flush is running. */
 void peer_handle_end_wait(struct peer_handle *h);

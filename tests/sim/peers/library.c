@@ -241,7 +241,7 @@ void library_close(struct library *l, bool is_crash)
         l->sibling->sibling = NULL;
     }
     if (!is_crash) {
-        peer_handle_prepare_close(&l->handle);
+        peer_handle_prepare_close(&l->handle, 0);
     }
     peer_handle_close(&l->handle);
     free(l);
