@@ -1,13 +1,10 @@
 #include "clients/c/linger_posix.h"
 
-#include <time.h>
-
 #include "clients/c/thread_posix.h"
 
 static void *run_linger_thread(void *context)
 {
     struct linger *l = context;
-    struct timespec until;
 
     (void)pthread_mutex_lock(&l->mutex);
     while (!l->is_closing) {
@@ -15,8 +12,7 @@ static void *run_linger_thread(void *context)
             (void)pthread_cond_wait(&l->changed, &l->mutex);
             continue;
         }
-        until = thread_deadline(LINGER_MS);
-        (void)pthread_cond_timedwait(&l->changed, &l->mutex, &until);
+        (void)thread_wait(&l->changed, &l->mutex, LINGER_MS);
         if (!l->is_closing) {
             l->is_due = !l->flush(l->owner);
         }

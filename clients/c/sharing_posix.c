@@ -1,9 +1,7 @@
 #include "clients/c/sharing_posix.h"
 
-#include <errno.h>
 #include <poll.h>
 #include <sys/eventfd.h>
-#include <time.h>
 
 #include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
@@ -74,20 +72,6 @@ static enum sharing_result lead(struct sharing *sh, struct weft_poll what, int t
     return ready == 0 ? SHARING_TIMED_OUT : SHARING_LED;
 }
 
-static enum sharing_result follow(struct sharing *sh, int timeout_ms)
-{
-    struct timespec until;
-
-    if (timeout_ms < 0) {
-        (void)pthread_cond_wait(&sh->leader_returned, sh->mutex);
-        return SHARING_FOLLOWED;
-    }
-    until = thread_deadline(timeout_ms);
-    return pthread_cond_timedwait(&sh->leader_returned, sh->mutex, &until) == ETIMEDOUT
-                   ? SHARING_TIMED_OUT
-                   : SHARING_FOLLOWED;
-}
-
 enum sharing_result sharing_wait(struct sharing *sh, struct weft_poll what, uint64_t deadline_ms)
 {
     int timeout_ms = client_remaining_ms(deadline_ms);
@@ -98,5 +82,8 @@ enum sharing_result sharing_wait(struct sharing *sh, struct weft_poll what, uint
     if ((what.events & ~sh->leader_events) != 0) {
         (void)sharing_wake_leader(sh);
     }
-    return follow(sh, timeout_ms);
+    if (!thread_wait(&sh->leader_returned, sh->mutex, timeout_ms)) {
+        return SHARING_TIMED_OUT;
+    }
+    return SHARING_FOLLOWED;
 }

@@ -68,3 +68,14 @@ struct timespec thread_deadline(int timeout_ms)
 {
     return deadline_on(CLOCK_MONOTONIC, timeout_ms);
 }
+
+bool thread_wait(pthread_cond_t *condition, pthread_mutex_t *mutex, int timeout_ms)
+{
+    struct timespec until;
+
+    if (timeout_ms < 0) {
+        return pthread_cond_wait(condition, mutex) == 0;
+    }
+    until = thread_deadline(timeout_ms);
+    return pthread_cond_timedwait(condition, mutex, &until) == 0;
+}

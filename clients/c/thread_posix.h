@@ -22,3 +22,6 @@ void thread_init_condition(pthread_cond_t *condition);
 
 /* Returns the deadline for such a wait, if it begins now. */
 struct timespec thread_deadline(int timeout_ms);
+
+/* Waits for such a condition, and returns false after the timeout. -1 means no timeout. */
+bool thread_wait(pthread_cond_t *condition, pthread_mutex_t *mutex, int timeout_ms);
