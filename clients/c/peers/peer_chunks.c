@@ -50,12 +50,12 @@ struct peer_chunk *peer_chunks_new(struct peer_chunks *pool, size_t size, struct
     return chunk;
 }
 
-struct peer_chunk *peer_chunks_wrap(struct peer_area *area, uint8_t *data, size_t size)
+struct peer_chunk *peer_chunks_wrap(struct peer_socket *socket, uint8_t *data, size_t size)
 {
     struct peer_chunk *chunk = malloc(sizeof(*chunk));
 
     if (chunk != NULL) {
-        *chunk = (struct peer_chunk){.size = size, .capacity = size, .area = area};
+        *chunk = (struct peer_chunk){.size = size, .capacity = size, .socket = socket};
         chunk->data = data;
     }
     return chunk;
@@ -90,10 +90,10 @@ void peer_chunks_release(struct peer_chunks *pool)
         struct peer_chunk *chunk = pool->retired;
 
         pool->retired = chunk->next;
-        if (chunk->area != NULL) {
-            peer_area_release(chunk->area, chunk->data);
+        if (chunk->socket != NULL) {
+            peer_socket_release(chunk->socket, chunk->data);
         }
-        if (chunk->area != NULL || chunk->capacity < SPARE_MIN_BYTES ||
+        if (chunk->socket != NULL || chunk->capacity < SPARE_MIN_BYTES ||
                 chunk->capacity > SPARE_MAX_BYTES) {
             free(chunk);
             continue;

@@ -2,7 +2,7 @@
  * message of the kind LOST, RESET, JOINED or LEFT. */
 #pragma once
 
-#include "clients/c/peers/peer_area.h"
+#include "clients/c/peers/peer_socket.h"
 #include "clients/c/weft.h"
 #include "shuffle/wire/peer_frames.h"
 
@@ -26,8 +26,8 @@ struct peer_chunk {
     size_t taken_bytes; /* The bytes that flow control counts as consumed (peer_inbox.h). */
     size_t taken_records; /* Counted only with WEFT_PEERS_PACE. */
     uint8_t *data;
-    /* The shared memory that contains `data`, or NULL if the data follows this struct. */
-    struct peer_area *area;
+    /* The socket whose area contains `data`, or NULL if the data follows this struct. */
+    struct peer_socket *socket;
 };
 
 /* Initialize this with zeros. */
@@ -44,8 +44,8 @@ void peer_chunks_close(struct peer_chunks *pool);
 /* Returns a chunk of `size` bytes that begins with a copy of `start`, or NULL. */
 struct peer_chunk *peer_chunks_new(struct peer_chunks *pool, size_t size, struct bytes start);
 
-/* Returns a chunk that refers to shared memory from peer_area_hold(), or NULL. */
-struct peer_chunk *peer_chunks_wrap(struct peer_area *area, uint8_t *data, size_t size);
+/* Returns a chunk that refers to shared memory from peer_socket_hold(), or NULL. */
+struct peer_chunk *peer_chunks_wrap(struct peer_socket *socket, uint8_t *data, size_t size);
 
 /* Retire a chunk when it has been consumed. The next peer_chunks_release() frees or caches it. */
 void peer_chunks_retire(struct peer_chunks *pool, struct peer_chunk *chunk);

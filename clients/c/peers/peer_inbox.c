@@ -395,8 +395,8 @@ static void take_records(struct peer_inbox *in, struct peer_queue *q)
     struct peer_chunk *chunk = q->first;
     size_t taken_bytes = chunk->size - SHUFFLE_DATA_HEAD_BYTES;
 
-    if (chunk->at == 0 && chunk->area != NULL) {
-        peer_area_pin(chunk->area, chunk->data, chunk->size);
+    if (chunk->at == 0 && chunk->socket != NULL) {
+        peer_socket_pin(chunk->socket, chunk->data, chunk->size);
     }
     chunk->at = MAX(chunk->at, SHUFFLE_DATA_HEAD_BYTES);
     if (peer_inbox_paces(in)) {

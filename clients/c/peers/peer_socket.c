@@ -41,32 +41,78 @@ int peer_socket_open(struct peer_socket *s, struct shuffle_wire_attach attach, s
     return rc;
 }
 
-void peer_socket_close(struct peer_socket *s)
+void peer_socket_disconnect(struct peer_socket *s)
 {
+    struct peer_socket closed = peer_socket_of(s->all, s->connection.key);
+
     if (peer_socket_is_open(s)) {
         s->all->io.close(s->all->io.owner, &s->connection);
     }
     byte_queue_close(&s->in);
     byte_queue_close(&s->out);
-    *s = peer_socket_of(s->all, s->connection.key);
+    closed.area = s->area;
+    *s = closed;
+}
+
+static void unmap_area(struct peer_socket *s)
+{
+    if (s->area.memory != NULL) {
+        s->all->io.unmap(s->all->io.owner, s->area.memory, s->area.bytes);
+    }
+    s->area = (struct peer_area){.memory = NULL};
+}
+
+void peer_socket_close(struct peer_socket *s)
+{
+    unmap_area(s);
+    peer_socket_disconnect(s);
 }
 
 /* --- output --- */
 
-uint8_t *peer_socket_reserve(struct peer_socket *s, size_t size)
-{
-    return make_room(s, &s->out, size);
-}
-
-void peer_socket_commit(struct peer_socket *s, size_t size)
+static void add_output(struct peer_socket *s, size_t size)
 {
     assert(size <= s->out.capacity - s->out.end);
     s->out.end += size;
 }
 
+uint8_t *peer_socket_reserve(struct peer_socket *s, size_t size)
+{
+    uint32_t offset;
+
+    if (!extents_find(&s->area.sent, s->area.bytes, size, &offset)) {
+        return make_room(s, &s->out, size);
+    }
+    s->area.open_frame = s->area.memory + offset;
+    return s->area.open_frame;
+}
+
+void peer_socket_commit(struct peer_socket *s, size_t size)
+{
+    const uint8_t *frame = s->area.open_frame;
+
+    s->area.open_frame = NULL;
+    if (frame == NULL) {
+        add_output(s, size);
+    } else if (size >= SHUFFLE_SHARED_MIN_BYTES) {
+        const struct shuffle_wire_shared shared = {
+                (uint32_t)(frame - s->area.memory), (uint32_t)size};
+
+        extents_add(&s->area.sent, (struct extent){shared.offset, shared.bytes});
+        peer_socket_queue(s, SHUFFLE_TAG_SHARED, &shared);
+    } else {
+        uint8_t *room = make_room(s, &s->out, size);
+
+        if (room != NULL) {
+            memcpy(room, frame, size);
+            add_output(s, size);
+        }
+    }
+}
+
 void peer_socket_queue(struct peer_socket *s, uint8_t tag, const void *frame)
 {
-    uint8_t *room = peer_socket_reserve(s, FRAME_HEADER_BYTES + PAYLOAD_BYTES);
+    uint8_t *room = make_room(s, &s->out, FRAME_HEADER_BYTES + PAYLOAD_BYTES);
     struct writer w;
 
     if (room == NULL) {
@@ -76,7 +122,7 @@ void peer_socket_queue(struct peer_socket *s, uint8_t tag, const void *frame)
     shuffle_wire_encode(&w, tag, frame);
     assert(!w.failed);
     frame_put_header(room, tag, w.size);
-    peer_socket_commit(s, FRAME_HEADER_BYTES + w.size);
+    add_output(s, FRAME_HEADER_BYTES + w.size);
 }
 
 size_t peer_socket_write(struct peer_socket *s, struct bytes tail)
@@ -157,11 +203,6 @@ size_t peer_socket_read(struct peer_socket *s, size_t size)
     return size;
 }
 
-struct bytes peer_socket_input(const struct peer_socket *s)
-{
-    return byte_queue_peek(&s->in);
-}
-
 void peer_socket_clear_input(struct peer_socket *s)
 {
     s->in.start = s->in.end;
@@ -170,7 +211,7 @@ void peer_socket_clear_input(struct peer_socket *s)
 bool peer_socket_next(struct peer_socket *s, struct frame *frame)
 {
     size_t size = 0;
-    enum frame_status status = frame_peek(peer_socket_input(s), frame, &size);
+    enum frame_status status = frame_peek(byte_queue_peek(&s->in), frame, &size);
 
     s->has_ended |= status == FRAME_EMPTY || size > FRAME_MAX_BYTES;
     if (status != FRAME_WHOLE) {
@@ -178,4 +219,112 @@ bool peer_socket_next(struct peer_socket *s, struct frame *frame)
     }
     s->in.start += size;
     return true;
+}
+
+/* --- the area --- */
+
+static void queue_code(struct peer_socket *s, enum shuffle_area_code code)
+{
+    struct shuffle_wire_area frame = {.code = (uint8_t)code};
+
+    if (code == SHUFFLE_AREA_WANT) {
+        frame.bytes = SHUFFLE_AREA_MAY_KEEP;
+    }
+    peer_socket_queue(s, SHUFFLE_TAG_AREA, &frame);
+}
+
+void peer_socket_request_area(struct peer_socket *s, size_t frame_bytes)
+{
+    if (!s->area.is_requested && frame_bytes >= SHUFFLE_SHARED_MIN_BYTES) {
+        s->area.is_requested = true;
+        queue_code(s, SHUFFLE_AREA_WANT);
+    }
+}
+
+static void return_if_recalled(struct peer_socket *s)
+{
+    if (s->area.is_recalled && s->area.held_frames == 0) {
+        unmap_area(s);
+        peer_socket_request_area(s, SIZE_MAX);
+    }
+}
+
+static void on_area(struct peer_socket *s, const struct shuffle_wire_area *frame)
+{
+    const struct peer_io *io = &s->all->io;
+
+    if (frame->code == SHUFFLE_AREA_RECALL) {
+        s->area.is_recalled = true;
+        return_if_recalled(s);
+    } else if (frame->code == SHUFFLE_AREA_KEPT && s->area.memory != NULL) {
+        s->area.is_kept = true;
+        s->area.kept_bytes = frame->bytes;
+    } else if (frame->code == SHUFFLE_AREA_OFFER && s->area.memory == NULL) {
+        s->area.memory = io->map(io->owner, &s->connection, frame->bytes);
+        if (s->area.memory == NULL) {
+            queue_code(s, SHUFFLE_AREA_DECLINED);
+            return;
+        }
+        s->area.bytes = frame->bytes;
+        queue_code(s, SHUFFLE_AREA_MAPPED);
+    }
+}
+
+void peer_socket_on_frame(struct peer_socket *s, const struct frame *frame)
+{
+    struct reader offsets = reader_of(frame->payload);
+    struct shuffle_wire_area area;
+
+    if (frame->tag == SHUFFLE_TAG_AREA && shuffle_wire_decode(frame->tag, frame->payload, &area)) {
+        on_area(s, &area);
+    } else if (frame->tag == SHUFFLE_TAG_FREE) {
+        /* Ignore unknown offsets, which occur if the node has recalled the area in the meantime. */
+        while (offsets.rest.size >= sizeof(uint32_t)) {
+            (void)extents_remove(&s->area.sent, reader_u32le(&offsets));
+        }
+    }
+}
+
+uint8_t *peer_socket_hold(struct peer_socket *s, struct bytes reference, size_t *size)
+{
+    struct shuffle_wire_shared shared;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_SHARED, reference, &shared) ||
+            !shuffle_shared_is_valid(shared, s->area.bytes)) {
+        return NULL;
+    }
+    s->area.held_frames++;
+    *size = shared.bytes - FRAME_HEADER_BYTES;
+    return s->area.memory + shared.offset + FRAME_HEADER_BYTES;
+}
+
+void peer_socket_pin(const struct peer_socket *s, const uint8_t *payload, size_t size)
+{
+    const struct peer_io *io = &s->all->io;
+
+    io->pin(io->owner, (size_t)(payload - s->area.memory), size);
+}
+
+void peer_socket_release(struct peer_socket *s, const uint8_t *payload)
+{
+    struct writer w =
+            writer_of(s->area.freed + s->area.freed_count++ * sizeof(uint32_t), sizeof(uint32_t));
+
+    peer_socket_pin(s, payload, 0);
+    writer_u32le(&w, (uint32_t)(payload - FRAME_HEADER_BYTES - s->area.memory));
+    if (s->area.freed_count == SHUFFLE_FREE_MAX) {
+        peer_socket_queue_free(s);
+    }
+    s->area.held_frames--;
+    return_if_recalled(s);
+}
+
+void peer_socket_queue_free(struct peer_socket *s)
+{
+    if (s->area.freed_count > 0) {
+        peer_socket_queue(s, SHUFFLE_TAG_FREE,
+                &(struct shuffle_wire_free){
+                        bytes_of(s->area.freed, s->area.freed_count * sizeof(uint32_t))});
+        s->area.freed_count = 0;
+    }
 }

@@ -3,6 +3,8 @@
 #pragma once
 
 #include "base/byte_queue.h"
+#include "base/frames/block.h"
+#include "base/frames/extents.h"
 #include "base/frames/frame.h"
 #include "clients/c/peers/peer_io.h"
 #include "shuffle/wire/wire.h"
@@ -10,6 +12,24 @@
 struct peer_sockets {
     struct peer_io io;
     char stage[SHUFFLE_STAGE_MAX + 1];
+};
+
+/* An *area* is memory that one connection shares with the node (shuffle/wire/area_frames.h). A
+ * source builds its frames directly in its area, and a sink's messages point into its area. */
+struct peer_area {
+    uint8_t *memory; /* NULL while there is no area. */
+    size_t bytes;
+    bool is_requested;
+    bool is_recalled;
+
+    struct extents sent; /* The frames that were sent and that the node has not freed yet. */
+    bool is_kept; /* The node sends large records straight from the area, and reports KEPT. */
+    size_t kept_bytes; /* The part of `sent` that the node has already read. */
+    uint8_t *open_frame; /* The frame being built, if it is in the area. Otherwise NULL. */
+
+    size_t held_frames; /* The frames that a sink has received and not released. */
+    uint8_t freed[SHUFFLE_FREE_MAX * sizeof(uint32_t)]; /* The payload of the sink's next FREE. */
+    size_t freed_count;
 };
 
 struct peer_socket {
@@ -20,6 +40,7 @@ struct peer_socket {
     bool is_out_of_memory;
     struct byte_queue in;
     struct byte_queue out;
+    struct peer_area area;
 };
 
 /* Returns a socket without a connection. */
@@ -28,7 +49,9 @@ struct peer_socket peer_socket_of(const struct peer_sockets *all, uint64_t key);
 /* Connects and queues ATTACH. Returns the same as `connect` in struct peer_io. */
 int peer_socket_open(struct peer_socket *s, struct shuffle_wire_attach attach, struct error *err);
 
-/* Ends the connection, if there is one, and frees the buffers. */
+/* Both end the connection, if there is one, and free the buffers. Only peer_socket_close() also
+ * unmaps the area, into which messages may still point. */
+void peer_socket_disconnect(struct peer_socket *s);
 void peer_socket_close(struct peer_socket *s);
 
 static inline bool peer_socket_is_open(const struct peer_socket *s)
@@ -41,8 +64,9 @@ static inline size_t peer_socket_unsent_bytes(const struct peer_socket *s)
     return byte_queue_size(&s->out);
 }
 
-/* Reserves `size` bytes at the end of the output buffer, or returns NULL. The pointer is valid
- * until the next call. peer_socket_commit() then adds `size` of those bytes to the output. */
+/* Reserves `size` bytes for a DATA frame, in the area if there is room, and otherwise at the end of
+ * the output buffer. Returns NULL if there is no memory. The pointer is valid until the next call.
+ * peer_socket_commit() then adds `size` of those bytes to the output. */
 uint8_t *peer_socket_reserve(struct peer_socket *s, size_t size);
 void peer_socket_commit(struct peer_socket *s, size_t size);
 
@@ -68,6 +92,33 @@ size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size, size
  * next read. An invalid length ends the connection. */
 bool peer_socket_next(struct peer_socket *s, struct frame *frame);
 
-/* The first function returns the unparsed input, and the second discards it. */
-struct bytes peer_socket_input(const struct peer_socket *s);
+/* Discards the unparsed input. */
 void peer_socket_clear_input(struct peer_socket *s);
+
+/* --- the area --- */
+
+/* Requests an area from the node if a DATA frame of `frame_bytes` is large enough to benefit. Only
+ * one request is sent. */
+void peer_socket_request_area(struct peer_socket *s, size_t frame_bytes);
+
+/* Handles AREA and FREE, and ignores other frames. A source must not call this between
+ * peer_socket_reserve() and peer_socket_commit(). */
+void peer_socket_on_frame(struct peer_socket *s, const struct frame *frame);
+
+/* True if a record of this size should get a frame of its own, which the nodes need not copy. */
+static inline bool peer_socket_wants_alone(const struct peer_socket *s, size_t record_bytes)
+{
+    return record_bytes >= BLOCK_ALIAS_MIN_BYTES && s->area.is_kept;
+}
+
+/* Resolves `reference`, the payload of a SHARED frame, to a DATA payload in the area, and sets
+ * `*size`. Returns NULL for an invalid range. The memory is valid until peer_socket_release(). */
+uint8_t *peer_socket_hold(struct peer_socket *s, struct bytes reference, size_t *size);
+void peer_socket_release(struct peer_socket *s, const uint8_t *payload);
+
+/* Keeps a payload from peer_socket_hold() readable in a forked child, until the payload is released.
+ * Call this before returning any of its messages to the program. */
+void peer_socket_pin(const struct peer_socket *s, const uint8_t *payload, size_t size);
+
+/* Queues FREE for the frames that have been released. */
+void peer_socket_queue_free(struct peer_socket *s);
