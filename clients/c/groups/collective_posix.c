@@ -57,10 +57,9 @@ int weft_group_exchange(
         struct weft_group *g, const struct weft_record *to, struct weft_record *from)
 {
     struct bytes buffers[SHUFFLE_GROUP_SIZE_MAX];
-    uint64_t deadline_ms;
     int rc;
 
-    if (group_check_call(g) != WEFT_OK) {
+    if (group_begin_call(g) != WEFT_OK) {
         return WEFT_ERROR;
     }
     if (to == NULL || from == NULL) {
@@ -73,10 +72,9 @@ int weft_group_exchange(
         }
         buffers[i] = bytes_of(to[i].data == NULL ? "" : to[i].data, to[i].size);
     }
-    deadline_ms = stream_deadline_ms(g->stream.timeout_ms);
-    rc = group_begin_collective(g, &(struct piece_call){.kind = PIECE_EXCHANGE}, deadline_ms);
+    rc = group_begin_collective(g, &(struct piece_call){.kind = PIECE_EXCHANGE});
     if (rc == WEFT_OK) {
-        rc = group_run_round(g, buffers, deadline_ms);
+        rc = group_run_round(g, buffers);
     }
     return rc == WEFT_OK ? return_buffers(g, buffers[g->rank], from) : rc;
 }
@@ -157,8 +155,8 @@ static void clear_incoming(struct weft_group *g)
     }
 }
 
-static int reduce_scatter(struct weft_group *g, const struct weft_reduction *r,
-        struct range segment, uint64_t deadline_ms)
+static int reduce_scatter(
+        struct weft_group *g, const struct weft_reduction *r, struct range segment)
 {
     struct bytes to[SHUFFLE_GROUP_SIZE_MAX];
     int rc;
@@ -168,7 +166,7 @@ static int reduce_scatter(struct weft_group *g, const struct weft_reduction *r,
 
         to[i] = bytes_of((const uint8_t *)r->values + share.start, share.size);
     }
-    rc = group_run_round(g, to, deadline_ms);
+    rc = group_run_round(g, to);
     if (rc == WEFT_OK) {
         rc = reduce_share(g, r, share_of(g, segment, g->rank));
     }
@@ -180,7 +178,7 @@ static int reduce_scatter(struct weft_group *g, const struct weft_reduction *r,
 }
 
 /* The other members' shares are received directly into the result. */
-static int allgather(struct weft_group *g, struct range segment, uint64_t deadline_ms)
+static int allgather(struct weft_group *g, struct range segment)
 {
     const struct group_collective *c = &g->collective;
     struct range own = share_of(g, segment, g->rank);
@@ -198,7 +196,7 @@ static int allgather(struct weft_group *g, struct range segment, uint64_t deadli
                     .is_borrowed = true};
         }
     }
-    rc = group_run_round(g, to, deadline_ms);
+    rc = group_run_round(g, to);
     if (rc == WEFT_OK) {
         clear_incoming(g);
     }
@@ -222,8 +220,7 @@ static int choose_result(struct weft_group *g, const struct weft_reduction *r, s
 }
 
 /* An empty array has one segment too, because every call is a barrier. */
-static int reduce_segments(
-        struct weft_group *g, const struct weft_reduction *r, size_t size, uint64_t deadline_ms)
+static int reduce_segments(struct weft_group *g, const struct weft_reduction *r, size_t size)
 {
     struct group_collective *c = &g->collective;
 
@@ -232,10 +229,10 @@ static int reduce_segments(
     }
     do {
         struct range segment = {c->done_bytes, MIN(size - c->done_bytes, SEGMENT_BYTES)};
-        int rc = c->has_own_share ? WEFT_OK : reduce_scatter(g, r, segment, deadline_ms);
+        int rc = c->has_own_share ? WEFT_OK : reduce_scatter(g, r, segment);
 
         if (rc == WEFT_OK && !is_small(g, segment)) {
-            rc = allgather(g, segment, deadline_ms);
+            rc = allgather(g, segment);
         }
         if (rc != WEFT_OK) {
             return rc;
@@ -311,10 +308,9 @@ int weft_group_allreduce_with(struct weft_group *g, const struct weft_reduction 
     struct weft_reduction r;
     struct piece_call call;
     int64_t nothing = 0; /* It stands in for an empty array, which may be NULL. */
-    uint64_t deadline_ms;
     int rc;
 
-    if (group_check_call(g) != WEFT_OK || check_reduction(g, reduction) != WEFT_OK) {
+    if (group_begin_call(g) != WEFT_OK || check_reduction(g, reduction) != WEFT_OK) {
         return WEFT_ERROR;
     }
     r = *reduction;
@@ -323,12 +319,11 @@ int weft_group_allreduce_with(struct weft_group *g, const struct weft_reduction 
     if (call.count == 0) {
         r.values = r.result = &nothing;
     }
-    deadline_ms = stream_deadline_ms(g->stream.timeout_ms);
-    rc = group_begin_collective(g, &call, deadline_ms);
+    rc = group_begin_collective(g, &call);
     if (rc != WEFT_OK) {
         return rc;
     }
-    return reduce_segments(g, &r, call.count * reduce_value_bytes(r.type), deadline_ms);
+    return reduce_segments(g, &r, call.count * reduce_value_bytes(r.type));
 }
 
 int weft_group_allreduce(struct weft_group *g, void *values, size_t count, enum weft_type type,

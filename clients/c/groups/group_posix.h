@@ -33,6 +33,7 @@ struct group_collective {
 struct weft_group {
     struct stream stream;
     enum group_phase phase;
+    uint64_t deadline_ms; /* When the current call of the program times out. */
     bool is_delivering; /* The program's function is running. */
     weft_record_function *on_record;
     void *context;
@@ -57,8 +58,9 @@ struct weft_group {
     struct piece_buffer returned[SHUFFLE_GROUP_SIZE_MAX]; /* The result of the latest exchange. */
 };
 
-/* Returns WEFT_OK if the program may make a call that sends or waits. */
-int group_check_call(struct weft_group *g);
+/* Begins a call that sends or waits, and starts its timeout. Returns WEFT_OK if the program may
+ * make such a call. */
+int group_begin_call(struct weft_group *g);
 
 /* Rejects a call with EINVAL, which leaves the group usable, and returns WEFT_ERROR. */
 int group_refuse(struct weft_group *g, const char *format, ...)
@@ -68,14 +70,13 @@ int group_refuse(struct weft_group *g, const char *format, ...)
 int group_refuse_while_pending(struct weft_group *g);
 
 /* Joins the group if necessary, and then begins the call or checks that it is the pending one. */
-int group_begin_collective(
-        struct weft_group *g, const struct piece_call *call, uint64_t deadline_ms);
+int group_begin_collective(struct weft_group *g, const struct piece_call *call);
 void group_end_collective(struct weft_group *g);
 
 /* Begins or continues a round of the collective call, which sends `to[rank]` to each other rank and
  * passes a barrier. After WEFT_OK, `incoming` has a complete buffer from each other rank, which the
  * caller must clear. */
-int group_run_round(struct weft_group *g, const struct bytes *to, uint64_t deadline_ms);
+int group_run_round(struct weft_group *g, const struct bytes *to);
 
 /* Allocates a buffer that will be filled completely, or fails the group and returns NULL. */
 uint8_t *group_allocate(struct weft_group *g, size_t size);
