@@ -21,6 +21,15 @@ enum group_phase {
     GROUP_PASSING,
 };
 
+enum {
+    GROUP_HEAD_BYTES = FRAME_HEADER_BYTES + SHUFFLE_RECORDS_HEAD_BYTES,
+};
+
+struct group_buffer {
+    size_t size; /* The size of the records. */
+    uint8_t frame[GROUP_HEAD_BYTES + SHUFFLE_GROUP_RECORDS_MAX];
+};
+
 /* The progress of a collective call, which continues after WEFT_AGAIN. */
 struct group_collective {
     struct piece_call call; /* Its kind is PIECE_NONE between calls. */
@@ -86,8 +95,3 @@ int group_add_piece(struct weft_group *g, uint32_t from, const struct piece *pie
 
 /* Fails the group as weft_group_abort does, and returns WEFT_ERROR. */
 int group_fail(struct weft_group *g, const char *format, ...) __attribute__((format(printf, 2, 3)));
-
-/* Tells the node why a member that has joined fails, and waits for at most a second. The member's
- * input is discarded, and the caller must then shut its socket down, which fails the group even if
- * the node has not received the reason. */
-void group_send_abort(const struct weft_group *g, const char *reason);
