@@ -1,7 +1,12 @@
-/* Converts the library's messages and failures into Python's objects. */
-#include "clients/python/native/peers/peers_posix.h"
+#include "clients/python/native/peers/values_posix.h"
 
 #include "base/macros.h"
+
+enum {
+    CHUNK_NODES = 64,
+};
+
+/* --- messages and failures --- */
 
 static void add_item(struct peers_items *all, struct peers_item item)
 {
@@ -74,33 +79,34 @@ static PyObject *new_named_tuple(PyObject *type, PyObject **fields, Py_ssize_t c
     return tuple;
 }
 
-static PyObject *new_barrier(const struct peers *handle, const struct weft_barrier *barrier)
+static PyObject *new_barrier(const struct peers_types *types, const struct weft_barrier *barrier)
 {
     PyObject *fields[] = {PyLong_FromUnsignedLongLong(barrier->checkpoint),
             PyLong_FromUnsignedLongLong(barrier->epoch),
             PyLong_FromUnsignedLongLong(barrier->flags)};
 
-    return new_named_tuple(handle->barrier_type, fields, COUNT_OF(fields));
+    return new_named_tuple(types->barrier, fields, COUNT_OF(fields));
 }
 
-PyObject *peers_message(const struct peers *handle, struct peers_item item)
+PyObject *peers_message(const struct peers_types *types, struct peers_item item)
 {
     bool is_barrier = item.kind == WEFT_MESSAGE_BARRIER;
-    PyObject *fields[] = {Py_NewRef(handle->kinds[item.kind]),
+    PyObject *fields[] = {Py_NewRef(types->kinds[item.kind]),
             PyLong_FromUnsignedLongLong(item.node), item.bytes,
-            is_barrier ? new_barrier(handle, &item.barrier) : Py_NewRef(Py_None)};
+            is_barrier ? new_barrier(types, &item.barrier) : Py_NewRef(Py_None)};
 
-    return new_named_tuple(handle->message_type, fields, COUNT_OF(fields));
+    return new_named_tuple(types->message, fields, COUNT_OF(fields));
 }
 
-PyObject *peers_failure(const struct peers *handle, struct peers_item item)
+PyObject *peers_failure(const struct peers_types *types, struct peers_item item)
 {
-    (void)handle;
+    (void)types;
     return Py_BuildValue("KiN", (unsigned long long)item.node, item.kind, item.bytes);
 }
 
-PyObject *peers_to_list(const struct peers *handle,
-        PyObject *(*convert)(const struct peers *, struct peers_item), struct peers_items items)
+PyObject *peers_to_list(const struct peers_types *types,
+        PyObject *(*convert)(const struct peers_types *, struct peers_item),
+        struct peers_items items)
 {
     PyObject *list = items.is_incomplete ? PyErr_NoMemory() : PyList_New(0);
 
@@ -111,7 +117,7 @@ PyObject *peers_to_list(const struct peers *handle,
             Py_XDECREF(items.items[i].bytes);
             continue;
         }
-        value = convert(handle, items.items[i]);
+        value = convert(types, items.items[i]);
         if (value == NULL || PyList_Append(list, value) != 0) {
             Py_CLEAR(list);
         }
@@ -119,4 +125,64 @@ PyObject *peers_to_list(const struct peers *handle,
     }
     free(items.items);
     return list;
+}
+
+/* --- the ids of nodes and the owner of a key, for the arguments that programs usually pass --- */
+
+uint64_t peers_node_id(PyObject *node)
+{
+    uint64_t id = PyLong_CheckExact(node) ? PyLong_AsUnsignedLongLong(node) : 0;
+
+    if (id == UINT64_MAX && PyErr_Occurred() != NULL) {
+        PyErr_Clear();
+        return 0;
+    }
+    return id;
+}
+
+/* Returns 0 if the list or tuple is empty, or contains anything but valid ids. The owner among some
+ * nodes competes with the next ones, so any number of nodes needs no allocation. */
+static uint64_t find_owner(PyObject *nodes, const char *key, size_t size)
+{
+    NATIVE_LOCK(nodes);
+    bool is_list = PyList_CheckExact(nodes);
+    uint64_t ids[CHUNK_NODES];
+    size_t count = 0;
+
+    for (Py_ssize_t i = 0; i < Py_SIZE(nodes); i++) {
+        if (count == CHUNK_NODES) {
+            ids[0] = weft_peers_owner(ids, count, key, size);
+            count = 1;
+        }
+        ids[count] = peers_node_id(is_list ? PyList_GetItem(nodes, i) : PyTuple_GetItem(nodes, i));
+        if (ids[count++] == 0) {
+            return 0;
+        }
+    }
+    return count == 0 ? 0 : weft_peers_owner(ids, count, key, size);
+}
+
+PyObject *peers_owner(PyObject *Py_UNUSED(module), PyObject *const *arguments, Py_ssize_t count)
+{
+    const char *key;
+    Py_ssize_t size;
+
+    if (count != 2) {
+        return PyErr_Format(PyExc_TypeError, "owner() takes nodes and a key");
+    }
+    if (!PyList_CheckExact(arguments[0]) && !PyTuple_CheckExact(arguments[0])) {
+        return PyLong_FromLong(0);
+    }
+    if (PyBytes_CheckExact(arguments[1])) {
+        key = PyBytes_AsString(arguments[1]);
+        size = Py_SIZE(arguments[1]);
+    } else if (PyUnicode_CheckExact(arguments[1])) {
+        key = PyUnicode_AsUTF8AndSize(arguments[1], &size);
+    } else {
+        return PyLong_FromLong(0);
+    }
+    if (key == NULL) {
+        return NULL;
+    }
+    return PyLong_FromUnsignedLongLong(find_owner(arguments[0], key, (size_t)size));
 }
