@@ -13,62 +13,17 @@
 //! # Ok(()) }
 //! ```
 
-use std::ffi::{CStr, CString};
-use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
-use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
+use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::peers::{finished, Handle, Inbox};
-use crate::request::{Idle, Request};
-use crate::{milliseconds, Barrier, Entry, Message, Options};
-
-/// The node beside which this program runs. It opens peers, and gives access to the KV store.
-///
-/// A request fails after ten seconds without an answer. The node may restart between two requests.
-#[derive(Clone, Debug)]
-pub struct Node {
-    /// The path of the socket, or the reason why there is none.
-    socket: Result<CString, String>,
-    idle: Arc<Idle>,
-}
-
-impl Default for Node {
-    fn default() -> Node {
-        Node::new()
-    }
-}
+pub use crate::request::Node;
+use crate::{Barrier, Message, Options};
 
 impl Node {
-    /// Finds the node's socket as the `weft` command does: from `$WEFT_NODE_SOCKET`, from the file
-    /// `$WEFT_CONFIG`, or at the default path. No later call reads the environment. This does not
-    /// connect yet.
-    pub fn new() -> Node {
-        Node { socket: Request::new(None).path(), idle: Arc::default() }
-    }
-
-    /// Uses the node whose socket has this path. This does not connect yet.
-    pub fn at(socket: impl Into<PathBuf>) -> Node {
-        let socket = CString::new(socket.into().as_os_str().as_bytes());
-        Node { socket: socket.map_err(|error| error.to_string()), idle: Arc::default() }
-    }
-
-    /// Waits for a node that is starting, or that replaces one which is stopping. The other calls
-    /// fail with [`NotConnected`](ErrorKind::NotConnected) while no node is running.
-    pub fn wait(&self, timeout: Duration) -> io::Result<()> {
-        self.request(|request| request.wait(milliseconds(timeout)))
-    }
-
-    /// Returns the id of the local node.
-    pub fn id(&self) -> io::Result<u64> {
-        self.request(Request::id)
-    }
-
     /// Makes this program the node's peer in `stage`, whose name has the characters `A-Za-z0-9._-`.
     ///
-    /// This fails with [`AlreadyExists`](ErrorKind::AlreadyExists) if the stage already has a
+    /// This fails with [`AlreadyExists`](io::ErrorKind::AlreadyExists) if the stage already has a
     /// reader on this node. The peer is closed when its receiver and all its senders have been
     /// dropped.
     pub fn open(&self, stage: &str, options: Options) -> io::Result<(Sender, Receiver)> {
@@ -78,50 +33,6 @@ impl Node {
         handle.caller().set_timeout(options.timeout_ms);
         let sender = Sender { handle: handle.clone(), id };
         Ok((sender, Receiver { handle, inbox }))
-    }
-
-    /// Returns the value of a KV entry of the node `owner`, where 0 stands for the local node.
-    /// Other nodes' changes take a moment to arrive.
-    pub fn get(&self, owner: u64, key: &str) -> io::Result<Option<String>> {
-        self.request(|request| request.get(owner, key))
-    }
-
-    /// Returns the KV entries of all live nodes whose keys begin with `prefix`.
-    pub fn list(&self, prefix: &str) -> io::Result<Vec<Entry>> {
-        self.request(|request| request.list(prefix))
-    }
-
-    /// Sets a KV entry of the local node, which that node returns at once, and the others a moment
-    /// later. The key has up to 255 bytes. The entry lasts until you delete it or the node stops,
-    /// even if this program exits.
-    pub fn set(&self, key: &str, value: &str) -> io::Result<()> {
-        self.request(|request| request.set(key, value))
-    }
-
-    /// Deletes a KV entry of the local node.
-    pub fn delete(&self, key: &str) -> io::Result<()> {
-        self.request(|request| request.delete(key))
-    }
-
-    /// Makes the local node try this address of `node` first, until the local node stops. The two
-    /// nodes then join each other, so they need no common seed. Nodes that have one rarely need
-    /// this, because they find each other in the KV entry `shuffle:addr`.
-    pub fn register_peer(&self, node: u64, address: SocketAddr) -> io::Result<()> {
-        self.request(|request| request.register_peer(node, address))
-    }
-
-    pub(crate) fn path(&self) -> io::Result<&CStr> {
-        self.socket.as_deref().map_err(|reason| io::Error::new(ErrorKind::InvalidInput, &**reason))
-    }
-
-    fn request<T>(&self, call: impl FnOnce(&mut Request) -> io::Result<T>) -> io::Result<T> {
-        let mut request = match self.idle.take() {
-            Some(request) => request,
-            None => Request::new(Some(self.path()?)),
-        };
-        let answer = call(&mut request)?;
-        self.idle.keep(request);
-        Ok(answer)
     }
 }
 
@@ -154,7 +65,7 @@ impl Sender {
     ///
     /// Success means that the record is buffered, and will be transmitted within 2 ms. After an
     /// error, nothing was sent. The call waits while that peer is too far behind. It waits three
-    /// seconds for an absent peer, and then fails with [`NotFound`](ErrorKind::NotFound).
+    /// seconds for an absent peer, and then fails with [`NotFound`](io::ErrorKind::NotFound).
     #[inline]
     pub fn send_to(&self, node: u64, record: &[u8]) -> io::Result<()> {
         finished(self.handle.caller().send_to(node, record))
@@ -179,7 +90,7 @@ impl Sender {
 
     /// Waits until all messages that were sent before this call have reached their peers.
     ///
-    /// This fails with [`ConnectionReset`](ErrorKind::ConnectionReset) if a message may have
+    /// This fails with [`ConnectionReset`](io::ErrorKind::ConnectionReset) if a message may have
     /// been lost. Each *thread* that has sent is told of a loss once, whichever clone it uses. The
     /// next send to each peer opens a new stream, so do not flush after every record.
     pub fn flush(&self) -> io::Result<()> {

@@ -1,59 +1,170 @@
-//! Safe wrappers for the requests to a node.
+//! The requests to a node.
 
 use std::ffi::{c_char, c_int, CStr, CString};
 use std::io::{self, ErrorKind};
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
 use std::ptr;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use crate::{sys, Entry, ANSWER_TIMEOUT_MS};
+use crate::{milliseconds, sys, Entry, ANSWER_TIMEOUT_MS};
 
 /// The most connections that a node and its clones keep between requests.
 const IDLE_MAX: usize = 4;
 
-/// The handles whose connections later requests can reuse. Nobody waits for the lock, because a
-/// forked child may have inherited it from a thread that held it.
-#[derive(Debug, Default)]
-pub(crate) struct Idle(Mutex<Vec<Request>>);
+/// The node beside which this program runs. It opens peers, and gives access to the KV store.
+///
+/// A request fails after ten seconds without an answer. The node may restart between two requests.
+#[derive(Clone, Debug)]
+pub struct Node {
+    /// The path of the socket, or the reason why there is none.
+    socket: Result<CString, String>,
+    /// The handles whose connections later requests can reuse. Nobody waits for the lock, because a
+    /// forked child may have inherited it from a thread that held it.
+    idle: Arc<Mutex<Vec<Request>>>,
+}
 
-impl Idle {
-    pub(crate) fn take(&self) -> Option<Request> {
-        self.0.try_lock().ok()?.pop()
-    }
-
-    pub(crate) fn keep(&self, request: Request) {
-        match self.0.try_lock() {
-            Ok(mut idle) if idle.len() < IDLE_MAX => idle.push(request),
-            _ => drop(request),
-        }
+impl Default for Node {
+    fn default() -> Node {
+        Node::new()
     }
 }
 
-/// A `weft_node`. The pointer is null if the library had no memory, which every function accepts
-/// and reports.
+impl Node {
+    /// Finds the node's socket as the `weft` command does: from `$WEFT_NODE_SOCKET`, from the file
+    /// `$WEFT_CONFIG`, or at the default path. No later call reads the environment. This does not
+    /// connect yet.
+    pub fn new() -> Node {
+        Node { socket: Request::new(None).path(), idle: Arc::default() }
+    }
+
+    /// Uses the node whose socket has this path. This does not connect yet.
+    pub fn at(socket: impl Into<PathBuf>) -> Node {
+        let socket = CString::new(socket.into().as_os_str().as_bytes());
+        Node { socket: socket.map_err(|error| error.to_string()), idle: Arc::default() }
+    }
+
+    /// Waits for a node that is starting, or that replaces one which is stopping. The other calls
+    /// fail with [`NotConnected`](ErrorKind::NotConnected) while no node is running.
+    pub fn wait(&self, timeout: Duration) -> io::Result<()> {
+        // SAFETY: The node is open.
+        self.request(|node| unsafe {
+            sys::weft_node_set_timeout(node, milliseconds(timeout));
+            sys::weft_node_wait(node)
+        })
+    }
+
+    /// Returns the id of the local node.
+    pub fn id(&self) -> io::Result<u64> {
+        let mut id = 0;
+        // SAFETY: The node is open, and `id` is writable.
+        self.request(|node| unsafe { sys::weft_node_id(node, &mut id) })?;
+        Ok(id)
+    }
+
+    /// Returns the value of a KV entry of the node `owner`, where 0 stands for the local node.
+    /// Other nodes' changes take a moment to arrive.
+    pub fn get(&self, owner: u64, key: &str) -> io::Result<Option<String>> {
+        let key = CString::new(key)?;
+        let (mut entry, mut found) = (None, MaybeUninit::uninit());
+        self.request(|node| {
+            // SAFETY: The node is open, `key` is a C string, and `found` is writable.
+            let result =
+                unsafe { sys::weft_node_get(node, key.as_ptr(), owner, found.as_mut_ptr()) };
+            if result == sys::WEFT_OK {
+                // SAFETY: The call has written the entry, which is valid until the next call.
+                entry = unsafe { copy_entry(found.assume_init_read()) };
+            }
+            result
+        })?;
+        Ok(entry.map(|entry| entry.value))
+    }
+
+    /// Returns the KV entries of all live nodes whose keys begin with `prefix`.
+    pub fn list(&self, prefix: &str) -> io::Result<Vec<Entry>> {
+        let prefix = CString::new(prefix)?;
+        let (mut entries, mut found) = (Vec::new(), MaybeUninit::uninit());
+        self.request(|node| {
+            // SAFETY: The node is open, and `prefix` is a C string.
+            let mut result = unsafe { sys::weft_node_list(node, prefix.as_ptr()) };
+            while result == sys::WEFT_OK {
+                // SAFETY: The node is open, and `found` is writable.
+                result = unsafe { sys::weft_node_next_key(node, found.as_mut_ptr()) };
+                if result == sys::WEFT_OK {
+                    // SAFETY: The call has written the entry, which is valid until the next call.
+                    entries.extend(unsafe { copy_entry(found.assume_init_read()) });
+                }
+            }
+            result
+        })?;
+        Ok(entries)
+    }
+
+    /// Sets a KV entry of the local node, which that node returns at once, and the others a moment
+    /// later. The key has up to 255 bytes. The entry lasts until you delete it or the node stops,
+    /// even if this program exits.
+    pub fn set(&self, key: &str, value: &str) -> io::Result<()> {
+        let (key, value) = (CString::new(key)?, CString::new(value)?);
+        // SAFETY: The node is open, and both arguments are C strings.
+        self.request(|node| unsafe { sys::weft_node_set(node, key.as_ptr(), value.as_ptr()) })
+    }
+
+    /// Deletes a KV entry of the local node.
+    pub fn delete(&self, key: &str) -> io::Result<()> {
+        let key = CString::new(key)?;
+        // SAFETY: The node is open, and `key` is a C string.
+        self.request(|node| unsafe { sys::weft_node_delete(node, key.as_ptr()) })
+    }
+
+    /// Makes the local node try this address of `node` first, until the local node stops. The two
+    /// nodes then join each other, so they need no common seed. Nodes that have one rarely need
+    /// this, because they find each other in the KV entry `shuffle:addr`.
+    pub fn register_peer(&self, node: u64, address: SocketAddr) -> io::Result<()> {
+        let address = CString::new(address.to_string())?;
+        // SAFETY: The local node is open, and `address` is a C string.
+        self.request(|local| unsafe { sys::weft_node_register_peer(local, node, address.as_ptr()) })
+    }
+
+    pub(crate) fn path(&self) -> io::Result<&CStr> {
+        self.socket.as_deref().map_err(|reason| io::Error::new(ErrorKind::InvalidInput, &**reason))
+    }
+
+    /// Passes an open `weft_node` to `call`, and converts its result.
+    fn request(&self, call: impl FnOnce(*mut sys::weft_node) -> c_int) -> io::Result<()> {
+        let request = match self.idle.try_lock().ok().and_then(|mut idle| idle.pop()) {
+            Some(request) => request,
+            None => Request::new(Some(self.path()?)),
+        };
+        // SAFETY: The node is open.
+        unsafe { sys::weft_node_set_timeout(request.0, ANSWER_TIMEOUT_MS) };
+        request.check(call(request.0))?;
+        match self.idle.try_lock() {
+            Ok(mut idle) if idle.len() < IDLE_MAX => idle.push(request),
+            _ => drop(request),
+        }
+        Ok(())
+    }
+}
+
+/// An open `weft_node`. The pointer is null if the library had no memory, which every function
+/// accepts and reports.
 #[derive(Debug)]
-pub(crate) struct Request(*mut sys::weft_node);
+struct Request(*mut sys::weft_node);
 
 // SAFETY: Any thread may use a `weft_node`, as long as no other thread does so at the same time.
 unsafe impl Send for Request {}
 
 impl Request {
-    pub(crate) fn new(path: Option<&CStr>) -> Request {
+    fn new(path: Option<&CStr>) -> Request {
         // SAFETY: The path is null or a C string, which the library copies.
-        let node = unsafe { sys::weft_node_open(path.map_or(ptr::null(), CStr::as_ptr)) };
-        let mut request = Request(node);
-        request.set_timeout(ANSWER_TIMEOUT_MS);
-        request
-    }
-
-    fn set_timeout(&mut self, timeout_ms: c_int) {
-        // SAFETY: The node is open.
-        unsafe { sys::weft_node_set_timeout(self.0, timeout_ms) }
+        Request(unsafe { sys::weft_node_open(path.map_or(ptr::null(), CStr::as_ptr)) })
     }
 
     /// Returns the path of the node's socket. If none was given, this reads the environment.
-    pub(crate) fn path(&mut self) -> Result<CString, String> {
+    fn path(&mut self) -> Result<CString, String> {
         // SAFETY: The node is open.
         let path = unsafe { sys::weft_node_path(self.0) };
         if path.is_null() {
@@ -63,72 +174,9 @@ impl Request {
         Ok(unsafe { CStr::from_ptr(path) }.to_owned())
     }
 
-    pub(crate) fn wait(&mut self, timeout_ms: c_int) -> io::Result<()> {
-        self.set_timeout(timeout_ms);
-        // SAFETY: The node is open.
-        let result = self.check(unsafe { sys::weft_node_wait(self.0) });
-        self.set_timeout(ANSWER_TIMEOUT_MS);
-        result.map(drop)
-    }
-
-    pub(crate) fn id(&mut self) -> io::Result<u64> {
-        let mut id = 0;
-        // SAFETY: The node is open, and `id` is writable.
-        self.check(unsafe { sys::weft_node_id(self.0, &mut id) })?;
-        Ok(id)
-    }
-
-    pub(crate) fn get(&mut self, owner: u64, key: &str) -> io::Result<Option<String>> {
-        let key = CString::new(key)?;
-        let mut found = MaybeUninit::uninit();
-        // SAFETY: The node is open, `key` is a C string, and `found` is writable.
-        let result = unsafe { sys::weft_node_get(self.0, key.as_ptr(), owner, found.as_mut_ptr()) };
-        if !self.check(result)? {
-            return Ok(None);
-        }
-        // SAFETY: The call has written the entry, whose strings are valid until the next call.
-        Ok(unsafe { copy_entry(found.assume_init()) }.map(|entry| entry.value))
-    }
-
-    pub(crate) fn list(&mut self, prefix: &str) -> io::Result<Vec<Entry>> {
-        let prefix = CString::new(prefix)?;
-        let (mut entries, mut found) = (Vec::new(), MaybeUninit::uninit());
-        // SAFETY: The node is open, and `prefix` is a C string.
-        self.check(unsafe { sys::weft_node_list(self.0, prefix.as_ptr()) })?;
-        // SAFETY: The node is open, and `found` is writable.
-        while self.check(unsafe { sys::weft_node_next_key(self.0, found.as_mut_ptr()) })? {
-            // SAFETY: The call has written the entry, whose strings are valid until the next call.
-            entries.extend(unsafe { copy_entry(found.assume_init_read()) });
-        }
-        Ok(entries)
-    }
-
-    pub(crate) fn set(&mut self, key: &str, value: &str) -> io::Result<()> {
-        let (key, value) = (CString::new(key)?, CString::new(value)?);
-        // SAFETY: The node is open, and both arguments are C strings.
-        self.check(unsafe { sys::weft_node_set(self.0, key.as_ptr(), value.as_ptr()) })?;
-        Ok(())
-    }
-
-    pub(crate) fn delete(&mut self, key: &str) -> io::Result<()> {
-        let key = CString::new(key)?;
-        // SAFETY: The node is open, and `key` is a C string.
-        self.check(unsafe { sys::weft_node_delete(self.0, key.as_ptr()) })?;
-        Ok(())
-    }
-
-    pub(crate) fn register_peer(&mut self, node: u64, address: SocketAddr) -> io::Result<()> {
-        let address = CString::new(address.to_string())?;
-        // SAFETY: The node is open, and `address` is a C string.
-        self.check(unsafe { sys::weft_node_register_peer(self.0, node, address.as_ptr()) })?;
-        Ok(())
-    }
-
-    /// Returns false if there is no entry, or no further one.
-    fn check(&self, result: c_int) -> io::Result<bool> {
+    fn check(&self, result: c_int) -> io::Result<()> {
         let kind = match result {
-            sys::WEFT_OK => return Ok(true),
-            sys::WEFT_END => return Ok(false),
+            sys::WEFT_OK | sys::WEFT_END => return Ok(()),
             sys::WEFT_AGAIN => ErrorKind::TimedOut,
             _ => match io::Error::last_os_error().kind() {
                 ErrorKind::ConnectionRefused | ErrorKind::WouldBlock => ErrorKind::NotConnected,
