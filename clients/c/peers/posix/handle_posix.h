@@ -101,13 +101,13 @@ bool handle_lock(struct handle *h);
  * enum peer_failure is converted into WEFT_ERROR and errno. */
 int handle_unlock(struct handle *h, int rc);
 
-/* Returns the descriptor for an event loop, which unread messages keep readable from now on. */
-struct weft_poll handle_poll(struct handle *h);
+/* Returns the descriptor for an event loop, which the first call creates. */
+struct weft_poll handle_descriptor(struct handle *h);
 
-/* Returns the same descriptor, for tasks. Serves the sockets and timers, and so makes the tasks
- * ready that should repeat their calls. The caller then takes those tasks, because any that are
- * ready when the lock is released make the descriptor readable again. */
-struct weft_poll handle_serve(struct handle *h);
+/* Serves the sockets and timers, and so makes the tasks ready that should repeat their calls. The
+ * caller then takes those tasks, because any that are ready when the lock is released make the
+ * descriptor readable again. */
+void handle_serve(struct handle *h);
 
 /* Clears `retry_ms` if it has passed, because the event loop is now retrying its calls. */
 void handle_acknowledge_timer(struct handle *h);
