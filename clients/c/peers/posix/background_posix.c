@@ -61,7 +61,7 @@ struct tender {
     size_t busy_count; /* The number of busy handles when the thread last went to sleep. */
     uint64_t sleeps_until_us; /* 0 unless the thread sleeps and has not been woken. */
     bool must_exit;
-    _Atomic uint64_t quiet_ms;
+    uint64_t quiet_ms;
 };
 
 #define NEW_TENDER                                                                                 \
@@ -75,24 +75,15 @@ static struct tender tender = NEW_TENDER;
 
 /* --- when a handle is due --- */
 
-/* A leaky bucket, to which each handle adds a millisecond when its idle period ends. Returns true
- * if the bucket is almost empty. A race between two threads merely loses one addition. */
-static bool count_wakeup(_Atomic uint64_t *quiet_ms, uint64_t now_ms)
-{
-    uint64_t until_ms = *quiet_ms;
-
-    until_ms = MAX(until_ms, now_ms) + 1;
-    *quiet_ms = MIN(until_ms, now_ms + DEBT_MAX_MS);
-    return until_ms <= now_ms + QUIET_DEBT_MS;
-}
-
 int64_t background_next_linger_us(
-        int64_t previous_us, uint64_t tended_ms, uint64_t now_ms, _Atomic uint64_t *quiet_ms)
+        int64_t previous_us, uint64_t tended_ms, uint64_t now_ms, uint64_t *quiet_ms)
 {
     if (now_ms <= tended_ms + LINGER_MS) {
         return MIN(LINGER_GROWTH * previous_us, FULL_LINGER_US);
     }
-    return count_wakeup(quiet_ms, now_ms) ? FIRST_LINGER_US : FULL_LINGER_US;
+    /* This is a leaky bucket, to which each handle adds a millisecond when its idle period ends. */
+    *quiet_ms = MIN(MAX(*quiet_ms, now_ms) + 1, now_ms + DEBT_MAX_MS);
+    return *quiet_ms <= now_ms + QUIET_DEBT_MS ? FIRST_LINGER_US : FULL_LINGER_US;
 }
 
 static uint64_t now_us(void)

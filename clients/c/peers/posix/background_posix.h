@@ -39,7 +39,7 @@ struct background {
  * waits would preempt it further. No wait is therefore brief while the process's handles together
  * end more than one idle period per millisecond. They share `quiet_ms` to measure that rate. */
 int64_t background_next_linger_us(
-        int64_t previous_us, uint64_t tended_ms, uint64_t now_ms, _Atomic uint64_t *quiet_ms);
+        int64_t previous_us, uint64_t tended_ms, uint64_t now_ms, uint64_t *quiet_ms);
 
 /* These add and remove a handle, and must be called without the lock. background_start() returns
  * false with errno set on failure. A forked child must not call background_stop(). */

@@ -9,7 +9,7 @@ enum {
 
 TEST(linger_is_brief_after_an_idle_period_and_full_for_a_busy_handle)
 {
-    _Atomic uint64_t quiet_ms = 0;
+    uint64_t quiet_ms = 0;
 
     for (uint64_t now_ms = 1000; now_ms < 1100; now_ms += 10) {
         int64_t linger_us = background_next_linger_us(FULL_US, now_ms - 5, now_ms, &quiet_ms);
@@ -24,7 +24,7 @@ TEST(linger_is_brief_after_an_idle_period_and_full_for_a_busy_handle)
 
 TEST(many_handles_that_seem_idle_together_linger_fully_until_the_process_is_quiet)
 {
-    _Atomic uint64_t quiet_ms = 0;
+    uint64_t quiet_ms = 0;
     int brief = 0;
 
     for (uint64_t now_ms = 1000; now_ms < 2000; now_ms += 10) {
