@@ -44,10 +44,7 @@ struct weft_group {
     enum group_phase phase;
     uint64_t deadline_ms; /* When the current call of the program times out. */
     bool is_delivering; /* The program's function is running. */
-    weft_record_function *on_record;
-    void *context;
-    weft_allocate_function *allocate; /* It may be NULL. */
-    void *allocate_context;
+    struct weft_group_options options; /* Its `arguments` are valid only while the member opens. */
     uint32_t size;
     uint64_t reciprocal; /* UINT64_MAX / size */
     uint32_t rank;

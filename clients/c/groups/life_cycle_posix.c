@@ -53,16 +53,16 @@ static void add_words(uint64_t *launch, struct bytes words)
 
 /* Writes a hash of $WEFT_JOB, or else of the program's arguments, in decimal. It keeps apart
  * computations that use the same name at the same time (docs/internals/local.md, "Groups"). */
-static int identify_launch(
-        struct weft_group *g, struct bytes arguments, char text[static LAUNCH_TEXT_BYTES])
+static int identify_launch(struct weft_group *g, char text[static LAUNCH_TEXT_BYTES])
 {
+    const struct weft_record *arguments = &g->options.arguments;
     const char *job = getenv("WEFT_JOB");
     uint64_t launch = 1;
 
     if (job != NULL && *job != '\0') {
         add_word(&launch, bytes_text(job));
-    } else if (arguments.data != NULL) {
-        add_words(&launch, arguments);
+    } else if (arguments->data != NULL) {
+        add_words(&launch, bytes_of(arguments->data, arguments->size));
     } else if (!add_arguments(&launch)) {
         return group_refuse(g,
                 "cannot read the program's arguments from /proc/self/cmdline: %s; give all "
@@ -95,8 +95,8 @@ static int read_size_from_environment(struct weft_group *g)
     return WEFT_OK;
 }
 
-static int check_arguments(struct weft_group *g, const char *name, struct weft_record arguments,
-        char launch[static LAUNCH_TEXT_BYTES])
+static int check_arguments(
+        struct weft_group *g, const char *name, char launch[static LAUNCH_TEXT_BYTES])
 {
     if (name == NULL) {
         return group_refuse(g, "a group needs a name");
@@ -108,7 +108,7 @@ static int check_arguments(struct weft_group *g, const char *name, struct weft_r
         return group_refuse(g, "the size of a group is %" PRIu32 ", and must be between 1 and %d",
                 g->size, SHUFFLE_GROUP_SIZE_MAX);
     }
-    if (identify_launch(g, bytes_of(arguments.data, arguments.size), launch) != WEFT_OK) {
+    if (identify_launch(g, launch) != WEFT_OK) {
         return WEFT_ERROR;
     }
     g->buffers = calloc(g->size, sizeof(*g->buffers));
@@ -130,15 +130,6 @@ static char *resolve_path(const char *path)
     return find_socket(found, NULL) == 0 ? realpath(found, NULL) : NULL;
 }
 
-/* This is the record function of a program that has none. */
-static int reject_record(void *context, uint32_t from, const struct weft_record *record)
-{
-    (void)record;
-    return group_fail(context,
-            "member %" PRIu32 " has sent a record, but its receiver has no on_record function",
-            from);
-}
-
 struct weft_group *weft_group_open(const char *path, const char *name, uint32_t size,
         weft_record_function *on_record, void *context)
 {
@@ -149,25 +140,17 @@ struct weft_group *weft_group_open(const char *path, const char *name, uint32_t 
 struct weft_group *weft_group_open_with(
         const char *path, const char *name, uint32_t size, const struct weft_group_options *options)
 {
-    const struct weft_group_options o =
-            options == NULL ? (struct weft_group_options){.context = NULL} : *options;
     struct weft_group *g = malloc(sizeof(*g));
     char launch[LAUNCH_TEXT_BYTES] = "";
 
     if (g == NULL) {
         return NULL;
     }
-    *g = (struct weft_group){.stream = {.client.fd = -1, .state = STREAM_FAILED},
-            .on_record = o.on_record,
-            .context = o.context,
-            .allocate = o.allocate,
-            .allocate_context = o.context,
-            .size = size};
-    if (o.on_record == NULL) {
-        g->on_record = reject_record;
-        g->context = g;
+    *g = (struct weft_group){.stream = {.client.fd = -1, .state = STREAM_FAILED}, .size = size};
+    if (options != NULL) {
+        g->options = *options;
     }
-    if (check_arguments(g, name, o.arguments, launch) == WEFT_OK) {
+    if (check_arguments(g, name, launch) == WEFT_OK) {
         stream_open(&g->stream, path, -1, name,
                 &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_MEMBER,
                         .format = SHUFFLE_FORMAT_WHOLE,
