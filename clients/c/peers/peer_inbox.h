@@ -16,7 +16,6 @@
  * because short turns slow down fast programs. */
 #pragma once
 
-#include "base/macros.h"
 #include "clients/c/peers/peer_chunks.h"
 #include "clients/c/peers/peer_pace.h"
 

@@ -7,6 +7,7 @@
 #include "clients/python/native/peers/values_posix.h"
 
 #include <pthread.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/macros.h"

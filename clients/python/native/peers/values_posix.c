@@ -1,5 +1,7 @@
 #include "clients/python/native/peers/values_posix.h"
 
+#include <stdlib.h>
+
 #include "base/macros.h"
 
 enum {

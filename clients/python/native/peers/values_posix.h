@@ -7,8 +7,6 @@
 
 #include "clients/python/native/binding_posix.h"
 
-#include <stdlib.h>
-
 /* A message, or the failure of one peer. */
 struct peers_item {
     int kind; /* An enum weft_message_kind, or the result for that peer. */
