@@ -116,7 +116,7 @@ static inline bool peer_socket_wants_alone(const struct peer_socket *s, size_t r
 uint8_t *peer_socket_hold(struct peer_socket *s, struct bytes reference, size_t *size);
 void peer_socket_release(struct peer_socket *s, const uint8_t *payload);
 
-/* Keeps a payload from peer_socket_hold() readable in a forked child, until the payload is released.
+/* Keeps a payload from peer_socket_hold() readable in a forked child, until it is released.
  * Call this before returning any of its messages to the program. */
 void peer_socket_pin(const struct peer_socket *s, const uint8_t *payload, size_t size);
 

@@ -112,7 +112,7 @@ void handle_serve(struct handle *h);
 /* Clears `retry_ms` if it has passed, because the event loop is now retrying its calls. */
 void handle_acknowledge_timer(struct handle *h);
 
-/* Returns the calling thread's entry (siblings_posix.h). Without memory for it, the handle fails. */
+/* Returns the calling thread's entry (siblings_posix.h). Without memory, the handle fails. */
 struct peer_thread *handle_caller(struct handle *h);
 
 /* Runs a call with the timeout of `p`. A thread releases the lock while the call sleeps, and a task
