@@ -10,7 +10,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/pipeline/complete.h"
-#include "node/monitor/pipeline/faults_json.h"
+#include "node/monitor/pipeline/diagnose.h"
 #include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/pipeline/peers_json.h"
 #include "node/monitor/programs/crash_rules.h"
@@ -198,8 +198,7 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
     uint64_t remaining_ms = pipeline_remaining_ms(stage);
     uint64_t left_out = stage->rows_left_out;
 
-    pipeline_diagnose(n, view, stage, &diagnosis);
-    pipeline_faults_add(faults, n, view, stage);
+    pipeline_diagnose(n, view, stage, faults, &diagnosis);
     json_add_text(object, "name", stage->name);
     json_add_text(object, "mode", stage->is_exactly_once ? "exactly-once" : "at-most-once");
     json_add_number_or_null(object, "partitions", stage->partitions > 0, stage->partitions);

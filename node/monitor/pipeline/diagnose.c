@@ -1,7 +1,6 @@
 #include "node/monitor/pipeline/diagnose.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "base/text/format.h"
 #include "agreement/commit/state/detours.h"
@@ -348,7 +347,8 @@ static enum pipeline_state state_of(const struct pipeline_stage *stage, struct s
     return is_active(stage) ? PIPELINE_OK : PIPELINE_IDLE;
 }
 
-enum pipeline_state pipeline_list_findings(struct findings *f)
+/* Returns the state of the stage. */
+static enum pipeline_state add_findings(struct findings *f)
 {
     const struct pipeline_stage *stage = f->stage;
     const struct stage_fault fault = stage_fault_find(stage);
@@ -383,28 +383,12 @@ enum pipeline_state pipeline_list_findings(struct findings *f)
     return is_cut_off ? PIPELINE_STALLED : state_of(stage, fault);
 }
 
-/* Appends the finding's cause to the diagnosis. The first cause that blames a node decides. */
-static void append_cause(void *context, const struct finding *finding)
-{
-    struct pipeline_diagnosis *d = context;
-
-    if (finding->cause[0] == '\0' || strstr(d->cause, finding->cause) != NULL) {
-        return;
-    }
-    format_append(
-            d->cause, sizeof(d->cause), "%s%s", d->cause[0] != '\0' ? "; " : "", finding->cause);
-    if (d->node == 0) {
-        d->node = finding->node;
-    }
-}
-
 void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
-        const struct pipeline_stage *stage, struct pipeline_diagnosis *result)
+        const struct pipeline_stage *stage, struct json_object *faults,
+        struct pipeline_diagnosis *result)
 {
-    struct findings f = {
-            .n = n, .view = view, .stage = stage, .render = append_cause, .context = result};
+    struct findings f = {.n = n, .view = view, .stage = stage, .result = result, .faults = faults};
 
-    result->node = 0;
-    result->cause[0] = '\0';
-    result->state = pipeline_list_findings(&f);
+    *result = (struct pipeline_diagnosis){.node = 0};
+    result->state = add_findings(&f);
 }

@@ -6,7 +6,7 @@
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/named_text.h"
-#include "node/monitor/pipeline/faults_json.h"
+#include "node/monitor/pipeline/finding_json.h"
 
 static void write_member(
         struct json_object *row, const struct node *n, const struct shuffle_group *g)
@@ -160,7 +160,7 @@ void pipeline_groups_answer(struct json_object *rows, struct json_object *faults
         if (group->cause != NULL) {
             json_add_text(row, "state", "failing");
             json_add_text(row, "cause", group->cause);
-            pipeline_faults_add_group(faults, group->name, group->cause);
+            finding_list_group(faults, group->name, group->cause);
         }
         answer_members(json_add_array(row, "members"), n, group);
     }

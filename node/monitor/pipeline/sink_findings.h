@@ -1,7 +1,7 @@
-/* The findings about a stage's sinks and workers (finding.h). */
+/* The findings about a stage's sinks and workers (finding_json.h). */
 #pragma once
 
-#include "node/monitor/pipeline/finding.h"
+#include "node/monitor/pipeline/finding_json.h"
 #include "node/monitor/pipeline/stage_fault.h"
 
 /* Adds a finding for each sink that has the stage's main fault, and then for each error. Only the

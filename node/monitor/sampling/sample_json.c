@@ -9,7 +9,6 @@
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
-#include "node/monitor/pipeline/faults_json.h"
 
 enum {
     ENVELOPE_BYTES = 128, /* This is enough for everything in a sample except its stages. */
@@ -43,11 +42,6 @@ size_t sample_count_current(const struct sample *sample, uint64_t now_ms)
         return 0;
     }
     return sample->stages_count;
-}
-
-static struct bytes cut_cause(struct bytes cause)
-{
-    return bytes_shorten_utf8(cause, PIPELINE_CAUSE_BYTES);
 }
 
 /* --- writing --- */
@@ -96,22 +90,18 @@ static void write_peers(
     }
 }
 
-static struct json_object *write_stage(const struct node *n, const struct pipeline_view *view,
-        const struct pipeline_stage *stage, const struct pipeline_diagnosis *diagnosis)
+static struct json_object *write_stage(const struct node *n, const struct pipeline_stage *stage,
+        const struct pipeline_diagnosis *diagnosis)
 {
     struct json_object *row = json_object_new_object();
 
     json_add_text(row, "name", stage->name);
     json_add_text(row, "state", pipeline_state_name(diagnosis->state));
     if (pipeline_state_is_fault(diagnosis->state)) {
-        struct json_object *faults = json_object_new_array();
-
-        pipeline_faults_add(faults, n, view, stage);
-        json_add_bytes(row, "summary", cut_cause(json_text(json_item(faults, 0), "cause")));
-        json_close(faults);
+        json_add_text(row, "summary", diagnosis->summary);
     }
     if (pipeline_state_is_fault(diagnosis->state) || stage->peers_count > 0) {
-        json_add_bytes(row, "cause", cut_cause(bytes_text(diagnosis->cause)));
+        json_add_text(row, "cause", diagnosis->cause);
     }
     if (stage->peers_count > 0) {
         write_peers(row, n, stage);
@@ -135,9 +125,9 @@ static void append_stages(struct json_object *rows, const struct node *n,
     struct pipeline_diagnosis diagnosis;
 
     for (size_t i = 0; i < view->stages_count; i++) {
-        pipeline_diagnose(n, view, view->stages[i], &diagnosis);
+        pipeline_diagnose(n, view, view->stages[i], NULL, &diagnosis);
         if (pipeline_state_is_fault(diagnosis.state) == faults) {
-            (void)rows_append(rows, write_stage(n, view, view->stages[i], &diagnosis), room);
+            (void)rows_append(rows, write_stage(n, view->stages[i], &diagnosis), room);
         }
     }
 }
@@ -177,7 +167,7 @@ static uint64_t read_optional(struct json_object *row, const char *name)
 
 static char *read_cause(struct json_object *row, const char *name)
 {
-    struct bytes cause = cut_cause(json_text(row, name));
+    struct bytes cause = bytes_shorten_utf8(json_text(row, name), PIPELINE_CAUSE_BYTES);
 
     return cause.size == 0 ? NULL : memcpy(xcalloc(1, cause.size + 1), cause.data, cause.size);
 }
