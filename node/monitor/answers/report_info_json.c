@@ -7,7 +7,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
-#include "node/monitor/metrics/counters.h"
+#include "node/monitor/metrics/metrics.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/sampling/sample_json.h"
@@ -18,25 +18,16 @@ enum {
     WAIT_MIN_MS = 1000, /* Shorter waits are not reported. */
 };
 
-static void add_counter(struct json_object *object, const struct node *n, enum counter_id id)
+/* `unit` is "packets" or "frames". */
+static void add_traffic(
+        struct json_object *object, const char *unit, uint64_t count, uint64_t bytes)
 {
-    struct counter c = counters_read(n, id);
-
-    json_add_number(object, c.field, c.value);
+    json_add_number(object, unit, count);
+    json_add_number(object, "bytes", bytes);
 }
 
-static void add_traffic(struct json_object *object, const struct node *n, const char *name,
-        enum counter_id messages, enum counter_id bytes)
+static void add_drops(struct json_object *object, struct node_drops drops)
 {
-    struct json_object *traffic = json_add_object(object, name);
-
-    add_counter(traffic, n, messages);
-    add_counter(traffic, n, bytes);
-}
-
-static void add_drops(struct json_object *object, const struct node *n, enum counters_layer layer)
-{
-    struct counters_drops drops = counters_drops(n, layer);
     struct json_object *dropped = json_add_object(object, "dropped");
 
     for (size_t i = 0; i < drops.count; i++) {
@@ -61,7 +52,7 @@ static void add_encryption(struct json_object *object, const struct node *n)
         (void)keyring_id_text(n->keys.keys[0].id, key);
     }
     json_add_text_or_null(object, "key", key);
-    add_drops(object, n, COUNTERS_ENCRYPTION);
+    add_drops(object, node_encryption_drops(n));
 }
 
 static void add_gossip(struct json_object *object, const struct node *n)
@@ -71,17 +62,17 @@ static void add_gossip(struct json_object *object, const struct node *n)
     json_add_addr(object, "addr", &n->options.gossip_addr);
     json_add_text(object, "dialect", n->keys.count > 0 ? "encrypted" : "plain");
     json_add_text(object, "protocol", gossip_protocol_name(n->gossip.options.protocol));
-    add_counter(object, n, COUNTER_GOSSIP_ROUNDS);
+    json_add_number(object, "rounds", c->rounds);
     json_add_number(object, "live", node_live_count(n));
     json_add_number(object, "dead", node_dead_count(n));
     json_add_number(object, "deaths", n->totals.detections);
     json_add_number(object, "resets", c->resets);
-    add_traffic(object, n, "sent", COUNTER_GOSSIP_SENT_PACKETS, COUNTER_GOSSIP_SENT_BYTES);
+    add_traffic(json_add_object(object, "sent"), "packets", c->sent_packets, c->sent_bytes);
     add_traffic(
-            object, n, "received", COUNTER_GOSSIP_RECEIVED_PACKETS, COUNTER_GOSSIP_RECEIVED_BYTES);
+            json_add_object(object, "received"), "packets", c->received_packets, c->received_bytes);
     add_syns(object, "syns_sent", c->sent_syns);
     add_syns(object, "syns_received", c->received_syns);
-    add_drops(object, n, COUNTERS_GOSSIP);
+    add_drops(object, node_gossip_drops(n));
     add_encryption(json_add_object(object, "encryption"), n);
 }
 
@@ -111,15 +102,15 @@ static void add_peer(
 
 static void add_shuffle(struct json_object *object, const struct node *n)
 {
+    const struct shuffle_count *c = &n->pool.count;
     struct json_object *peers;
     struct shuffle_info peer;
 
     json_add_addr(object, "addr", &n->shuffle_addr);
-    add_counter(object, n, COUNTER_SHUFFLE_CONNECTIONS);
-    add_traffic(object, n, "sent", COUNTER_SHUFFLE_SENT_FRAMES, COUNTER_SHUFFLE_SENT_BYTES);
-    add_traffic(
-            object, n, "received", COUNTER_SHUFFLE_RECEIVED_FRAMES, COUNTER_SHUFFLE_RECEIVED_BYTES);
-    add_drops(object, n, COUNTERS_SHUFFLE);
+    json_add_number(object, "connections", n->pool.links_count);
+    add_traffic(json_add_object(object, "sent"), "frames", c->frames_out, c->bytes_out);
+    add_traffic(json_add_object(object, "received"), "frames", c->frames_in, c->bytes_in);
+    add_drops(object, node_shuffle_drops(n));
     peers = json_add_array(object, "peers");
     for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
         add_peer(json_append_object(peers), n, &peer);
@@ -335,10 +326,10 @@ static void add_resources(struct json_object *object, const struct node *n)
     struct json_object *loop = json_add_object(object, "loop");
     struct json_object *shared = json_add_array(object, "shared_memory");
 
-    add_counter(memory, n, COUNTER_RECORD_MEMORY);
-    add_counter(memory, n, COUNTER_MEMORY_BUDGET);
-    add_counter(memory, n, COUNTER_REMOTE_KV_MEMORY);
-    add_counter(memory, n, COUNTER_REMOTE_KV_MEMORY_LIMIT);
+    json_add_number(memory, "queued_bytes", node_queued_bytes(n));
+    json_add_number(memory, "budget_bytes", n->budget.max_bytes);
+    json_add_number(memory, "remote_bytes", n->gossip.remote_budget.used_bytes);
+    json_add_number(memory, "max_remote_bytes", n->options.gossip.remote_max_bytes);
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];
 
@@ -346,8 +337,8 @@ static void add_resources(struct json_object *object, const struct node *n)
             add_shared_memory(json_append_object(shared), &n->local, c->program.stage);
         }
     }
-    add_counter(loop, n, COUNTER_LOOP_LONGEST_TURN);
-    add_counter(loop, n, COUNTER_GOSSIP_ROUND_DELAY);
+    json_add_number(loop, "longest_turn_us", n->loop.longest_turn_us);
+    json_add_number(loop, "latest_round_ms", n->gossip.counters.latest_round_ms);
 }
 
 /* Appends a row for each stage that a local program has used. */

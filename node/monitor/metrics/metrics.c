@@ -17,7 +17,6 @@
 #include "node/monitor/health/dead_members.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
-#include "node/monitor/metrics/counters.h"
 #include "node/monitor/programs/crash_rules.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
@@ -118,6 +117,19 @@ static void put_family(struct page *p, const char *name, const char *help)
     put_typed_family(p, name, is_counter ? "counter" : "gauge", help);
 }
 
+/* Writes a family whose only series has no labels. */
+static void put_value(struct page *p, const char *name, const char *help, uint64_t value)
+{
+    put_family(p, name, help);
+    put_series(p, " %.15g", (double)value);
+}
+
+static void put_seconds(struct page *p, const char *name, const char *help, uint64_t us)
+{
+    put_family(p, name, help);
+    put_series(p, " %.15g", (double)us / 1e6);
+}
+
 /* These metrics have the standard names that Prometheus client libraries use. */
 static void put_process(struct page *p, const struct node_process_stats *s)
 {
@@ -140,31 +152,6 @@ static void put_process(struct page *p, const struct node_process_stats *s)
             s->start_s, s->cpu_s, s->resident_bytes, s->descriptors, s->descriptors_max);
 }
 
-/* Writes the counters from `first` to `last` that have a metric. */
-static void put_counters(
-        struct page *p, const struct node *n, enum counter_id first, enum counter_id last)
-{
-    for (enum counter_id id = first; id <= last; id++) {
-        struct counter c = counters_read(n, id);
-
-        if (c.metric != NULL) {
-            put_family(p, c.metric, c.help);
-            put_series(p, " %.15g", (double)c.value / c.divisor);
-        }
-    }
-}
-
-static void put_drops(struct page *p, const struct node *n, enum counters_layer layer,
-        const char *name, const char *help)
-{
-    struct counters_drops drops = counters_drops(n, layer);
-
-    put_family(p, name, help);
-    for (size_t i = 0; i < drops.count; i++) {
-        put_series(p, "{reason=\"%s\"} %" PRIu64, drops.rows[i].reason, drops.rows[i].count);
-    }
-}
-
 /* --- node and members --- */
 
 static void put_node(struct page *p, const struct node *n)
@@ -176,10 +163,34 @@ static void put_node(struct page *p, const struct node *n)
     for (enum node_state s = NODE_JOINING; s <= NODE_LEFT; s++) {
         put_series(p, "{state=\"%s\"} %d", node_state_name(s), n->state == s);
     }
-    put_family(p, "node_healthy", "1 if the node is healthy; otherwise weft health shows why not.");
-    put_series(p, " %d", node_is_healthy(n, NULL));
-    put_family(p, "node_alone", "1 if this node sees no other live node. It may still be healthy.");
-    put_series(p, " %d", node_is_alone(n));
+    put_value(p, "node_healthy", "1 if the node is healthy; otherwise weft health shows why not.",
+            node_is_healthy(n, NULL));
+    put_value(p, "node_alone", "1 if this node sees no other live node. It may still be healthy.",
+            node_is_alone(n));
+}
+
+static void put_resources(struct page *p, const struct node *n)
+{
+    size_t queued_bytes = node_queued_bytes(n);
+
+    put_value(p, "record_memory_bytes", "Memory in use for records in transit.", queued_bytes);
+    put_value(p, "record_memory_limit_bytes",
+            "Limit on memory for records in transit: shuffle.memory_budget minus reserves, plus "
+            "the memory that windows and shared memory have borrowed.",
+            queued_bytes + n->budget.max_bytes - n->budget.used_bytes);
+    put_value(p, "remote_keys_bytes", "Memory in use for the KV entries of other nodes.",
+            n->gossip.remote_budget.used_bytes);
+    put_value(p, "remote_keys_limit_bytes",
+            "Limit on memory for the KV entries of other nodes: kv.max_remote.",
+            n->options.gossip.remote_max_bytes);
+    put_seconds(p, "loop_busy_seconds_total", "Time that the event loop spent on events.",
+            n->loop.busy_us);
+    put_seconds(p, "processor_pressure_seconds_total",
+            "Time that the event loop waited for a processor.", n->loop.pressure_us);
+    put_value(p, "loop_turns_total", "Iterations of the event loop.", n->loop.turns);
+    put_seconds(p, "loop_turn_seconds_max",
+            "The longest iteration of the event loop since the node started.",
+            n->loop.longest_turn_us);
 }
 
 static const char *const member_states[] = {
@@ -276,16 +287,85 @@ static void put_failure_detector(struct page *p, const struct node *n)
 
 /* --- traffic --- */
 
+static void add_drop(struct node_drops *drops, const char *reason, uint64_t count)
+{
+    assert(drops->count < NODE_DROP_REASONS_MAX);
+    drops->rows[drops->count].reason = reason;
+    drops->rows[drops->count].count = count;
+    drops->count++;
+}
+
+struct node_drops node_gossip_drops(const struct node *n)
+{
+    const struct gossip_counters *c = &n->gossip.counters;
+    struct node_drops drops = {.count = 0};
+
+    for (enum gossip_drop i = GOSSIP_DROP_NONE + 1; i < GOSSIP_DROP_COUNT; i++) {
+        add_drop(&drops, gossip_drop_name(i), c->malformed[i]);
+    }
+    for (enum gossip_refusal i = 0; i < GOSSIP_REFUSED_COUNT; i++) {
+        add_drop(&drops, gossip_refusal_name(i), c->refused[i]);
+    }
+    add_drop(&drops, "truncated", c->truncated);
+    add_drop(&drops, "udp_receive", n->loop.udp_receive);
+    add_drop(&drops, "udp_refused", n->loop.udp_refused);
+    add_drop(&drops, "udp_send", n->loop.udp_send);
+    add_drop(&drops, "udp_full", n->loop.udp_full);
+    return drops;
+}
+
+struct node_drops node_encryption_drops(const struct node *n)
+{
+    struct node_drops drops = {.count = 0};
+
+    for (enum gossip_envelope_drop i = 0; i < GOSSIP_ENVELOPE_DROPS; i++) {
+        add_drop(&drops, gossip_sealing_drop_name(i), n->sealing.drops[i]);
+    }
+    return drops;
+}
+
+struct node_drops node_shuffle_drops(const struct node *n)
+{
+    struct node_drops drops = {.count = 0};
+
+    for (enum shuffle_drop i = 0; i < SHUFFLE_DROP_COUNT; i++) {
+        add_drop(&drops, shuffle_drop_name(i), n->pool.drops[i]);
+    }
+    add_drop(&drops, "accept", n->loop.accept);
+    return drops;
+}
+
+static void put_drops(struct page *p, const char *name, const char *help, struct node_drops drops)
+{
+    put_family(p, name, help);
+    for (size_t i = 0; i < drops.count; i++) {
+        put_series(p, "{reason=\"%s\"} %" PRIu64, drops.rows[i].reason, drops.rows[i].count);
+    }
+}
+
 static void put_traffic(struct page *p, const struct node *n)
 {
-    put_counters(p, n, COUNTER_GOSSIP_ROUNDS, COUNTER_GOSSIP_ROUND_DELAY);
-    put_drops(p, n, COUNTERS_GOSSIP, "gossip_dropped_total",
-            "Datagrams, or parts of them, that were dropped, by reason.");
-    put_drops(p, n, COUNTERS_ENCRYPTION, "encryption_dropped_total",
-            "Datagrams that were dropped before they were decrypted, by reason.");
-    put_counters(p, n, COUNTER_SHUFFLE_CONNECTIONS, COUNTER_SHUFFLE_RECEIVED_BYTES);
-    put_drops(p, n, COUNTERS_SHUFFLE, "shuffle_dropped_total",
-            "Frames and connections that were dropped, by reason.");
+    const struct gossip_counters *g = &n->gossip.counters;
+
+    put_value(p, "gossip_rounds_total", "Rounds of gossip.", g->rounds);
+    put_value(p, "gossip_sent_packets_total", "Datagrams sent.", g->sent_packets);
+    put_value(p, "gossip_sent_bytes_total", "Bytes sent in datagrams.", g->sent_bytes);
+    put_value(p, "gossip_received_packets_total", "Datagrams received.", g->received_packets);
+    put_value(p, "gossip_received_bytes_total", "Bytes received in datagrams.", g->received_bytes);
+    put_seconds(p, "gossip_round_delay_seconds_max",
+            "The longest delay of a gossip round since the node started.",
+            g->latest_round_ms * 1000);
+    put_drops(p, "gossip_dropped_total",
+            "Datagrams, or parts of them, that were dropped, by reason.", node_gossip_drops(n));
+    put_drops(p, "encryption_dropped_total",
+            "Datagrams that were dropped before they were decrypted, by reason.",
+            node_encryption_drops(n));
+    put_value(p, "shuffle_connections", "Open connections with peers.", n->pool.links_count);
+    put_value(p, "shuffle_sent_bytes_total", "Bytes sent to peers.", n->pool.count.bytes_out);
+    put_value(p, "shuffle_received_bytes_total", "Bytes received from peers.",
+            n->pool.count.bytes_in);
+    put_drops(p, "shuffle_dropped_total", "Frames and connections that were dropped, by reason.",
+            node_shuffle_drops(n));
 }
 
 /* A peer has series only if this node sends to it. */
@@ -581,8 +661,8 @@ static void put_groups(struct page *p, const struct node *n)
     for (enum shuffle_group_activity a = 0; a < SHUFFLE_ACTIVITY_COUNT; a++) {
         put_series(p, "{state=\"%s\"} %zu", shuffle_group_activity_name(a), counts[a]);
     }
-    put_family(p, "group_failures_total", "Failed runs of groups that had a member on this node.");
-    put_series(p, " %" PRIu64, n->groups.failures);
+    put_value(p, "group_failures_total", "Failed runs of groups that had a member on this node.",
+            n->groups.failures);
 }
 
 /* --- commits --- */
@@ -615,8 +695,7 @@ static void put_disks(struct page *p, const struct node *n)
             "Time to write and sync a change of the commit state in node.data_dir.");
     put_series(p, "_sum %.3f", (double)speed->total_ms / 1e3);
     put_series(p, "_count %" PRIu64, speed->writes);
-    put_family(p, "disk_slow", "1 while the disk of node.data_dir counts as slow.");
-    put_series(p, " %d", speed->is_slow);
+    put_value(p, "disk_slow", "1 while the disk of node.data_dir counts as slow.", speed->is_slow);
     put_family(p, "stage_sink_slow",
             "1 for each stage whose local sink needs seconds to write its records to disk.");
     while (shuffle_streams_next_stage(&n->streams, &stage)) {
@@ -726,7 +805,7 @@ char *node_metrics(const struct node *n)
     put_trouble(&page, n);
     put_disks(&page, n);
     put_checkpoints(&page, n);
-    put_counters(&page, n, COUNTER_RECORD_MEMORY, COUNTER_LOOP_LONGEST_TURN);
+    put_resources(&page, n);
     return (char *)page.text.data;
 }
 

@@ -11,6 +11,23 @@
 
 #include "node/core/state/state.h"
 
+enum {
+    NODE_DROP_REASONS_MAX = 64,
+};
+
+/* How often one layer has dropped input, for each reason. `weft info` shows these counts too. */
+struct node_drops {
+    struct {
+        const char *reason;
+        uint64_t count;
+    } rows[NODE_DROP_REASONS_MAX];
+    size_t count;
+};
+
+struct node_drops node_gossip_drops(const struct node *n);
+struct node_drops node_encryption_drops(const struct node *n);
+struct node_drops node_shuffle_drops(const struct node *n);
+
 /* Returns the text of all metrics, which the caller frees. */
 char *node_metrics(const struct node *n);
 
