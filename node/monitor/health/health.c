@@ -502,10 +502,12 @@ static void log_names(struct node *n)
     }
 }
 
-/* Returns false, and sets the reason, if the node is not active. */
-static bool is_active(const struct node *n, struct error *reason)
+/* Returns true, and sets the reason, if the node is not healthy. */
+static bool find_fault(const struct node *n, struct error *reason)
 {
     const struct node_refusal *refusal = find_refusal(n);
+    const struct gossip_member *duplicate = node_duplicate(n);
+    char text[ADDR_TEXT_BYTES];
 
     if (n->state == NODE_JOINING && refusal != NULL) {
         explain_refusal(n, refusal, "still looking for the cluster", reason);
@@ -513,30 +515,23 @@ static bool is_active(const struct node *n, struct error *reason)
         (void)error_set(reason, 0, "still looking for the cluster");
     } else if (n->state != NODE_ACTIVE) {
         (void)error_set(reason, 0, "leaving");
-    }
-    return n->state == NODE_ACTIVE;
-}
-
-/* Returns false, and sets the reason, if other nodes refuse this node or cannot reach it. */
-static bool is_accepted_by_peers(const struct node *n, struct error *reason)
-{
-    const struct node_refusal *refusal = find_refusal(n);
-    char text[ADDR_TEXT_BYTES];
-
-    if (refusal != NULL) {
+    } else if (duplicate != NULL) {
+        (void)error_set(reason, 0, "the node at %s has the same node.id as this node",
+                addr_format(&duplicate->id.addr, text));
+    } else if (n->checkpoint.is_fenced) {
+        (void)error_set(reason, 0,
+                "this node was paused, and is checking whether the others declared it dead");
+    } else if (refusal != NULL) {
         explain_refusal(
                 n, refusal, node_is_alone(n) ? "active alone" : "outside the cluster", reason);
-        return false;
-    }
-    if (gossip_is_unreachable(&n->gossip)) {
+    } else if (gossip_is_unreachable(&n->gossip)) {
         (void)error_set(reason, 0,
                 "other nodes cannot reach this node at its advertised address %s; set "
                 "gossip.advertise to an address that they can reach",
                 addr_format(&n->options.gossip_addr, text));
-        return false;
-    }
-    if (are_probes_failing(n)) {
+    } else if (are_probes_failing(n)) {
         explain_unconnected(n, reason);
+    } else {
         return false;
     }
     return true;
@@ -544,23 +539,7 @@ static bool is_accepted_by_peers(const struct node *n, struct error *reason)
 
 bool node_is_healthy(const struct node *n, struct error *reason)
 {
-    const struct gossip_member *duplicate = node_duplicate(n);
-    char text[ADDR_TEXT_BYTES];
-
-    if (!is_active(n, reason)) {
-        return false;
-    }
-    if (duplicate != NULL) {
-        (void)error_set(reason, 0, "the node at %s has the same node.id as this node",
-                addr_format(&duplicate->id.addr, text));
-        return false;
-    }
-    if (n->checkpoint.is_fenced) {
-        (void)error_set(reason, 0,
-                "this node was paused, and is checking whether the others declared it dead");
-        return false;
-    }
-    if (!is_accepted_by_peers(n, reason)) {
+    if (find_fault(n, reason)) {
         return false;
     }
     if (reason != NULL) {
