@@ -12,7 +12,6 @@
 #include "node/core/cluster/old_members.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/dead_members.h"
-#include "node/monitor/health/pressure.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/link/info.h"
@@ -33,6 +32,10 @@ enum {
     PROBES_LOSSY_MAX = 25, /* The limit on a network that loses packets. */
     PEER_STEADY_S = 10, /* A local peer is healthy once it has had its stage open for this long. */
     PEER_SILENT_MS = 3000, /* A new peer may leave its messages unread for this long. */
+    PRESSURE_PERIOD_MS = 3000,
+    /* A node becomes starved above the first share of its time, and recovers below the second. */
+    STARVED_PERCENT = 50,
+    RECOVERED_PERCENT = 25,
     NAMED_MAX = 5, /* At most this many nodes with slow disks are named. */
     IDS_BYTES = NAMED_MAX * sizeof(", 18446744073709551615"),
 };
@@ -372,7 +375,30 @@ static void log_excess(struct node *n)
     }
 }
 
-/* --- slow disks --- */
+/* --- processor pressure and slow disks --- */
+
+bool node_is_starved(const struct node *n, uint64_t id)
+{
+    return node_value_of(n, id, NODE_PRESSURE_KEY).size > 0 && node_is_running(n, id);
+}
+
+void node_check_pressure(struct node *n)
+{
+    struct node_pressure *period = &n->health.pressure;
+    bool was_starved = node_value_of(n, n->options.id, NODE_PRESSURE_KEY).size > 0;
+    uint64_t percent;
+
+    if (n->now_ms < period->begun_ms + PRESSURE_PERIOD_MS) {
+        return;
+    }
+    percent = (n->loop.pressure_us - period->pressure_us) / 10 / (n->now_ms - period->begun_ms);
+    *period = (struct node_pressure){.begun_ms = n->now_ms, .pressure_us = n->loop.pressure_us};
+    if (!was_starved && percent > STARVED_PERCENT) {
+        node_publish(n, NODE_PRESSURE_KEY, "high");
+    } else if (was_starved && percent < RECOVERED_PERCENT) {
+        node_unpublish(n, NODE_PRESSURE_KEY);
+    }
+}
 
 static bool has_slow_disk(const struct shuffle_member_entry *entry)
 {

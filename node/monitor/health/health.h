@@ -3,10 +3,18 @@
  *
  * A node is unhealthy if other nodes refuse it, or cannot reach it at its advertised address. A
  * node that is alone stays healthy: it may be the first node, and a node that has lost all
- * others cannot know which side of the partition is cut off. */
+ * others cannot know which side of the partition is cut off.
+ *
+ * Disks and connections are judged by the clock, so a node that is throttled by a quota, or shares
+ * an overloaded host, would seem to have a slow disk or a full connection. A node is *starved* if
+ * its thread has waited for a processor for most of the last few seconds. It says so in gossip,
+ * because it may be too slow to answer a query. Being starved is no fault, and only explains other
+ * waits. */
 #pragma once
 
 #include "node/core/state/state.h"
+
+#define NODE_STARVED_TEXT "lacks processor time"
 
 enum {
     NODE_SLOW_DISKS_BYTES = 192,
@@ -49,6 +57,12 @@ void node_note_connected(struct node *n);
  * cannot reach this node, if it has lost contact with all of them, or if a limit on members or KV
  * entries is reached. Logs a notice if more nodes are active than `checkpoint.expect`. */
 void node_check_health(struct node *n);
+
+/* Judges the waits that the event loop has measured. Call this about once a second. */
+void node_check_pressure(struct node *n);
+
+/* Returns true if the node is running and has published that it is starved. */
+bool node_is_starved(const struct node *n, uint64_t id);
 
 /* Writes a clause that names the live nodes whose data_dir is on a slow disk. Returns the first of
  * these nodes, or 0 if there is none. A slow disk delays commits but does not stop them, so it does

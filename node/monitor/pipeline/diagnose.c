@@ -7,7 +7,6 @@
 #include "agreement/commit/state/participants.h"
 #include "agreement/commit/state/stages.h"
 #include "node/monitor/health/health.h"
-#include "node/monitor/health/pressure.h"
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/peers_json.h"
 #include "node/monitor/pipeline/sink_findings.h"

@@ -5,7 +5,7 @@
  * or unresponsive are only remarks, so that they cannot hide a worse fault.
  *
  * Disks and connections are judged by the clock. If a node that such a finding concerns lacks
- * processor time (node/monitor/health/pressure.h), the finding names that cause instead. */
+ * processor time (node/monitor/health/health.h), the finding names that cause instead. */
 #pragma once
 
 #include "node/monitor/pipeline/finding_json.h"

@@ -1,5 +1,5 @@
 /* A node that lacks processor time is named in place of the network or its disk. */
-#include "node/monitor/health/pressure.h"
+#include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/gather.h"
 #include "tests/sim/node/requests.h"
 
