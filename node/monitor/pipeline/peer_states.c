@@ -55,7 +55,7 @@ static uint64_t stage_quiet_ms(const struct pipeline_stage *stage)
     return quiet_ms;
 }
 
-/* --- recent crashes and lost messages (incidents.h) --- */
+/* --- recent crashes and lost messages (incidents_json.h) --- */
 
 static bool has_caused(const struct node_incident *crash, const struct node_incident *loss)
 {

@@ -7,7 +7,7 @@
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/programs/incidents.h"
+#include "node/monitor/programs/incidents_json.h"
 #include "shuffle/data_path/network.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"

@@ -1,4 +1,4 @@
-/* The rules that decide which crashes in the table of incidents (incidents.h) are a fault.
+/* The rules that decide which crashes in the table of incidents_json.h are a fault.
  *
  * A crash is *open* until another peer joins its stage, or the surviving peers prove that they can
  * do without the crashed one. Three crashes in succession are a *loop*, whatever their nodes are
@@ -36,7 +36,7 @@
  * the row of a group in the same way, but needs no replacement. */
 #pragma once
 
-#include "node/monitor/programs/incidents.h"
+#include "node/monitor/programs/incidents_json.h"
 
 enum {
     NODE_GOOD_RUN_MS = 60000, /* A run of this length ends a crash loop. */

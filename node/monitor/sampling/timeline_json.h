@@ -7,7 +7,7 @@
  * cover all stages, and a new event replaces the oldest one. */
 #pragma once
 
-#include "node/monitor/programs/incidents.h"
+#include "node/monitor/programs/incidents_json.h"
 #include "node/monitor/sampling/sample_json.h"
 
 enum {
