@@ -7,7 +7,7 @@
 #include "agreement/commit/state/participants.h"
 #include "agreement/commit/state/stages.h"
 #include "node/monitor/health/health.h"
-#include "node/monitor/pipeline/complete.h"
+#include "node/monitor/pipeline/gather.h"
 #include "node/monitor/pipeline/peers_json.h"
 #include "node/monitor/pipeline/sink_findings.h"
 

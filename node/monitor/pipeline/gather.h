@@ -47,5 +47,14 @@ uint64_t node_gathering_deadline_ms(const struct node *n);
 
 void node_gathering_close(struct node *n);
 
+/* Completes a view with what this node knows without asking: the decided placements and partitions,
+ * and what the nodes that did not answer last published through gossip. A gathering calls this
+ * once, after all summaries have been read. It also sorts the rows of each stage. */
+void pipeline_complete(struct pipeline_view *view, const struct node *n);
+
+/* Returns PIPELINE_ANSWERED for the id 0, which stands for no node. */
+enum pipeline_presence pipeline_presence_of(
+        const struct node *n, const struct pipeline_view *view, uint64_t id);
+
 /* Sends the answer with that number. It is lost if the peer cannot be reached. */
 void node_send_answer(struct node *n, uint64_t peer, uint64_t number, const char *json);

@@ -2,7 +2,7 @@
  *
  *   pipeline_view_new
  *   pipeline_summary_read      once for each node that answers     (summary_json.h)
- *   pipeline_complete          adds what gossip and epochs know    (complete.h)
+ *   pipeline_complete          adds what gossip and epochs know    (gather.h)
  *   pipeline_diagnose          for each stage                      (diagnose.h)
  *   pipeline_answer            once for each waiting client        (answer_json.h)
  *   pipeline_view_free
