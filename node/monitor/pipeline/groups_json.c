@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text/build_json.h"
+#include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/named_text.h"
@@ -75,16 +76,6 @@ static void insert_member(struct pipeline_group *group, const struct pipeline_gr
     group->members[at] = *member;
 }
 
-static void keep_longest_wait(struct pipeline_group *group, struct bytes wait, uint64_t wait_ms)
-{
-    if (wait.size == 0 || wait.size >= sizeof(group->wait) || wait_ms < group->wait_ms) {
-        return;
-    }
-    memcpy(group->wait, wait.data, wait.size);
-    group->wait[wait.size] = '\0';
-    group->wait_ms = wait_ms;
-}
-
 static void read_member(struct pipeline_group *group, uint64_t node, struct json_object *row)
 {
     struct pipeline_group_member member = {.node = node, .rank = ROW_UNKNOWN};
@@ -103,7 +94,10 @@ static void read_member(struct pipeline_group *group, uint64_t node, struct json
     }
     member.has_barrier = bytes_to_u64(json_text(row, "barrier"), &member.barrier);
     insert_member(group, &member);
-    keep_longest_wait(group, wait, json_number(row, "wait_ms"));
+    if (wait.size > 0 && json_number(row, "wait_ms") >= group->wait_ms) {
+        group->wait_ms = json_number(row, "wait_ms");
+        (void)format_shortened(wait, group->wait, sizeof(group->wait));
+    }
 }
 
 void pipeline_groups_read(struct pipeline_view *view, uint64_t node, struct json_object *rows)

@@ -1,6 +1,5 @@
 #include "node/monitor/pipeline/view.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +7,7 @@
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/sort.h"
+#include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/wire/reason.h"
@@ -350,8 +350,7 @@ void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64
     if (wait->node == 0 || (is_link == has_link ? is_longer : is_link)) {
         wait->node = node;
         wait->reason = reason;
-        (void)snprintf(
-                wait->text, sizeof(wait->text), "%.*s", (int)text.size, (const char *)text.data);
+        (void)format_shortened(text, wait->text, sizeof(wait->text));
     }
     if (is_longer) {
         wait->duration_ms = duration_ms;
