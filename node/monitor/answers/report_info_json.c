@@ -390,7 +390,7 @@ static void add_stage_verdict(struct json_object *object, const struct node *n, 
 
         if (bytes_equal_text(name, stage->name)) {
             state = pipeline_state_name(stage->state);
-            cause = stage->cause != NULL ? stage->cause : stage->remark;
+            cause = stage->cause;
         }
     }
     json_add_text_or_null(object, "stage_state", state);

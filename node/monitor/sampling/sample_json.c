@@ -19,21 +19,21 @@ void sample_free(struct sample *sample)
     for (size_t i = 0; sample != NULL && i < sample->stages_count; i++) {
         free(sample->stages[i].cause);
         free(sample->stages[i].summary);
-        free(sample->stages[i].remark);
     }
     free(sample);
 }
 
-static int compare_name(const void *name, const void *stage)
+/* A stage begins with its name, so this function compares both stages and names. */
+static int compare_names(const void *a, const void *b)
 {
-    return strcmp(name, ((const struct sample_stage *)stage)->name);
+    return strcmp(a, b);
 }
 
 const struct sample_stage *sample_find(const struct sample *sample, const char *name)
 {
     return sample == NULL ? NULL
                           : bsearch(name, sample->stages, sample->stages_count,
-                                    sizeof(sample->stages[0]), compare_name);
+                                    sizeof(sample->stages[0]), compare_names);
 }
 
 size_t sample_count_current(const struct sample *sample, uint64_t now_ms)
@@ -190,29 +190,18 @@ static bool read_stage(struct json_object *row, struct sample_stage *stage)
         return false;
     }
     memcpy(stage->name, name.data, name.size);
-    if (!bytes_to_u64(json_text(row, "stuck_peer"), &stage->stuck_peer)) {
-        stage->stuck_peer = 0;
-    }
+    (void)bytes_to_u64(json_text(row, "stuck_peer"), &stage->stuck_peer);
     stage->is_peer_blocking = json_flag(row, "is_peer_blocking");
-    if (!pipeline_state_is_fault(stage->state)) {
-        stage->remark = read_cause(row, "cause");
-    } else {
-        stage->cause = read_cause(row, "cause");
-        stage->summary = read_cause(row, "summary");
-    }
+    stage->cause = read_cause(row, "cause");
+    stage->summary = read_cause(row, "summary");
     return true;
-}
-
-static int compare_stages(const void *a, const void *b)
-{
-    return strcmp(((const struct sample_stage *)a)->name, ((const struct sample_stage *)b)->name);
 }
 
 /* Prometheus rejects a page that contains a series twice. */
 static bool has_duplicate(const struct sample *sample)
 {
     for (size_t i = 1; i < sample->stages_count; i++) {
-        if (compare_stages(&sample->stages[i - 1], &sample->stages[i]) == 0) {
+        if (strcmp(sample->stages[i - 1].name, sample->stages[i].name) == 0) {
             return true;
         }
     }
@@ -233,7 +222,7 @@ struct sample *sample_read(struct bytes text, uint64_t now_ms)
             sample->stages_count++;
         }
     }
-    qsort(sample->stages, sample->stages_count, sizeof(sample->stages[0]), compare_stages);
+    qsort(sample->stages, sample->stages_count, sizeof(sample->stages[0]), compare_names);
     if (!json_object_is_type(rows, json_type_array) || has_duplicate(sample)) {
         sample_free(sample);
         sample = NULL;

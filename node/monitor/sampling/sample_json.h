@@ -19,9 +19,8 @@ enum {
 struct sample_stage {
     char name[SHUFFLE_STAGE_MAX + 1];
     enum pipeline_state state;
-    char *cause; /* NULL unless the state is a fault. */
+    char *cause; /* It may be NULL. Unless the state is a fault, it is only a remark about peers. */
     char *summary; /* The cause as the list of faults words it, or NULL. */
-    char *remark; /* The cause of a stage of peers that has no fault, or NULL. */
     uint64_t stuck_peer; /* The node of a peer that is unresponsive or blocking, or 0. */
     bool is_peer_blocking;
     uint64_t counters_id; /* Counters can be compared only between samples with the same id. */

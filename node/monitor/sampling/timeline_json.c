@@ -51,8 +51,10 @@ static void note_change(struct timeline *t, uint64_t at_ms, const struct sample_
     free(event->summary);
     *event = (struct timeline_event){.at_ms = at_ms, .state = stage->state, .previous = previous};
     memcpy(event->stage, stage->name, sizeof(event->stage));
-    event->cause = copy_cause(stage->cause);
-    event->summary = copy_cause(stage->summary);
+    if (pipeline_state_is_fault(stage->state)) {
+        event->cause = copy_cause(stage->cause);
+        event->summary = copy_cause(stage->summary);
+    }
     t->events_count++;
 }
 
