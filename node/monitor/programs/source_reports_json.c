@@ -449,40 +449,27 @@ struct json_object *node_read_source_rows(const struct gossip_member *m)
     return parse_entry(node_member_value(m, NODE_SOURCES_KEY));
 }
 
-static bool read_holder(struct json_object *object, struct source_row *holder)
+/* Adopts the entry's sources that ran in this session of a node, or all if `session` is 0. */
+static void adopt_entry(
+        struct node *n, struct bytes entry, uint64_t id, uint64_t session, uint64_t age_ms)
 {
-    return rows_read(rows_source_fields, ROW_GOSSIP, holder, object) &&
-           shuffle_wire_is_stage(holder->stage) && shuffle_wire_is_stage(holder->name) &&
-           holder->generation != 0;
+    struct json_object *rows = parse_entry(entry);
+    struct source_row holder;
+
+    for (size_t i = 0; i < json_count(rows); i++) {
+        if (rows_read(rows_source_fields, ROW_GOSSIP, &holder, json_item(rows, i)) &&
+                shuffle_wire_is_stage(holder.stage) && shuffle_wire_is_stage(holder.name) &&
+                holder.generation != 0 &&
+                (session == 0 || (holder.node == id && holder.generation == session))) {
+            adopt(n, &holder, age_ms);
+        }
+    }
+    json_close(rows);
 }
 
 void node_restore_sources(struct node *n, struct bytes stored)
 {
-    struct json_object *rows = parse_entry(stored);
-    struct source_row holder;
-
-    for (size_t i = 0; i < json_count(rows); i++) {
-        if (read_holder(json_item(rows, i), &holder)) {
-            adopt(n, &holder, 0);
-        }
-    }
-    json_close(rows);
-}
-
-/* Adopts the sources that ran in the member's own session, but not those that it has adopted. */
-static void adopt_from(struct node *n, const struct gossip_member *m, uint64_t id, uint64_t session)
-{
-    struct json_object *rows = node_read_source_rows(m);
-    struct source_row holder;
-
-    for (size_t i = 0; i < json_count(rows); i++) {
-        struct json_object *row = json_item(rows, i);
-
-        if (read_holder(row, &holder) && holder.node == id && holder.generation == session) {
-            adopt(n, &holder, node_member_silence_ms(n, m));
-        }
-    }
-    json_close(rows);
+    adopt_entry(n, stored, 0, 0, 0);
 }
 
 /* While gossip knows a session, its entry replaces whatever was adopted from it. A node that was
@@ -490,12 +477,13 @@ static void adopt_from(struct node *n, const struct gossip_member *m, uint64_t i
  * change of address, only the newest generation of the session counts. */
 static void follow_member(struct node *n, const struct gossip_member *m)
 {
+    struct bytes entry = node_member_value(m, NODE_SOURCES_KEY);
     const struct gossip_member *newest;
     uint64_t session;
     uint64_t id;
 
-    if (node_member_value(m, NODE_SOURCES_KEY).size == 0 || !gossip_member_node_id(m, &id) ||
-            id == n->options.id || (newest = node_member(n, id)) == NULL) {
+    if (entry.size == 0 || !gossip_member_node_id(m, &id) || id == n->options.id ||
+            (newest = node_member(n, id)) == NULL) {
         return;
     }
     session = node_session_of(n, m);
@@ -504,7 +492,7 @@ static void follow_member(struct node *n, const struct gossip_member *m)
     }
     drop_adopted(n, id, session);
     if (m != newest || node_member_has_left(m) || !node_session_is_live(n, m)) {
-        adopt_from(n, m, id, session);
+        adopt_entry(n, entry, id, session, node_member_silence_ms(n, m));
     }
 }
 
