@@ -124,6 +124,7 @@ enum {
     CLI_SETS_MAX = 64, /* how often --set may be given */
     CLI_LISTS = 3, /* The number of flags whose repeated values are joined. */
     CLI_LIST_BYTES = 17 << 10, /* The longest list of sources fits. */
+    CLI_RULES_MAX = 8,
     CLI_CODES = 256, /* The number of exit codes. */
     CLI_DEV_NODES_MAX = 16,
     CLI_NO_TIMEOUT = 0, /* no timeout */
@@ -150,6 +151,10 @@ struct cli_flag {
     enum cli_kind kind;
     uint64_t min; /* bounds for CLI_NUMBER and CLI_FIELD */
     uint64_t max;
+    /* The flags that must be given with this one, and those that must not. An unused place is 0,
+     * so CLI_CONFIG cannot be listed. */
+    enum cli_flag_id needs[CLI_RULES_MAX];
+    enum cli_flag_id excludes[CLI_RULES_MAX];
 };
 
 struct cli_value {

@@ -426,67 +426,20 @@ static int check_program(const struct parse *p)
             cli->arguments[0], verb->name, verb->arguments);
 }
 
-static const struct rule {
-    enum cli_flag_id flag;
-    enum cli_flag_id other;
-    bool together; /* True if `flag` requires `other`, and false if it excludes `other`. */
-} rules[] = {
-        {CLI_NODE, CLI_ALL, false},
-        {CLI_DEAD, CLI_ALL, true},
-        {CLI_JSON, CLI_KEY_FIELD, false},
-        {CLI_JSON, CLI_DELIMITER, false},
-        {CLI_JSON, CLI_CSV, false},
-        {CLI_ESCAPE, CLI_CSV, true},
-        {CLI_HEADER, CLI_CSV, true},
-        {CLI_HEADER, CLI_KEY_FIELD, true},
-        {CLI_SKIP_LINES, CLI_RAW, false},
-        {CLI_SOURCES, CLI_FOLLOW, false},
-        {CLI_WORKERS, CLI_COMMIT_TO, false},
-        {CLI_WORKERS, CLI_RAW, false},
-        {CLI_SENDER, CLI_RAW, false},
-        {CLI_KEY_FIELD, CLI_RAW, false},
-        {CLI_CSV, CLI_RAW, false},
-        {CLI_JSON, CLI_RAW, false},
-        {CLI_SINKS, CLI_RAW, false},
-        {CLI_SINKS, CLI_TO, false},
-        {CLI_NULL, CLI_RAW, false},
-        {CLI_COMMIT_TO, CLI_RAW, false},
-        {CLI_NULL, CLI_CSV, false},
-        {CLI_SKIP_LONG, CLI_RAW, false},
-        {CLI_NAME, CLI_RAW, false},
-        {CLI_FROM, CLI_RAW, false},
-        {CLI_FROM, CLI_SKIP_LINES, false},
-        {CLI_INCLUDE, CLI_FROM, true},
-        {CLI_ROTATED, CLI_FOLLOW, true},
-        {CLI_ROTATED, CLI_FROM, false},
-        {CLI_SKIP_BAD, CLI_FOLLOW, true},
-        {CLI_SKIP_BAD, CLI_FROM, false},
-        {CLI_ACCEPT_GAP, CLI_FOLLOW, true},
-        {CLI_ACCEPT_GAP, CLI_FROM, false},
-        {CLI_JOIN_LINES, CLI_FOLLOW, true},
-        {CLI_JOIN_LINES, CLI_FROM, false},
-        {CLI_SUFFIX, CLI_COMMIT_TO, true},
-        {CLI_TOKEN_FILE, CLI_LISTEN, true},
-        {CLI_LISTEN, CLI_NAME, false},
-        {CLI_LISTEN, CLI_FROM, false},
-        {CLI_LISTEN, CLI_FOLLOW, false},
-        {CLI_LISTEN, CLI_TO, false},
-        {CLI_LISTEN, CLI_RAW, false},
-        {CLI_LISTEN, CLI_HEADER, false},
-        {CLI_LISTEN, CLI_SKIP_LINES, false},
-        {CLI_LISTEN, CLI_SKIP_LONG, false},
-};
-
 static int check_rules(const struct cli *cli, struct error *err)
 {
-    for (size_t i = 0; i < COUNT_OF(rules); i++) {
-        const struct rule *rule = &rules[i];
+    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
+        const struct cli_flag *flag = &cli_flags[id];
 
-        if (cli->flag[rule->flag].given && cli->flag[rule->other].given != rule->together) {
-            return error_set(err, ERR_INVALID,
-                    rule->together ? "--%s can only be used together with --%s"
-                                   : "--%s and --%s cannot be used together",
-                    cli_flags[rule->flag].name, cli_flags[rule->other].name);
+        for (size_t i = 0; cli->flag[id].given && i < CLI_RULES_MAX; i++) {
+            if (flag->needs[i] != 0 && !cli->flag[flag->needs[i]].given) {
+                return error_set(err, ERR_INVALID, "--%s can only be used together with --%s",
+                        flag->name, cli_flags[flag->needs[i]].name);
+            }
+            if (flag->excludes[i] != 0 && cli->flag[flag->excludes[i]].given) {
+                return error_set(err, ERR_INVALID, "--%s and --%s cannot be used together",
+                        flag->name, cli_flags[flag->excludes[i]].name);
+            }
         }
     }
     return 0;
