@@ -630,7 +630,7 @@ static int check_values(const struct cli *cli, struct error *err)
     const struct cli_value *field = &flag[CLI_KEY_FIELD];
     const char *first = cli->arguments_count > 0 ? cli->arguments[0] : "";
     const struct cli_verb *verb = &cli_verbs[cli->verb];
-    const char *misuse = verb->find_misuse != NULL ? verb->find_misuse(cli) : NULL;
+    bool is_pipe = cli->verb == CLI_PIPE;
     bool follows_file = flag[CLI_FOLLOW].given && omits(cli, CLI_FROM);
     bool is_entry =
             verb->argument_kinds[0] == CLI_ARG_ENTRY || verb->argument_kinds[0] == CLI_ARG_PREFIX;
@@ -651,7 +651,16 @@ static int check_values(const struct cli *cli, struct error *err)
                     "--commit-interval must be between 1ms and 1h"},
             {flag[CLI_DIRECT_OUTPUT].given && cli->arguments_count == 0,
                     "--direct-output can only be used together with a program"},
-            {misuse != NULL, misuse},
+            {cli->verb == CLI_RECV && cli_is_json(cli),
+                    "recv prints records unchanged, and does not support --output json"},
+            {is_pipe && !flag[CLI_DIR].given, "pipe needs --dir DIR, a directory in which it "
+                                              "stores pending input and output"},
+            {is_pipe && strcmp(first, cli->arguments[1]) == 0,
+                    "pipe needs two different stages: otherwise the program would read its own "
+                    "output forever"},
+            {is_pipe && (strcmp(first, "laminar") == 0 ||
+                                strcmp(cli->arguments[1], "laminar") == 0),
+                    "the stage laminar carries LaminarDB's binary records, and pipe needs lines"},
             {flag[CLI_TO].given && (flag[CLI_NAME].given || flag[CLI_FROM].given || follows_file),
                     "--to is at-most-once, and cannot be combined with --name, --from or --follow; "
                     "to choose the receiver of a record, use fixed partitions (--partition)"},

@@ -1,38 +1,10 @@
 #include "cli/common/cli_verbs.h"
 
-#include <string.h>
-
 #include "base/macros.h"
 
 enum {
     MANY = 1 << 20, /* no limit other than the system's */
 };
-
-static const char *find_misuse_of_recv(const struct cli *cli)
-{
-    if (cli_is_json(cli)) {
-        return "recv prints records unchanged, and does not support --output json";
-    }
-    return NULL;
-}
-
-static const char *find_misuse_of_pipe(const struct cli *cli)
-{
-    const char *input = cli->arguments[0];
-    const char *output = cli->arguments[1];
-
-    if (!cli->flag[CLI_DIR].given) {
-        return "pipe needs --dir DIR, a directory in which it stores pending input and output";
-    }
-    if (strcmp(input, output) == 0) {
-        return "pipe needs two different stages: otherwise the program would read its own output "
-               "forever";
-    }
-    if (strcmp(input, "laminar") == 0 || strcmp(output, "laminar") == 0) {
-        return "the stage laminar carries LaminarDB's binary records, and pipe needs lines";
-    }
-    return NULL;
-}
 
 static bool asks_for_checkpoints(const struct cli *cli)
 {
@@ -216,7 +188,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
             COMMON_FLAGS,
         },
         .missing_event = "the sink was not attached",
-        .find_misuse = find_misuse_of_recv,
         .section = CLI_SECTION_RECORDS,
         .summary = "receive this node's share of a stage's records",
         .example = "weft recv words | sort | uniq -c",
@@ -236,7 +207,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
             COMMON_FLAGS,
         },
         .missing_event = "the source was not attached",
-        .find_misuse = find_misuse_of_pipe,
         .section = CLI_SECTION_RECORDS,
         .summary = "process records with a program, from one stage to another",
         .example =

@@ -73,9 +73,6 @@ struct cli_verb {
     size_t arguments_max;
     enum cli_argument_kind argument_kinds[CLI_ARGUMENT_KINDS_MAX];
     struct cli_flag_list flags[CLI_FLAG_LISTS_MAX];
-    /* Checks the rules that only this command has, once the number of arguments is known to be
-     * valid. Returns the message of a usage error, or NULL. */
-    const char *(*find_misuse)(const struct cli *cli);
 
     uint64_t timeout_ms; /* The default of --timeout, or CLI_NO_TIMEOUT. */
     /* What has not happened if the command times out, or NULL if it only waits for an answer. */
