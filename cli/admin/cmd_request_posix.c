@@ -31,12 +31,10 @@ enum {
 
 static const struct cli_request *kind_of(const struct cli *cli)
 {
-    const struct cli_verb *verb = &cli_verbs[cli->verb];
+    static const struct cli_request checkpoints = {
+            REQUEST_CHECKPOINTS, "epoch", show_checkpoints, CLI_NAMES_ON_TERMINAL};
 
-    if (verb->uses_variant != NULL && verb->uses_variant(cli)) {
-        return &verb->variant;
-    }
-    return &verb->request;
+    return cli->flag[CLI_CHECKPOINTS].given ? &checkpoints : &cli_verbs[cli->verb].request;
 }
 
 static void add_argument(struct request *r, enum cli_argument_kind kind, struct bytes text)

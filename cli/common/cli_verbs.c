@@ -6,16 +6,6 @@ enum {
     MANY = 1 << 20, /* no limit other than the system's */
 };
 
-static bool asks_for_checkpoints(const struct cli *cli)
-{
-    return cli->flag[CLI_CHECKPOINTS].given;
-}
-
-static bool has_argument(const struct cli *cli)
-{
-    return cli->arguments_count > 0;
-}
-
 /* clang-format off */
 #define FLAG_IDS(...) ((const enum cli_flag_id[]){__VA_ARGS__})
 #define FLAG_LIST(heading, is_common, ...) \
@@ -86,8 +76,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .flags = {FLAGS("Flags", CLI_NODE, CLI_CHECKPOINTS), COMMON_FLAGS},
         .timeout_ms = 5000,
         .request = {REQUEST_INFO, "id", show_info, CLI_NAMES_ALWAYS},
-        .uses_variant = asks_for_checkpoints,
-        .variant = {REQUEST_CHECKPOINTS, "epoch", show_checkpoints, CLI_NAMES_ON_TERMINAL},
         .section = CLI_SECTION_INSPECT,
         .summary = "show a node's status, stages and counters",
         .example = "weft info -o json",
@@ -285,8 +273,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .flags = {COMMON_FLAGS},
         .timeout_ms = 5000,
         .request = {REQUEST_HEALTH, "state", show_health, CLI_NAMES_NEVER},
-        .uses_variant = has_argument,
-        .variant = {REQUEST_HEALTH, "stage", show_health, CLI_NAMES_NEVER},
         .section = CLI_SECTION_INSPECT,
         .summary = "check whether the node is ready",
         .example = "weft health && echo ready",

@@ -78,9 +78,6 @@ struct cli_verb {
     /* What has not happened if the command times out, or NULL if it only waits for an answer. */
     const char *missing_event;
     struct cli_request request; /* This is used by cmd_request and its relatives. */
-    /* If this function returns true, `variant` replaces `request`. */
-    bool (*uses_variant)(const struct cli *cli);
-    struct cli_request variant;
     bool is_standalone; /* The command needs no running node. */
     bool stops_node; /* The command has succeeded only when the node has answered and exited. */
     bool waits_for_alignment; /* The default timeout depends on checkpoint.align_timeout. */
