@@ -9,6 +9,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "base/writer.h"
 #include "cli/common/cli_verbs.h"
 
 enum {
@@ -19,7 +20,6 @@ enum {
 };
 
 static const char page[] = {
-#include "base/writer.h"
 #include "commands.md.inc"
         0};
 
@@ -273,12 +273,9 @@ static void print_verb(FILE *out, enum cli_verb_id id)
     }
     print_section(out, command); /* The introduction of the command's group applies too. */
     for (size_t i = 0; i < CLI_FLAG_LISTS_MAX; i++) {
-        if (verb->flags[i].is_common) {
-            print_common_flags(out, &verb->flags[i]);
-        } else {
-            print_flags(out, verb->name, &verb->flags[i]);
-        }
+        print_flags(out, verb->name, &verb->flags[i]);
     }
+    print_common_flags(out, cli_verb_common_flags(id));
     (void)fprintf(out, "For the details, see man weft.\n\nexample: %s\n", verb->example);
 }
 

@@ -8,14 +8,11 @@ enum {
 
 /* clang-format off */
 #define FLAG_IDS(...) ((const enum cli_flag_id[]){__VA_ARGS__})
-#define FLAG_LIST(heading, is_common, ...) \
-    {heading, FLAG_IDS(__VA_ARGS__), COUNT_OF(FLAG_IDS(__VA_ARGS__)), is_common}
-#define FLAGS(heading, ...) FLAG_LIST(heading, false, __VA_ARGS__)
-#define COMMON(...) FLAG_LIST("Common flags", true, __VA_ARGS__)
-#define COMMON_FLAGS COMMON( \
-    CLI_CONFIG, CLI_SET, CLI_SOCKET, CLI_OUTPUT, CLI_TIMEOUT, CLI_QUIET, CLI_HELP)
+#define FLAGS(heading, ...) {heading, FLAG_IDS(__VA_ARGS__), COUNT_OF(FLAG_IDS(__VA_ARGS__))}
+#define COMMON(...) FLAGS("Common flags", __VA_ARGS__)
 
-const struct cli_flag_list cli_common_flags = COMMON_FLAGS;
+const struct cli_flag_list cli_common_flags =
+    COMMON(CLI_CONFIG, CLI_SET, CLI_SOCKET, CLI_OUTPUT, CLI_TIMEOUT, CLI_QUIET, CLI_HELP);
 
 const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_DEV] = {
@@ -23,11 +20,9 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "[FLAG…] [-- PROGRAM [ARGUMENT…]]",
         .arguments_min = 0, .arguments_max = MANY,
         .argument_kinds = {CLI_ARG_PROGRAM},
+        .flags = {FLAGS("Flags", CLI_NODES, CLI_DIR, CLI_DIRECT_OUTPUT)},
         /* This command writes its own settings. */
-        .flags = {
-            FLAGS("Flags", CLI_NODES, CLI_DIR, CLI_DIRECT_OUTPUT),
-            COMMON(CLI_SOCKET, CLI_QUIET, CLI_HELP),
-        },
+        .common_flags = COMMON(CLI_SOCKET, CLI_QUIET, CLI_HELP),
         .is_standalone = true,
         .section = CLI_SECTION_NODES,
         .summary = "start a cluster on this machine, for trying Weft out",
@@ -40,9 +35,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments_min = 0, .arguments_max = MANY,
         .argument_kinds = {CLI_ARG_PROGRAM},
         /* This command has nothing that could time out. */
-        .flags = {
-            COMMON(CLI_CONFIG, CLI_SET, CLI_SOCKET, CLI_OUTPUT, CLI_QUIET, CLI_HELP),
-        },
+        .common_flags = COMMON(CLI_CONFIG, CLI_SET, CLI_SOCKET, CLI_OUTPUT, CLI_QUIET, CLI_HELP),
         .is_standalone = true,
         .section = CLI_SECTION_NODES,
         .summary = "run one node in the foreground",
@@ -51,7 +44,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_MEMBERS] = {
         .name = "members",
         .arguments = "",
-        .flags = {FLAGS("Flags", CLI_WAIT, CLI_WAIT_VOTERS), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_WAIT, CLI_WAIT_VOTERS)},
         .timeout_ms = 5000,
         .request = {REQUEST_MEMBERS, "gossip_id", show_members, CLI_NAMES_NEVER},
         .section = CLI_SECTION_INSPECT,
@@ -64,7 +57,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "[STAGE]",
         .arguments_min = 0, .arguments_max = 1,
         .argument_kinds = {CLI_ARG_STAGE},
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 10000,
         .section = CLI_SECTION_INSPECT,
         .summary = "show the progress and faults of peers, groups and stages",
@@ -73,7 +65,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_INFO] = {
         .name = "info",
         .arguments = "",
-        .flags = {FLAGS("Flags", CLI_NODE, CLI_CHECKPOINTS), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_NODE, CLI_CHECKPOINTS)},
         .timeout_ms = 5000,
         .request = {REQUEST_INFO, "id", show_info, CLI_NAMES_ALWAYS},
         .section = CLI_SECTION_INSPECT,
@@ -85,7 +77,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "NAME",
         .arguments_min = 1, .arguments_max = 1,
         .argument_kinds = {CLI_ARG_ENTRY},
-        .flags = {FLAGS("Flags", CLI_NODE), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_NODE)},
         .timeout_ms = 5000,
         .request = {REQUEST_KV_GET, "value", show_value, CLI_NAMES_NEVER},
         .section = CLI_SECTION_KV,
@@ -98,7 +90,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "NAME VALUE|-",
         .arguments_min = 2, .arguments_max = 2,
         .argument_kinds = {CLI_ARG_ENTRY},
-        .flags = {FLAGS("Flags", CLI_TTL, CLI_KEEP), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_TTL, CLI_KEEP)},
         .timeout_ms = 5000,
         .request = {REQUEST_KV_SET, "key", NULL, CLI_NAMES_NEVER},
         .section = CLI_SECTION_KV,
@@ -111,7 +103,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "NAME",
         .arguments_min = 1, .arguments_max = 1,
         .argument_kinds = {CLI_ARG_ENTRY},
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 5000,
         .request = {REQUEST_KV_DEL, "key", NULL, CLI_NAMES_NEVER},
         .section = CLI_SECTION_KV,
@@ -124,7 +115,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "[PREFIX]",
         .arguments_min = 0, .arguments_max = 1,
         .argument_kinds = {CLI_ARG_PREFIX},
-        .flags = {FLAGS("Flags", CLI_NODE, CLI_ALL, CLI_DEAD), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_NODE, CLI_ALL, CLI_DEAD)},
         .timeout_ms = 5000,
         .request = {REQUEST_KV_LS, "key", show_keys, CLI_NAMES_ON_TERMINAL},
         .section = CLI_SECTION_KV,
@@ -136,7 +127,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "[PREFIX]",
         .arguments_min = 0, .arguments_max = 1,
         .argument_kinds = {CLI_ARG_PREFIX},
-        .flags = {FLAGS("Flags", CLI_COUNT), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_COUNT)},
         .missing_event = "stopped watching",
         .request = {REQUEST_KV_WATCH, "key", NULL, CLI_NAMES_NEVER},
         .section = CLI_SECTION_KV,
@@ -157,7 +148,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
             FLAGS("Sending a directory or a growing file", CLI_FOLLOW, CLI_FROM, CLI_INCLUDE,
                 CLI_ROTATED, CLI_SKIP_BAD, CLI_ACCEPT_GAP, CLI_JOIN_LINES),
             FLAGS("Receiving records over HTTP", CLI_LISTEN, CLI_TOKEN_FILE),
-            COMMON_FLAGS,
         },
         .missing_event = "the source was not attached",
         .section = CLI_SECTION_RECORDS,
@@ -173,7 +163,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .flags = {
             FLAGS("Flags", CLI_SOURCES, CLI_FOLLOW, CLI_WORKERS, CLI_NULL, CLI_RAW, CLI_SENDER,
                 CLI_MARKS, CLI_COMMIT_TO, CLI_COMMIT_INTERVAL, CLI_SUFFIX, CLI_PARTITION),
-            COMMON_FLAGS,
         },
         .missing_event = "the sink was not attached",
         .section = CLI_SECTION_RECORDS,
@@ -192,7 +181,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
             FLAGS("Sending the output", CLI_SINKS, CLI_SKIP_LONG),
             FLAGS("Selecting the key", CLI_KEY_FIELD, CLI_DELIMITER, CLI_CSV, CLI_ESCAPE,
                 CLI_HEADER, CLI_JSON),
-            COMMON_FLAGS,
         },
         .missing_event = "the source was not attached",
         .section = CLI_SECTION_RECORDS,
@@ -206,7 +194,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "STAGE KEY",
         .arguments_min = 2, .arguments_max = 2,
         .argument_kinds = {CLI_ARG_STAGE, CLI_ARG_RECORD_KEY},
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 5000,
         .request = {REQUEST_OWNER, "stage", show_owner, CLI_NAMES_NEVER},
         .section = CLI_SECTION_RECORDS,
@@ -218,7 +205,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "STAGE [NAME]",
         .arguments_min = 1, .arguments_max = 2,
         .argument_kinds = {CLI_ARG_UNCHECKED_STAGE, CLI_ARG_SOURCE},
-        .flags = {FLAGS("Flags", CLI_ALL), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_ALL)},
         .timeout_ms = 10000,
         .missing_event = "the cluster has not committed the removal (see weft info)",
         .request = {REQUEST_FORGET_SOURCE, "stage", NULL, CLI_NAMES_NEVER},
@@ -231,7 +218,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "STAGE I",
         .arguments_min = 2, .arguments_max = 2,
         .argument_kinds = {CLI_ARG_STAGE, CLI_ARG_PARTITION},
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 10000,
         .missing_event = "the cluster has not committed the change (see weft info)",
         .request = {REQUEST_FORGET_PARTITION, "stage", NULL, CLI_NAMES_NEVER},
@@ -244,7 +230,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "STAGE",
         .arguments_min = 1, .arguments_max = 1,
         .argument_kinds = {CLI_ARG_STAGE},
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 10000,
         .missing_event = "the cluster has not committed the change (see weft info)",
         .request = {REQUEST_FORGET_STAGE, "stage", NULL, CLI_NAMES_NEVER},
@@ -256,7 +241,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .name = "barrier",
         .synonyms = {"checkpoint"},
         .arguments = "",
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 12000,
         .missing_event = "the checkpoint has not finished",
         .request = {REQUEST_BARRIER, "outcome", show_barrier, CLI_NAMES_NEVER},
@@ -270,7 +254,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "[STAGE]",
         .arguments_min = 0, .arguments_max = 1,
         .argument_kinds = {CLI_ARG_STAGE},
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 5000,
         .request = {REQUEST_HEALTH, "state", show_health, CLI_NAMES_NEVER},
         .section = CLI_SECTION_INSPECT,
@@ -281,7 +264,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .name = "leave",
         .synonyms = {"stop"},
         .arguments = "",
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 32000,
         .missing_event = "the node has not shut down yet",
         .request = {REQUEST_LEAVE, "state", NULL, CLI_NAMES_NEVER},
@@ -295,7 +277,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "ID...",
         .arguments_min = 1, .arguments_max = MANY,
         .argument_kinds = {CLI_ARG_NODES},
-        .flags = {FLAGS("Flags", CLI_FORCE), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_FORCE)},
         .timeout_ms = 30000,
         .missing_event = "the cluster has not confirmed the new voters (see weft info)",
         .request = {REQUEST_FORGET_NODE, "epoch", show_forgotten, CLI_NAMES_NEVER},
@@ -308,7 +290,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .name = "sim",
         .arguments = "SCENARIO",
         .arguments_min = 1, .arguments_max = 1,
-        .flags = {FLAGS("Flags", CLI_SEED, CLI_RUNS, CLI_UNTIL, CLI_ONLY, CLI_TRACE), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_SEED, CLI_RUNS, CLI_UNTIL, CLI_ONLY, CLI_TRACE)},
         .is_standalone = true,
         .section = CLI_SECTION_OTHER,
         .summary = "simulate a cluster and its failures",
@@ -319,7 +301,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_KEYS_GEN] = {
         .name = "keys gen",
         .arguments = "",
-        .flags = {COMMON_FLAGS},
         .is_standalone = true,
         .section = CLI_SECTION_ENCRYPTION,
         .summary = "generate a cluster key for encrypting traffic between nodes",
@@ -328,7 +309,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_KEYS_LIST] = {
         .name = "keys list",
         .arguments = "",
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 5000,
         .request = {REQUEST_KEYS, "fingerprint", show_keyring, CLI_NAMES_NEVER},
         .section = CLI_SECTION_ENCRYPTION,
@@ -339,7 +319,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .name = "keys add",
         .arguments = "FILE",
         .arguments_min = 1, .arguments_max = 1,
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 30000,
         .section = CLI_SECTION_ENCRYPTION,
         .summary = "install the cluster keys in a file on all nodes",
@@ -349,7 +328,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .name = "keys use",
         .arguments = "FINGERPRINT",
         .arguments_min = 1, .arguments_max = 1,
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 30000,
         .section = CLI_SECTION_ENCRYPTION,
         .summary = "make all nodes encrypt with a cluster key",
@@ -359,7 +337,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .name = "keys remove",
         .arguments = "FINGERPRINT",
         .arguments_min = 1, .arguments_max = 1,
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 30000,
         .section = CLI_SECTION_ENCRYPTION,
         .summary = "remove a cluster key from all nodes",
@@ -369,7 +346,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .name = "keys rotate",
         .arguments = "[FILE]",
         .arguments_min = 0, .arguments_max = 1,
-        .flags = {COMMON_FLAGS},
         .timeout_ms = 60000,
         .section = CLI_SECTION_ENCRYPTION,
         .summary = "replace the cluster key while the cluster is running",
@@ -379,7 +355,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .name = "check-config",
         .arguments = "[FILE]",
         .arguments_min = 0, .arguments_max = 1,
-        .flags = {FLAGS("Flags", CLI_SHOW, CLI_RESOLVE), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_SHOW, CLI_RESOLVE)},
         .is_standalone = true,
         .section = CLI_SECTION_NODES,
         .summary = "check a node's configuration for errors",
@@ -388,7 +364,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_VERSION] = {
         .name = "version",
         .arguments = "",
-        .flags = {FLAGS("Flags", CLI_VERBOSE, CLI_LICENSES), COMMON_FLAGS},
+        .flags = {FLAGS("Flags", CLI_VERBOSE, CLI_LICENSES)},
         .is_standalone = true,
         .section = CLI_SECTION_OTHER,
         .summary = "print the version of Weft",
@@ -397,18 +373,31 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
 };
 /* clang-format on */
 
-bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag)
+const struct cli_flag_list *cli_verb_common_flags(enum cli_verb_id verb)
 {
-    for (size_t i = 0; i < CLI_FLAG_LISTS_MAX; i++) {
-        const struct cli_flag_list *list = &cli_verbs[verb].flags[i];
+    const struct cli_flag_list *own = &cli_verbs[verb].common_flags;
 
-        for (size_t j = 0; j < list->count; j++) {
-            if (list->ids[j] == flag) {
-                return true;
-            }
+    return own->count > 0 ? own : &cli_common_flags;
+}
+
+static bool lists(const struct cli_flag_list *list, enum cli_flag_id flag)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        if (list->ids[i] == flag) {
+            return true;
         }
     }
     return false;
+}
+
+bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag)
+{
+    for (size_t i = 0; i < CLI_FLAG_LISTS_MAX; i++) {
+        if (lists(&cli_verbs[verb].flags[i], flag)) {
+            return true;
+        }
+    }
+    return lists(cli_verb_common_flags(verb), flag);
 }
 
 bool cli_verb_has_argument(enum cli_verb_id verb, enum cli_argument_kind kind)

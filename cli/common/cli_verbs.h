@@ -13,7 +13,7 @@
 enum {
     CLI_SYNONYMS_MAX = 3,
     CLI_ARGUMENT_KINDS_MAX = 3,
-    CLI_FLAG_LISTS_MAX = 6,
+    CLI_FLAG_LISTS_MAX = 5,
 };
 
 /* The kind of an argument decides how it is checked, and which field of a request it fills. */
@@ -35,7 +35,6 @@ struct cli_flag_list {
     const char *heading;
     const enum cli_flag_id *ids;
     size_t count;
-    bool is_common; /* A command's help only lists these flags, and `weft --help` describes them. */
 };
 
 /* When the text of an answer has the names of nodes added to their ids. */
@@ -73,6 +72,7 @@ struct cli_verb {
     size_t arguments_max;
     enum cli_argument_kind argument_kinds[CLI_ARGUMENT_KINDS_MAX];
     struct cli_flag_list flags[CLI_FLAG_LISTS_MAX];
+    struct cli_flag_list common_flags; /* Empty if the command accepts all common flags. */
 
     uint64_t timeout_ms; /* The default of --timeout, or CLI_NO_TIMEOUT. */
     /* What has not happened if the command times out, or NULL if it only waits for an answer. */
@@ -93,6 +93,7 @@ extern const struct cli_verb cli_verbs[CLI_VERBS];
 /* The flags that nearly all commands accept. */
 extern const struct cli_flag_list cli_common_flags;
 
+const struct cli_flag_list *cli_verb_common_flags(enum cli_verb_id verb);
 bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag);
 bool cli_verb_has_argument(enum cli_verb_id verb, enum cli_argument_kind kind);
 
