@@ -35,18 +35,16 @@ bool start_hint_has_service(void)
  * for it. */
 static void add_flag(char hint[static START_HINT_BYTES], const char *flag, const char *value)
 {
-    size_t size = strlen(hint);
     char word[START_HINT_BYTES / 2];
 
-    (void)snprintf(hint + size, START_HINT_BYTES - size, " %s %s", flag,
-            format_shell_word(value, word, sizeof(word)));
+    format_append(
+            hint, START_HINT_BYTES, " %s %s", flag, format_shell_word(value, word, sizeof(word)));
 }
 
 static void add_run(const struct cli *cli, char hint[static START_HINT_BYTES])
 {
     const struct cli_value *config = &cli->flag[CLI_CONFIG];
     bool is_usual = !config->given && !cli->flag[CLI_SOCKET].given && cli->sets_count == 0;
-    size_t size;
 
     (void)snprintf(hint, START_HINT_BYTES, "; start %s with `weft run",
             is_usual ? "a local cluster with `weft dev` or a single node" : "one");
@@ -59,8 +57,7 @@ static void add_run(const struct cli *cli, char hint[static START_HINT_BYTES])
     if (cli->flag[CLI_SOCKET].given) {
         add_flag(hint, "-S", cli->flag[CLI_SOCKET].text);
     }
-    size = strlen(hint);
-    (void)snprintf(hint + size, START_HINT_BYTES - size, "`%s%s",
+    format_append(hint, START_HINT_BYTES, "`%s%s",
             is_usual ? "" : " or a local cluster with `weft dev`",
             config->given
                     ? ""

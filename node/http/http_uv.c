@@ -263,7 +263,7 @@ static enum MHD_Result respond_ready(struct admin_call *call)
     if (!is_allowed(call, ADMIN_READ)) {
         (void)error_set(&reason, 0, is_ready ? "ready" : "not ready");
     }
-    (void)strncat(reason.text, "\n", sizeof(reason.text) - strlen(reason.text) - 1);
+    error_append(&reason, "\n");
     return respond_text(call, is_ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, reason.text);
 }
 
