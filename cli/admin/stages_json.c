@@ -3,6 +3,7 @@
 #include "cli/admin/stages_json.h"
 
 #include <inttypes.h>
+#include <stdarg.h>
 #include <string.h>
 
 #include <json-c/json.h>
@@ -22,8 +23,6 @@ enum {
     /* A node that owns more than this percentage of an equal share of the keys is reported. */
     UNEVEN_PERCENT = 125,
 };
-
-typedef const char *formatter(uint64_t number, char text[static FORMAT_TEXT_BYTES]);
 
 /* --- rates --- */
 
@@ -142,8 +141,17 @@ char *stages_add_rates(struct bytes earlier, struct bytes later)
 
 /* --- cells --- */
 
-static void put_cell(struct columns *c, const char *text)
+static void put_cell(struct columns *c, const char *format, ...)
+        __attribute__((format(printf, 2, 3)));
+
+static void put_cell(struct columns *c, const char *format, ...)
 {
+    char text[CELL_BYTES];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
     columns_cell(c, bytes_text(text));
 }
 
@@ -152,48 +160,18 @@ static void put_text(struct columns *c, struct bytes text)
     columns_cell(c, text.size > 0 ? text : bytes_text("-"));
 }
 
-static void put_number(struct columns *c, struct json_object *row, const char *field,
-        formatter *format, const char *otherwise)
+static void put_number(
+        struct columns *c, struct json_object *row, const char *field, const char *otherwise)
 {
     char text[FORMAT_TEXT_BYTES];
 
-    put_cell(c, json_field(row, field) == NULL ? otherwise : format(json_number(row, field), text));
-}
-
-static const char *format_rate(uint64_t rate, char text[static FORMAT_TEXT_BYTES])
-{
-    if (rate < 1000) {
-        (void)snprintf(text, FORMAT_TEXT_BYTES, "%" PRIu64 "/s", rate);
-    } else if (rate < 999950) {
-        (void)snprintf(text, FORMAT_TEXT_BYTES, "%.1fk/s", (double)rate / 1e3);
-    } else {
-        (void)snprintf(text, FORMAT_TEXT_BYTES, "%.1fM/s", (double)rate / 1e6);
-    }
-    return text;
-}
-
-static const char *format_per_minute(uint64_t rate, char text[static FORMAT_TEXT_BYTES])
-{
-    if (rate == 0 || rate >= 600) {
-        return format_rate(rate / 60 + (rate % 60 >= 30 ? 1 : 0), text);
-    }
-    (void)snprintf(text, FORMAT_TEXT_BYTES, "%.1f/s", (double)rate / 60);
-    return text;
-}
-
-static const char *format_ago(uint64_t ms, char text[static FORMAT_TEXT_BYTES])
-{
-    size_t size = strlen(format_ms(ms, text));
-
-    (void)snprintf(text + size, FORMAT_TEXT_BYTES - size, " ago");
-    return text;
+    columns_cell(c,
+            json_field(row, field) == NULL ? bytes_text(otherwise) : show_field(row, field, text));
 }
 
 /* Keeps the end of a long path, which tells the directories of a stage apart. */
 static void put_directory(struct columns *c, struct bytes path)
 {
-    char text[CELL_BYTES];
-
     if (path.size <= DIRECTORY_WIDTH) {
         put_text(c, path);
         return;
@@ -202,8 +180,7 @@ static void put_directory(struct columns *c, struct bytes path)
     while (path.size > 0 && !bytes_is_utf8(path)) {
         path = bytes_skip(path, 1);
     }
-    (void)snprintf(text, sizeof(text), "...%.*s", (int)path.size, (const char *)path.data);
-    put_cell(c, text);
+    put_cell(c, "...%.*s", (int)path.size, (const char *)path.data);
 }
 
 /* Shows, for example, "41 (88.0 MiB)", or "41+ (88.0 MiB)" if there may be more batches. */
@@ -211,19 +188,16 @@ static void put_backlog(struct columns *c, struct json_object *backlog, const ch
 {
     char count[FORMAT_TEXT_BYTES];
     char size[FORMAT_TEXT_BYTES];
-    char text[CELL_BYTES];
 
     if (json_number(backlog, "batches") == 0) {
-        put_number(c, backlog, "batches", format_count, otherwise);
+        put_number(c, backlog, "batches", otherwise);
         return;
     }
-    (void)snprintf(text, sizeof(text), "%s%s (%s)",
-            format_count(json_number(backlog, "batches"), count),
+    put_cell(c, "%s%s (%s)", format_count(json_number(backlog, "batches"), count),
             json_flag(backlog, "is_partial") ? "+" : "",
             json_field(backlog, "bytes") == NULL
                     ? "?"
                     : format_bytes(json_number(backlog, "bytes"), size));
-    put_cell(c, text);
 }
 
 /* Shows, for example, "1,200 records", or "1,200 records (est.)" for an estimate. */
@@ -231,23 +205,10 @@ static void put_waiting(struct columns *c, struct json_object *stage)
 {
     uint64_t records = json_number(stage, "waiting_records");
     char count[FORMAT_TEXT_BYTES];
-    char text[CELL_BYTES];
 
-    (void)snprintf(text, sizeof(text), "%s%s record%s%s", format_count(records, count),
+    put_cell(c, "%s%s record%s%s", format_count(records, count),
             json_flag(json_field(stage, "backlog"), "is_partial") ? "+" : "",
             records == 1 ? "" : "s", json_number(stage, "estimated_records") > 0 ? " (est.)" : "");
-    put_cell(c, text);
-}
-
-static void put_threads(struct columns *c, struct json_object *row)
-{
-    char text[CELL_BYTES] = "-";
-
-    if (json_field(row, "threads") != NULL) {
-        (void)snprintf(text, sizeof(text), "%" PRIu64 " of %" PRIu64,
-                json_number(row, "busy_threads"), json_number(row, "threads"));
-    }
-    put_cell(c, text);
 }
 
 /* Returns the cell for an absent value that only exactly-once stages have. */
@@ -261,16 +222,21 @@ static const char *absent_text(struct json_object *stage)
 static void put_stage(struct columns *c, struct json_object *stage)
 {
     struct bytes state = json_text(stage, "state");
+    char age[FORMAT_TEXT_BYTES];
 
     put_text(c, json_text(stage, "name"));
     columns_coloured(c, state,
             bytes_equal_text(state, "ok")     ? COLUMNS_GOOD
             : bytes_equal_text(state, "idle") ? COLUMNS_FAINT
                                               : COLUMNS_BAD);
-    put_number(c, stage, "sources", format_count, "?");
-    put_number(c, stage, "sinks", format_count, "?");
-    put_number(c, stage, "rate_out", format_rate, "?");
-    put_number(c, stage, "last_commit_ms", format_ago, absent_text(stage));
+    put_number(c, stage, "sources", "?");
+    put_number(c, stage, "sinks", "?");
+    put_number(c, stage, "rate_out", "?");
+    if (json_field(stage, "last_commit_ms") != NULL) {
+        put_cell(c, "%s ago", format_ms(json_number(stage, "last_commit_ms"), age));
+    } else {
+        put_cell(c, "%s", absent_text(stage));
+    }
     if (json_number(stage, "waiting_records") > 0) {
         put_waiting(c, stage);
     } else {
@@ -278,115 +244,64 @@ static void put_stage(struct columns *c, struct json_object *stage)
     }
 }
 
-/* Prints a sentence about the work of a stage's PostgreSQL workers. It does not begin with the
- * stage's name, so that scripts cannot take it for a row or a fault. */
-static void put_progress(FILE *out, struct json_object *stage)
-{
-    char text[FORMAT_TEXT_BYTES];
-
-    (void)fputs("In ", out);
-    columns_put_text(json_text(stage, "name"), out);
-    (void)fprintf(
-            out, ", %s arrive", format_per_minute(json_number(stage, "stored_per_minute"), text));
-    (void)fprintf(out, " and %s are processed",
-            format_per_minute(json_number(stage, "processed_per_minute"), text));
-    if (json_field(stage, "threads") != NULL) {
-        (void)fprintf(out, ", with %" PRIu64 " of %" PRIu64 " threads busy",
-                json_number(stage, "busy_threads"), json_number(stage, "threads"));
-    }
-    if (json_field(stage, "remaining_ms") != NULL) {
-        (void)fprintf(out, "; the backlog ends in about %s",
-                format_ms(json_number(stage, "remaining_ms"), text));
-    }
-    (void)fputs(".\n", out);
-}
-
-static void put_all_progress(FILE *out, struct json_object *stages)
-{
-    const char *before = "\n";
-
-    for (size_t i = 0; i < json_count(stages); i++) {
-        if (json_field(json_item(stages, i), "processed_per_minute") != NULL) {
-            (void)fputs(before, out);
-            put_progress(out, json_item(stages, i));
-            before = "";
-        }
-    }
-}
-
-/* Prints the text in front of a line below a table. The first such line follows an empty line. */
-static void begin_note(FILE *out, bool *has_notes, struct bytes text)
+/* Prints a line below a table. The first such line follows an empty line. */
+static void put_note(FILE *out, bool *has_notes, struct json_object *object, const char *template)
 {
     (void)fputs(*has_notes ? "" : "\n", out);
     *has_notes = true;
-    columns_put_text(text, out);
+    show_template(out, object, template);
 }
 
-static void end_note(FILE *out, const char *before, struct bytes text)
+/* Prints a sentence about the work of each stage's PostgreSQL workers. It does not begin with the
+ * stage's name, so that scripts cannot take it for a row or a fault. */
+static void put_progress(FILE *out, struct json_object *stages)
 {
-    (void)fputs(before, out);
-    columns_put_text(text, out);
-    (void)fputc('\n', out);
-}
+    bool has_notes = false;
 
-static void put_list(FILE *out, struct json_object *texts)
-{
-    for (size_t i = 0; i < json_count(texts); i++) {
-        (void)fputs(i == 0 ? "" : ", ", out);
-        columns_put_text(json_string(json_item(texts, i)), out);
-    }
-}
+    for (size_t i = 0; i < json_count(stages); i++) {
+        struct json_object *stage = json_item(stages, i);
 
-static void put_fault(FILE *out, struct json_object *fault)
-{
-    struct json_object *nodes = json_field(fault, "nodes");
-
-    (void)fputc('\n', out);
-    put_list(out, json_field(fault, "stages"));
-    end_note(out, ": ", json_text(fault, "cause"));
-    if (json_text(fault, "remedy").size > 0) {
-        end_note(out, "  ", json_text(fault, "remedy"));
-    }
-    if (json_count(nodes) > 0) {
-        (void)fputs(json_count(nodes) == 1 ? "  Node: " : "  Nodes: ", out);
-        put_list(out, nodes);
-        (void)fputc('\n', out);
+        if (json_field(stage, "processed_per_minute") == NULL) {
+            continue;
+        }
+        put_note(out, &has_notes, stage,
+                "In {name}, {stored_per_minute} arrive and {processed_per_minute} are processed");
+        if (json_field(stage, "threads") != NULL) {
+            show_template(out, stage, ", with {busy_threads} of {threads} threads busy");
+        }
+        show_template(out, stage, "[; the backlog ends in about {remaining_ms}].\n");
     }
 }
 
 static void put_notes(FILE *out, struct json_object *answer)
 {
-    struct json_object *unanswered = json_field(answer, "unanswered");
     struct json_object *faults = json_field(answer, "faults");
     struct json_object *crashed = json_field(answer, "crashed_programs");
     struct json_object *dead = json_field(answer, "dead_nodes");
     bool has_notes = false;
 
     for (size_t i = 0; i < json_count(faults); i++) {
-        put_fault(out, json_item(faults, i));
+        show_template(out, json_item(faults, i),
+                "\n{stages}: {cause}\n[  {remedy}\n][  {nodes|Node|Nodes}: {nodes}\n]");
     }
     for (size_t i = 0; i < json_count(crashed); i++) {
-        begin_note(out, &has_notes, json_text(json_item(crashed, i), "note"));
-        (void)fputc('\n', out);
+        put_note(out, &has_notes, json_item(crashed, i), "{note}\n");
     }
     if (json_text(answer, "trouble").size > 0) {
-        begin_note(out, &has_notes, bytes_text("cluster"));
-        end_note(out, ": ", json_text(answer, "trouble"));
+        put_note(out, &has_notes, answer, "cluster: {trouble}\n");
     }
     for (size_t i = 0; i < json_count(dead); i++) {
-        begin_note(out, &has_notes, bytes_text("node "));
-        columns_put_text(json_text(json_item(dead, i), "node"), out);
-        (void)fputs(" is dead\n", out);
+        put_note(out, &has_notes, json_item(dead, i), "node {node} is dead\n");
     }
-    if (json_count(unanswered) > 0) {
-        begin_note(out, &has_notes, bytes_text(json_count(unanswered) == 1 ? "node " : "nodes "));
-        put_list(out, unanswered);
-        (void)fprintf(out, " did not answer%s, so the figures may be incomplete\n",
+    if (json_count(json_field(answer, "unanswered")) > 0) {
+        put_note(out, &has_notes, answer, "{unanswered|node|nodes} {unanswered} did not answer");
+        (void)fprintf(out, "%s, so the figures may be incomplete\n",
                 json_flag(answer, "is_network_slow") ? " in time over a full connection" : "");
     }
     if (json_flag(answer, "is_truncated")) {
-        begin_note(out, &has_notes, bytes_text("the cluster has too many stages or sinks"));
-        (void)fputs(" to show them all; weft info on a node shows all of its own\n", out);
+        put_note(out, &has_notes, answer,
+                "the cluster has too many stages or sinks to show them all; weft info on a node "
+                "shows all of its own\n");
     }
 }
 
@@ -395,15 +310,13 @@ static void put_node(struct columns *c, struct json_object *sink)
 {
     struct bytes id = json_text(sink, "node");
     char name[CELL_BYTES / 2];
-    char text[CELL_BYTES];
 
     if (json_text(sink, "name").size == 0) {
         put_text(c, id);
         return;
     }
-    (void)snprintf(text, sizeof(text), "%.*s (%s)", (int)id.size, (const char *)id.data,
+    put_cell(c, "%.*s (%s)", (int)id.size, (const char *)id.data,
             format_printable(json_text(sink, "name"), name, sizeof(name)));
-    put_cell(c, text);
 }
 
 /* Lists the members of a group that is waiting, which reveals the missing or late ones. */
@@ -423,7 +336,7 @@ static void put_members(FILE *out, struct json_object *group, const struct colum
 
         put_node(&c, member);
         put_text(&c, json_text(member, "state"));
-        put_number(&c, member, "rank", format_count, "-");
+        put_number(&c, member, "rank", "-");
         put_text(&c, json_text(member, "barrier"));
     }
     columns_finish(&c, out);
@@ -449,37 +362,18 @@ static void put_groups(FILE *out, struct json_object *groups, const struct colum
     columns_init(&c, columns, COUNT_OF(columns), style);
     for (size_t i = 0; i < json_count(groups); i++) {
         put_text(&c, json_text(json_item(groups, i), "name"));
-        put_number(&c, json_item(groups, i), "size", format_count, "?");
-        put_number(&c, json_item(groups, i), "running", format_count, "?");
-        put_number(&c, json_item(groups, i), "joining", format_count, "?");
+        put_number(&c, json_item(groups, i), "size", "?");
+        put_number(&c, json_item(groups, i), "running", "?");
+        put_number(&c, json_item(groups, i), "joining", "?");
         put_group_state(&c, json_item(groups, i));
     }
     columns_finish(&c, out);
     for (size_t i = 0; i < json_count(groups); i++) {
         if (json_text(json_item(groups, i), "wait").size > 0) {
-            bool has_notes = false;
-
-            begin_note(out, &has_notes, json_text(json_item(groups, i), "name"));
-            end_note(out, ": ", json_text(json_item(groups, i), "wait"));
+            show_template(out, json_item(groups, i), "\n{name}: {wait}\n");
             put_members(out, json_item(groups, i), style);
         }
     }
-}
-
-static void put_peers_heading(FILE *out, struct json_object *stage)
-{
-    char text[FORMAT_TEXT_BYTES];
-
-    (void)fputs("\nThe peers of ", out);
-    columns_put_text(json_text(stage, "name"), out);
-    if (json_field(stage, "last_read_ms") != NULL) {
-        (void)fprintf(out, "; last read %s", format_ago(json_number(stage, "last_read_ms"), text));
-    }
-    if (json_field(stage, "last_alignment_ms") != NULL) {
-        (void)fprintf(out, "; last alignment %s",
-                format_ago(json_number(stage, "last_alignment_ms"), text));
-    }
-    (void)fputc('\n', out);
 }
 
 /* Prints a row for each peer of the stage, and then the node's notes about them. */
@@ -501,27 +395,26 @@ static void put_peers(FILE *out, struct json_object *stage, const struct columns
         struct bytes state = json_text(peer, "state");
         const char *absent =
                 bytes_equal_text(state, "gone") || bytes_equal_text(state, "crashed") ? "-" : "?";
-        char percent[CELL_BYTES];
 
-        (void)snprintf(
-                percent, sizeof(percent), "%" PRIu64 "%%", json_number(peer, "wait_percent"));
         put_node(&c, peer);
         put_text(&c, state);
-        put_number(&c, peer, "rate_in", format_rate, absent);
-        put_number(&c, peer, "rate_out", format_rate, absent);
-        put_cell(&c, percent);
-        put_number(&c, peer, "lost_messages", format_count, "?");
-        put_number(&c, peer, "alignment_ms", format_ms, "-");
+        put_number(&c, peer, "rate_in", absent);
+        put_number(&c, peer, "rate_out", absent);
+        put_cell(&c, "%" PRIu64 "%%", json_number(peer, "wait_percent"));
+        put_number(&c, peer, "lost_messages", "?");
+        put_number(&c, peer, "alignment_ms", "-");
     }
-    put_peers_heading(out, stage);
+    show_template(out, stage,
+            "\nThe peers of {name}[; last read {last_read_ms} ago]"
+            "[; last alignment {last_alignment_ms} ago]\n");
     columns_finish(&c, out);
     for (size_t i = 0; i < json_count(peers); i++) {
         struct bytes note = json_text(json_item(peers, i), "note");
 
         /* The stage's cause is printed with the faults. */
         if (note.size > 0 && !bytes_equal(note, json_text(stage, "cause"))) {
-            begin_note(out, &has_notes, json_text(stage, "name"));
-            end_note(out, ": ", note);
+            put_note(out, &has_notes, stage, "{name}: ");
+            show_template(out, json_item(peers, i), "{note}\n");
         }
     }
 }
@@ -538,7 +431,7 @@ static void put_stages(FILE *out, struct json_object *stages, const struct colum
         put_stage(&c, json_item(stages, i));
     }
     columns_finish(&c, out);
-    put_all_progress(out, stages);
+    put_progress(out, stages);
     for (size_t i = 0; i < json_count(stages); i++) {
         put_peers(out, json_item(stages, i), style);
     }
@@ -570,24 +463,24 @@ static void put_sink(struct columns *c, struct json_object *stage, struct json_o
                         : is_stale                          ? "stopped"
                         : json_text(sink, "error").size > 0 ? "failing"
                                                             : NULL;
-    char partition[CELL_BYTES] = "-";
 
-    if (json_field(sink, "partition") != NULL) {
-        (void)snprintf(partition, sizeof(partition), "%" PRIu64 "/%" PRIu64,
-                json_number(sink, "partition"), json_number(stage, "partitions"));
-    }
     put_node(c, sink);
-    put_cell(c, partition);
+    if (json_field(sink, "partition") != NULL) {
+        put_cell(c, "%" PRIu64 "/%" PRIu64, json_number(sink, "partition"),
+                json_number(stage, "partitions"));
+    } else {
+        put_cell(c, "-");
+    }
     put_text(c, is_standby ? bytes_text("") : json_text(sink, "kind"));
     columns_coloured(c,
             bytes_text(fault != NULL ? fault
                        : is_standby  ? "standby"
                                      : "running"),
             fault != NULL ? COLUMNS_BAD : COLUMNS_PLAIN);
-    put_number(c, sink, "rate", format_rate, is_stale ? "-" : "?");
+    put_number(c, sink, "rate", is_stale ? "-" : "?");
     put_backlog(c, sink, absent_text(stage));
     if (json_number(sink, "batches") > 0) {
-        put_number(c, sink, "oldest_ms", format_ms, "?");
+        put_number(c, sink, "oldest_ms", "?");
     } else {
         put_cell(c, "-");
     }
@@ -630,15 +523,18 @@ static void put_workers(FILE *out, struct json_object *sinks, const struct colum
     columns_init(&c, columns, COUNT_OF(columns), style);
     for (size_t i = 0; i < json_count(sinks); i++) {
         struct json_object *sink = json_item(sinks, i);
-        char pid[FORMAT_TEXT_BYTES];
 
         if (json_field(sink, "processed_per_minute") != NULL) {
-            (void)snprintf(pid, sizeof(pid), "%" PRIu64, json_number(sink, "pid"));
             put_node(&c, sink);
-            put_cell(&c, pid);
-            put_number(&c, sink, "stored_per_minute", format_per_minute, "?");
-            put_number(&c, sink, "processed_per_minute", format_per_minute, "?");
-            put_threads(&c, sink);
+            put_cell(&c, "%" PRIu64, json_number(sink, "pid"));
+            put_number(&c, sink, "stored_per_minute", "?");
+            put_number(&c, sink, "processed_per_minute", "?");
+            if (json_field(sink, "threads") != NULL) {
+                put_cell(&c, "%" PRIu64 " of %" PRIu64, json_number(sink, "busy_threads"),
+                        json_number(sink, "threads"));
+            } else {
+                put_cell(&c, "-");
+            }
         }
     }
     (void)fputc('\n', out);
@@ -670,7 +566,7 @@ static void put_sources(FILE *out, struct json_object *sources, const struct col
 
         put_text(&c, json_text(source, "name"));
         put_text(&c, json_text(source, "node"));
-        put_number(&c, source, "records", format_count, "?");
+        put_number(&c, source, "records", "?");
         put_cell(&c, json_flag(source, "ended") ? "yes" : "no");
         put_source_state(&c, source);
     }
@@ -693,7 +589,6 @@ static bool has_other_sinks(struct json_object *stage)
 void stages_show_one(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     struct json_object *stage = json_item(json_field(answer, "stages"), 0);
-    char count[FORMAT_TEXT_BYTES];
 
     stages_show_all(answer, style, out);
     if (has_other_sinks(stage)) {
@@ -712,8 +607,5 @@ void stages_show_one(struct json_object *answer, const struct columns_style *sty
                 "Change it only while all nodes are stopped.\n",
                 (double)json_number(stage, "fullest_percent") / 100, json_number(stage, "vnodes"));
     }
-    if (json_number(stage, "rows_left_out") > 0) {
-        (void)fprintf(out, "\nrows left out: %s\n",
-                format_count(json_number(stage, "rows_left_out"), count));
-    }
+    show_template(out, stage, "[\nrows left out: {rows_left_out}\n]");
 }

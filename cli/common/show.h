@@ -7,11 +7,23 @@
 
 #include "base/bytes.h"
 #include "base/text/columns.h"
+#include "base/text/format.h"
 
 struct json_object;
 
 /* Returns true if the answer is an object with a string in `field`, or an array of such objects. */
 bool answer_has_field(struct bytes json, const char *field);
+
+/* Formats the value of a field, or returns "-" if it is absent, null or empty. The name selects the
+ * format of a number: `_ms` and `_us` are times, `rate` and `_per_minute` are rates, and `bytes` is
+ * a size. */
+struct bytes show_field(
+        struct json_object *object, const char *name, char text[static FORMAT_TEXT_BYTES]);
+
+/* Prints a template. `{name}` is the value of a field, or the items of an array with commas.
+ * `{name|node|nodes}` is the first word if the number is 1 or the array has one item, and otherwise
+ * the second. A part in brackets is printed only if its first field has a value. */
+void show_template(FILE *out, struct json_object *object, const char *template);
 
 /* A view prints one kind of answer. */
 typedef void show_view(struct json_object *answer, const struct columns_style *style, FILE *out);

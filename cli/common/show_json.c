@@ -1,7 +1,5 @@
-/* Template-driven rendering of JSON answers. Values are formatted according to their JSON type,
- * and numbers also according to their field's name: `_ms` and `_us` are times, and `bytes` is a
- * size. A line of output is therefore just a template, and a table is a list of headings and
- * field names. */
+/* Template-driven rendering of JSON answers. A line of output is a template (show.h), and a table
+ * is a list of headings and field names. */
 #include "cli/common/show.h"
 
 #include <inttypes.h>
@@ -12,6 +10,7 @@
 
 #include "api/fields.h"
 #include "base/macros.h"
+#include "base/text/build_json.h"
 #include "base/text/format.h"
 #include "base/text/json_walk.h"
 #include "base/text/read_json.h"
@@ -55,76 +54,124 @@ static bool ends_with(const char *name, const char *end)
     return size >= strlen(end) && strcmp(name + size - strlen(end), end) == 0;
 }
 
-/* Formats the value of a field, or returns "-" if it is absent, null or empty. */
-static struct bytes text_of(
-        struct json_object *object, const char *name, char text[static FORMAT_TEXT_BYTES])
+static const char *format_rate(uint64_t rate, char text[static FORMAT_TEXT_BYTES])
 {
-    struct json_object *value = json_field(object, name);
-    struct bytes string = json_string(value);
+    if (rate < 1000) {
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%" PRIu64 "/s", rate);
+    } else if (rate < 999950) {
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%.1fk/s", (double)rate / 1e3);
+    } else {
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%.1fM/s", (double)rate / 1e6);
+    }
+    return text;
+}
 
+static const char *format_per_minute(uint64_t rate, char text[static FORMAT_TEXT_BYTES])
+{
+    if (rate == 0 || rate >= 600) {
+        return format_rate(rate / 60 + (rate % 60 >= 30 ? 1 : 0), text);
+    }
+    (void)snprintf(text, FORMAT_TEXT_BYTES, "%.1f/s", (double)rate / 60);
+    return text;
+}
+
+static const char *format_number(
+        uint64_t number, const char *name, char text[static FORMAT_TEXT_BYTES])
+{
+    if (ends_with(name, "_ms")) {
+        return format_ms(number, text);
+    }
+    if (ends_with(name, "_us")) {
+        return format_us(number, text);
+    }
+    if (ends_with(name, "_per_minute")) {
+        return format_per_minute(number, text);
+    }
+    if (strncmp(name, "rate", strlen("rate")) == 0) {
+        return format_rate(number, text);
+    }
+    return strstr(name, "bytes") != NULL ? format_bytes(number, text) : format_count(number, text);
+}
+
+static struct bytes format_value(
+        struct json_object *value, const char *name, char text[static FORMAT_TEXT_BYTES])
+{
     if (json_object_is_type(value, json_type_double)) {
         (void)snprintf(text, FORMAT_TEXT_BYTES, "%.2f", json_object_get_double(value));
-    } else if (json_object_is_type(value, json_type_int)) {
-        uint64_t number = json_object_get_uint64(value);
-
-        (void)(ends_with(name, "_ms")           ? format_ms(number, text)
-                : ends_with(name, "_us")        ? format_us(number, text)
-                : strstr(name, "bytes") != NULL ? format_bytes(number, text)
-                                                : format_count(number, text));
-    } else {
-        return string.size > 0 ? string : bytes_text("-");
+        return bytes_text(text);
     }
-    return bytes_text(text);
+    if (json_object_is_type(value, json_type_int)) {
+        return bytes_text(format_number(json_object_get_uint64(value), name, text));
+    }
+    return json_string(value).size > 0 ? json_string(value) : bytes_text("-");
 }
 
-/* True unless the field is absent, null, empty or 0. */
+struct bytes show_field(
+        struct json_object *object, const char *name, char text[static FORMAT_TEXT_BYTES])
+{
+    return format_value(json_field(object, name), name, text);
+}
+
+/* True unless the field is absent, null, empty or a count of 0. A time of 0 is a value. */
 static bool has_value(struct json_object *object, const char *name)
 {
-    return json_text(object, name).size > 0 || json_number(object, name) > 0;
+    struct json_object *value = json_field(object, name);
+
+    if (ends_with(name, "_ms") || ends_with(name, "_us")) {
+        return value != NULL;
+    }
+    return json_string(value).size > 0 || json_count(value) > 0 || json_number(object, name) > 0;
 }
 
-/* Copies the name in the next braces. */
-static void next_name(const char *template, char name[static NAME_BYTES])
+/* Copies the name in the next braces, and returns the text that follows the name. */
+static const char *next_name(const char *template, char name[static NAME_BYTES])
 {
     const char *begin = strchr(template, '{') + 1;
+    size_t size = strcspn(begin, "|}");
 
-    (void)snprintf(name, NAME_BYTES, "%.*s", (int)strcspn(begin, "}"), begin);
+    (void)snprintf(name, NAME_BYTES, "%.*s", (int)size, begin);
+    return begin + size;
 }
 
-/* Prints a template. `{name}` is the value of a field. A part in brackets is printed
- * only if its first field has a value. */
-static void print_template(FILE *out, struct json_object *object, const char *template)
+static void print_braces(FILE *out, struct json_object *object, const char *braces)
+{
+    char text[FORMAT_TEXT_BYTES];
+    char name[NAME_BYTES];
+    const char *word = next_name(braces, name);
+    struct json_object *value = json_field(object, name);
+
+    if (*word == '|') {
+        if (json_count(value) != 1 && json_number(object, name) != 1) {
+            word = strchr(word + 1, '|');
+        }
+        (void)fwrite(word + 1, 1, strcspn(word + 1, "|}"), out);
+    } else if (json_count(value) == 0) {
+        columns_put_text(format_value(value, name, text), out);
+    } else {
+        for (size_t i = 0; i < json_count(value); i++) {
+            (void)fputs(i == 0 ? "" : ", ", out);
+            columns_put_text(format_value(json_item(value, i), name, text), out);
+        }
+    }
+}
+
+void show_template(FILE *out, struct json_object *object, const char *template)
 {
     while (*template != '\0') {
         size_t plain = strcspn(template, "{[]");
-        char text[FORMAT_TEXT_BYTES];
         char name[NAME_BYTES];
 
         (void)fwrite(template, 1, plain, out);
         template += plain;
         if (*template == '{') {
-            next_name(template, name);
-            columns_put_text(text_of(object, name, text), out);
+            print_braces(out, object, template);
             template = strchr(template, '}');
         } else if (*template == '[') {
-            next_name(template, name);
+            (void)next_name(template, name);
             template = has_value(object, name) ? template : strchr(template, ']');
         }
         template += *template != '\0';
     }
-}
-
-/* Prints "node 3" or "nodes 3, 4" between two texts, or nothing if the array is empty. */
-static void put_nodes(FILE *out, const char *before, struct json_object *ids, const char *after)
-{
-    size_t count = json_count(ids);
-
-    for (size_t i = 0; i < count; i++) {
-        (void)fputs(i > 0 ? ", " : before, out);
-        (void)fputs(i > 0 ? "" : count == 1 ? "node " : "nodes ", out);
-        columns_put_text(json_string(json_item(ids, i)), out);
-    }
-    (void)fputs(count > 0 ? after : "", out);
 }
 
 /* --- tables --- */
@@ -154,7 +201,7 @@ static void put_table(FILE *out, struct json_object *rows, const struct table_co
         if (s->cell != NULL) {
             s->cell(&c, row, s->field);
         } else {
-            columns_cell(&c, text_of(row, s->field, text));
+            columns_cell(&c, show_field(row, s->field, text));
         }
     }
     columns_finish(&c, out);
@@ -239,13 +286,13 @@ static void cell_name(struct columns *c, struct json_object *member, const char 
 {
     char text[FORMAT_TEXT_BYTES];
 
-    columns_cell(c, text_of(member, has_value(member, field) ? field : "gossip_id", text));
+    columns_cell(c, show_field(member, has_value(member, field) ? field : "gossip_id", text));
 }
 
 static void cell_state(struct columns *c, struct json_object *member, const char *field)
 {
     char text[FORMAT_TEXT_BYTES];
-    struct bytes state = text_of(member, field, text);
+    struct bytes state = show_field(member, field, text);
 
     /* The state that a member last published is out of date once it is dead. */
     if (!json_flag(member, "live") && !bytes_equal_text(state, "left") &&
@@ -274,7 +321,7 @@ static void cell_heard(struct columns *c, struct json_object *member, const char
 
     columns_cell(c, json_flag(member, "self")           ? bytes_text("self")
                     : json_field(member, field) == NULL ? bytes_text("never")
-                                                        : text_of(member, field, text));
+                                                        : show_field(member, field, text));
 }
 
 /* Names each critical zone once. */
@@ -289,7 +336,7 @@ static void put_critical_zones(struct json_object *members, FILE *out)
                     json_text(json_item(members, k), "zone"), json_text(member, "zone"));
         }
         if (is_first) {
-            print_template(out, member,
+            show_template(out, member,
                     has_value(member, "zone") ? "\nLosing zone {zone}"
                                               : "\nLosing the nodes without a zone");
             (void)fputs(" would stop commits, because too few voters are present in other zones.\n",
@@ -357,13 +404,13 @@ static const char *explain_not_live(struct json_object *member)
 /* Prints, for example, "; node 3 (loom, 10.0.0.3:7741) is dead (last heard 12.0 s ago)". */
 static void put_missing(struct json_object *member, FILE *out)
 {
-    print_template(out, member, "; node {id} ([{name}, ]{gossip_addr}) is ");
+    show_template(out, member, "; node {id} ([{name}, ]{gossip_addr}) is ");
     if (!json_flag(member, "live")) {
-        print_template(out, member, explain_not_live(member));
+        show_template(out, member, explain_not_live(member));
     } else if (json_flag(member, "suspended")) {
         (void)fputs("suspended", out);
     } else {
-        print_template(out, member, has_value(member, "state") ? "{state}" : "joining");
+        show_template(out, member, has_value(member, "state") ? "{state}" : "joining");
     }
 }
 
@@ -397,7 +444,7 @@ static void put_voters(struct json_object *voters, FILE *out)
     for (size_t i = 0; i < json_count(voters); i++) {
         struct json_object *voter = json_item(voters, i);
 
-        print_template(out, voter, i == 0 ? "{id}" : ", {id}");
+        show_template(out, voter, i == 0 ? "{id}" : ", {id}");
         (void)fputs(json_flag(voter, "present") ? "" : " (absent)", out);
     }
 }
@@ -417,7 +464,7 @@ bool show_missing_voters(struct bytes json, uint64_t wanted, FILE *out)
                 wanted, present == 1 ? "is" : "are");
         put_voters(voters, out);
     } else if (has_value(commits, "voters_obstacle")) {
-        print_template(out, commits, "the cluster has no voters yet: {voters_obstacle}");
+        show_template(out, commits, "the cluster has no voters yet: {voters_obstacle}");
     } else {
         (void)fputs(
                 "this node knows of no voters; a cluster chooses them with its first commit", out);
@@ -437,43 +484,44 @@ static bool lists_id(struct json_object *ids, struct json_object *id)
 }
 
 /* The field `not_voters` includes the nodes that are unknown. */
-static void put_forgotten(FILE *out, struct json_object *ids, struct json_object *unknown)
+static void put_forgotten(FILE *out, struct json_object *answer)
 {
-    struct json_object *known = json_object_new_array();
+    struct json_object *ids = json_field(answer, "not_voters");
+    struct json_object *known = json_add_array(answer, "known");
 
     for (size_t i = 0; i < json_count(ids); i++) {
-        if (!lists_id(unknown, json_item(ids, i))) {
+        if (!lists_id(json_field(answer, "unknown"), json_item(ids, i))) {
             (void)json_object_array_add(known, json_object_get(json_item(ids, i)));
         }
     }
-    put_nodes(out, "forgot ", known, "\n");
-    json_close(known);
+    show_template(out, answer, "[forgot {known|node|nodes} {known}\n]");
 }
 
 void show_forgotten(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
-    struct json_object *not_voters = json_field(answer, "not_voters");
-    struct json_object *unknown = json_field(answer, "unknown");
     struct json_object *voters = json_field(answer, "voters");
 
     (void)style;
-    put_nodes(out, "this node does not know ", unknown, "; weft members lists the known nodes\n");
+    show_template(out, answer,
+            "[this node does not know {unknown|node|nodes} {unknown}; weft members lists the known "
+            "nodes\n]");
     if (json_flag(answer, "is_diskless")) {
-        put_forgotten(out, not_voters, unknown);
+        put_forgotten(out, answer);
         return;
     }
-    put_nodes(out, "removed ", json_field(answer, "removed"), " from the voters\n");
-    put_nodes(out, "", not_voters,
-            json_count(not_voters) == 1 ? " was not a voter\n" : " were not voters\n");
+    show_template(out, answer,
+            "[removed {removed|node|nodes} {removed} from the voters\n]"
+            "[{not_voters|node|nodes} {not_voters} {not_voters|was not a voter|were not "
+            "voters}\n]");
     if (json_flag(answer, "recovered")) {
-        print_template(out, answer, "recovered by force; commits resume after epoch {epoch}\n");
+        show_template(out, answer, "recovered by force; commits resume after epoch {epoch}\n");
     }
     if (json_count(voters) > 0) {
         (void)fputs("voters: ", out);
         put_voters(voters, out);
         (void)fputc('\n', out);
     } else {
-        print_template(out, answer, "the cluster has no voters yet[: {voters_obstacle}]\n");
+        show_template(out, answer, "the cluster has no voters yet[: {voters_obstacle}]\n");
     }
 }
 
@@ -481,9 +529,9 @@ void show_owner(struct json_object *answer, const struct columns_style *style, F
 {
     (void)style;
     if (json_field(answer, "partitions") != NULL) {
-        print_template(out, answer, "partition {partition}/{partitions}, ");
+        show_template(out, answer, "partition {partition}/{partitions}, ");
     }
-    print_template(out, answer,
+    show_template(out, answer,
             json_field(answer, "node") != NULL ? "held by node {node}[ ({node_name})]\n"
                                                : "not held by any node\n");
 }
@@ -518,14 +566,14 @@ static void put_checkpoint(struct json_object *checkpoint, FILE *out)
     bool is_running = json_flag(checkpoint, "running");
 
     if (has_value(checkpoint, "last_outcome")) {
-        print_template(
+        show_template(
                 out, checkpoint, "checkpoint epoch {epoch} {last_outcome} in {last_duration_us}");
         (void)fputs(is_running ? ", the next is running\n" : "\n", out);
-        print_template(out, checkpoint, "[           {last_reason}\n]");
+        show_template(out, checkpoint, "[           {last_reason}\n]");
     } else if (is_running) {
         (void)fputs("checkpoint the first one is running\n", out);
     }
-    put_nodes(out, "           left out: ", json_field(checkpoint, "suspended"), "\n");
+    show_template(out, checkpoint, "[           left out: {suspended|node|nodes} {suspended}\n]");
     put_dropped(checkpoint, out);
 }
 
@@ -534,15 +582,15 @@ static void put_commits(struct json_object *commits, FILE *out)
     if (commits == NULL) {
         return;
     }
-    print_template(out, commits, "commits    epoch {epoch}[; {obstacle}]\n");
+    show_template(out, commits, "commits    epoch {epoch}[; {obstacle}]\n");
     if (has_value(commits, "history")) {
-        print_template(out, commits,
+        show_template(out, commits,
                 "           history  {history}[ (latest epoch from node {proposer}, generation "
                 "{proposer_generation})]\n           voters   ");
         put_voters(json_field(commits, "voters"), out);
         (void)fputc('\n', out);
     }
-    print_template(out, commits, "[           voters   none yet: {voters_obstacle}\n]");
+    show_template(out, commits, "[           voters   none yet: {voters_obstacle}\n]");
 }
 
 /* Adds a cell with the strings of an array, separated by spaces. */
@@ -616,36 +664,25 @@ static void put_rows(FILE *out, struct json_object *rows, const struct table_col
     }
 }
 
-/* Prints, for example, "orders has 3 partitions; this node holds partitions 0, 2". */
-static void put_partitions(FILE *out, struct json_object *stages)
+/* Prints, for example, "orders has 3 partitions; this node holds partitions 0, 2", and then the
+ * reasons why stages are stalled. */
+static void put_stage_notes(FILE *out, struct json_object *stages)
 {
     for (size_t i = 0; i < json_count(stages); i++) {
         struct json_object *stage = json_item(stages, i);
-        struct json_object *held = json_field(stage, "held_partitions");
 
-        if (json_number(stage, "partitions") == 0) {
-            continue;
+        if (has_value(stage, "partitions")) {
+            show_template(out, stage, "{name} has {partitions} {partitions|partition|partitions}");
+            show_template(out, stage,
+                    has_value(stage, "held_partitions")
+                            ? "; this node holds {held_partitions|partition|partitions} "
+                              "{held_partitions}\n"
+                            : "; this node holds none\n");
         }
-        print_template(out, stage, "{name} has {partitions} partition");
-        (void)fprintf(out, "%s; this node holds%s",
-                json_number(stage, "partitions") == 1 ? "" : "s",
-                json_count(held) == 0   ? " none"
-                : json_count(held) == 1 ? " partition"
-                                        : " partitions");
-        for (size_t k = 0; k < json_count(held); k++) {
-            (void)fprintf(out, "%s %d", k == 0 ? "" : ",", json_object_get_int(json_item(held, k)));
-        }
-        (void)fputc('\n', out);
     }
-}
-
-static void put_obstacles(FILE *out, struct json_object *stages)
-{
     for (size_t i = 0; i < json_count(stages); i++) {
-        struct json_object *stage = json_item(stages, i);
-
-        if (has_value(stage, "obstacle")) {
-            print_template(out, stage, "{name} {obstacle}\n");
+        if (has_value(json_item(stages, i), "obstacle")) {
+            show_template(out, json_item(stages, i), "{name} {obstacle}\n");
         }
     }
 }
@@ -653,17 +690,17 @@ static void put_obstacles(FILE *out, struct json_object *stages)
 /* Prints what a sink has reported about its directory. */
 static void put_report(FILE *out, struct json_object *report)
 {
-    print_template(out, report, "{stage} in {directory}: ");
+    show_template(out, report, "{stage} in {directory}: ");
     if (json_field(report, "batches") == NULL) {
         (void)fputs("backlog unknown", out);
     } else if (json_number(report, "batches") == 0) {
         (void)fputs("no backlog", out);
     } else {
-        print_template(out, report, "backlog of {batches} batch");
-        (void)fputs(json_number(report, "batches") == 1 ? "" : "es", out);
-        print_template(out, report, "[ ({bytes})][, waiting for {oldest_ms}]");
+        show_template(out, report,
+                "backlog of {batches} {batches|batch|batches}[ ({bytes})][, waiting for "
+                "{oldest_ms}]");
     }
-    print_template(out, report,
+    show_template(out, report,
             json_flag(report, "is_stale") ? "; last report {report_age_ms} ago\n" : "\n");
 }
 
@@ -676,16 +713,16 @@ static void put_programs(FILE *out, struct json_object *programs)
             put_report(out, program);
         }
         if (has_value(program, "status") || !has_value(program, "directory")) {
-            print_template(out, program, "{stage}, for {age_ms}: {status}\n");
+            show_template(out, program, "{stage}, for {age_ms}: {status}\n");
         } else if (has_value(program, "error")) {
-            print_template(out, program, "{stage}, for {error_ms}: {error}\n");
+            show_template(out, program, "{stage}, for {error_ms}: {error}\n");
         }
     }
 }
 
 void show_info(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
-    print_template(out, answer,
+    show_template(out, answer,
             "node       {id} {name}, {state} for {uptime_ms}\n"
             "           version {version}, generation {generation}\n"
             "cluster    {cluster}, leader {leader}\n");
@@ -693,7 +730,7 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
         (void)fputs("health     ", out);
         show_health(json_field(answer, "health"), style, out);
     }
-    print_template(out, json_field(answer, "gossip"),
+    show_template(out, json_field(answer, "gossip"),
             "gossip     {addr}, {dialect}, protocol {protocol}, {rounds} "
             "rounds\n"
             "           members  {live} live, {dead} dead[, {deaths} "
@@ -703,16 +740,16 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
             "           received {received.packets} packets, {received.bytes}; Syns: "
             "{syns_received.v0} in v0, {syns_received.v1} in v1\n");
     put_dropped(json_field(answer, "gossip"), out);
-    print_template(out, json_field(answer, "gossip.encryption"), "[encryption key {key}\n]");
+    show_template(out, json_field(answer, "gossip.encryption"), "[encryption key {key}\n]");
     put_dropped(json_field(answer, "gossip.encryption"), out);
-    print_template(out, json_field(answer, "shuffle"),
+    show_template(out, json_field(answer, "shuffle"),
             "shuffle    {addr}, {connections} connections\n"
             "           sent     {sent.frames} frames, {sent.bytes}\n"
             "           received {received.frames} frames, {received.bytes}\n");
     put_dropped(json_field(answer, "shuffle"), out);
     put_checkpoint(json_field(answer, "checkpoint"), out);
     put_commits(json_field(answer, "commits"), out);
-    print_template(out, answer,
+    show_template(out, answer,
             "memory     {memory.queued_bytes} queued of {memory.budget_bytes}; keys of others "
             "{memory.remote_bytes} of {memory.max_remote_bytes}\n"
             "loop       longest turn {loop.longest_turn_us}, latest round {loop.latest_round_ms} "
@@ -721,8 +758,7 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
     put_rows(out, json_field(answer, "stages"), stages_shown, COUNT_OF(stages_shown), style);
     put_rows(out, json_field(answer, "shared_memory"), shared_memory_shown,
             COUNT_OF(shared_memory_shown), style);
-    put_partitions(out, json_field(answer, "stages"));
-    put_obstacles(out, json_field(answer, "stages"));
+    put_stage_notes(out, json_field(answer, "stages"));
     put_programs(out, json_field(answer, "programs"));
     put_rows(out, json_field(answer, "commits.names"), names_shown, COUNT_OF(names_shown), style);
 }
@@ -733,13 +769,10 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
 void show_barrier(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     (void)style;
-    print_template(
-            out, answer, "epoch {epoch} {outcome} by leader {leader} on {participants_count} node");
-    (void)fputs(json_number(answer, "participants_count") == 1 ? "" : "s", out);
-    print_template(
-            out, answer, json_field(answer, "duration_us") == NULL ? "" : " in {duration_us}");
-    put_nodes(out, ", without ", json_field(answer, "left_out"), " (suspended)");
-    print_template(out, answer, "[: {reason}]\n");
+    show_template(out, answer,
+            "epoch {epoch} {outcome} by leader {leader} on {participants_count} "
+            "{participants_count|node|nodes}[ in {duration_us}]"
+            "[, without {left_out|node|nodes} {left_out} (suspended)][: {reason}]\n");
 }
 
 static void cell_outcome(struct columns *c, struct json_object *checkpoint, const char *field)
@@ -810,9 +843,9 @@ void show_health(struct json_object *answer, const struct columns_style *style, 
 {
     (void)style;
     (void)fputs(json_flag(answer, "healthy") ? "healthy: " : "unhealthy: ", out);
-    print_template(out, answer, has_value(answer, "reason") ? "{reason}" : "{state}");
-    print_template(out, answer, "[; {commit_trouble}]");
-    print_template(out, answer, "[; the stage is {stage_state}][: {stage_cause}]\n");
+    show_template(out, answer, has_value(answer, "reason") ? "{reason}" : "{state}");
+    show_template(out, answer, "[; {commit_trouble}]");
+    show_template(out, answer, "[; the stage is {stage_state}][: {stage_cause}]\n");
 }
 
 /* --- any answer --- */
