@@ -207,56 +207,6 @@ static void put_table(FILE *out, struct json_object *rows, const struct table_co
     columns_finish(&c, out);
 }
 
-/* Adds a cell for each column, with the string in the row's field of that name, or else empty.
- * `buffer` must be as large as the row. */
-static void add_text_row(
-        struct columns *c, const struct table_column *shown, struct bytes row, uint8_t *buffer)
-{
-    struct bytes values[COLUMNS_MAX] = {{NULL, 0}};
-    struct json_walk fields;
-    struct bytes name;
-    struct bytes value;
-
-    (void)json_walk_enter(row, '{', &fields);
-    while (json_walk_next(&fields, &name, &value)) {
-        for (size_t i = 0; i < c->columns_count; i++) {
-            if (bytes_equal_text(bytes_of(name.data + 1, name.size - 2), shown[i].field)) {
-                values[i] = value;
-            }
-        }
-    }
-    for (size_t i = 0; i < c->columns_count; i++) {
-        struct writer text = writer_of(buffer, row.size);
-
-        (void)json_walk_text(values[i], &text);
-        columns_cell(c, writer_bytes(&text));
-    }
-}
-
-/* Prints a table of strings directly from the JSON text. Building an object for each row would be
- * most of the cost of a long table. */
-static void put_text_table(FILE *out, struct bytes json, const struct table_column *shown,
-        size_t count, const struct columns_style *style)
-{
-    uint8_t *buffer = xmalloc(json.size + 1);
-    struct column columns[COLUMNS_MAX];
-    struct columns c;
-    struct json_walk rows;
-    struct bytes row;
-
-    for (size_t i = 0; i < count; i++) {
-        columns[i] = shown[i].column;
-    }
-    columns_init(&c, columns, count, style);
-    if (json_walk_enter(json, '[', &rows)) {
-        while (json_walk_next(&rows, NULL, &row)) {
-            add_text_row(&c, shown, row, buffer);
-        }
-    }
-    columns_finish(&c, out);
-    free(buffer);
-}
-
 /* --- cluster keys --- */
 
 /* Adds a cell with the number of nodes in an array. */
@@ -811,16 +761,50 @@ void show_checkpoints(struct json_object *answer, const struct columns_style *st
 
 /* --- KV entries and health --- */
 
+/* Adds the cells of one KV entry. `buffer` must be as large as the row. */
+static void add_entry(struct columns *c, struct bytes row, uint8_t *buffer)
+{
+    static const char *const names[] = {"\"node\"", "\"version\"", "\"key\"", "\"value\""};
+    struct bytes values[COUNT_OF(names)] = {{NULL, 0}};
+    struct json_walk fields;
+    struct bytes name;
+    struct bytes value;
+
+    (void)json_walk_enter(row, '{', &fields);
+    while (json_walk_next(&fields, &name, &value)) {
+        for (size_t i = 0; i < COUNT_OF(names); i++) {
+            if (bytes_equal_text(name, names[i])) {
+                values[i] = value;
+            }
+        }
+    }
+    for (size_t i = 0; i < COUNT_OF(names); i++) {
+        struct writer text = writer_of(buffer, row.size);
+
+        (void)json_walk_text(values[i], &text);
+        columns_cell(c, writer_bytes(&text));
+    }
+}
+
+/* Prints the table directly from the JSON text. Building an object for each row would be most of
+ * the cost of a long table. */
 static void put_entries(struct bytes json, const struct columns_style *style, FILE *out)
 {
-    static const struct table_column shown[] = {
-            {{"NODE", true, 0}, "node", NULL},
-            {{"VERSION", true, 0}, "version", NULL},
-            {{"KEY", false, 0}, "key", NULL},
-            {{"VALUE", false, 0}, "value", NULL},
-    };
+    static const struct column columns[] = {
+            {"NODE", true, 0}, {"VERSION", true, 0}, {"KEY", false, 0}, {"VALUE", false, 0}};
+    uint8_t *buffer = xmalloc(json.size + 1);
+    struct columns c;
+    struct json_walk rows;
+    struct bytes row;
 
-    put_text_table(out, json, shown, COUNT_OF(shown), style);
+    columns_init(&c, columns, COUNT_OF(columns), style);
+    if (json_walk_enter(json, '[', &rows)) {
+        while (json_walk_next(&rows, NULL, &row)) {
+            add_entry(&c, row, buffer);
+        }
+    }
+    columns_finish(&c, out);
+    free(buffer);
 }
 
 void show_keys(struct json_object *answer, const struct columns_style *style, FILE *out)
