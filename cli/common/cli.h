@@ -141,6 +141,9 @@ enum cli_kind {
     CLI_SIZE, /* `64MiB`, `2G`; the number is in bytes */
     CLI_BYTE, /* a single-byte character, or `\t` */
     CLI_FORMAT, /* `text` or `json`; the number is 1 for json */
+    CLI_EXIT_CODES, /* see cli_read_exit_codes */
+    CLI_FILE_SUFFIX, /* `.csv` */
+    CLI_FRACTION, /* see cli_read_partition */
 };
 
 struct cli_flag {

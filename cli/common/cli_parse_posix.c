@@ -113,13 +113,25 @@ static int refuse_flag(const char *name, int size, struct error *err)
 
 /* --- flags --- */
 
+/* A suffix begins with a dot and a letter, so that it cannot be mistaken for the worker number
+ * at the end of a file name. */
+static bool is_suffix(const char *text)
+{
+    struct bytes suffix = bytes_text(text);
+
+    return suffix.size <= SUFFIX_BYTES_MAX && text[0] == '.' &&
+           isalpha((unsigned char)text[1]) != 0 && shuffle_wire_is_stage(suffix);
+}
+
 /* Parses `value->text` according to the flag's kind. */
 static int read_value(const struct cli_flag *flag, struct cli_value *value, struct error *err)
 {
     struct bytes text = bytes_text(value->text);
     bool is_number = value->text[strspn(value->text, "0123456789")] == '\0';
-    const char *expected = "";
-    char number[64];
+    char formatted[128] = "";
+    const char *expected = formatted;
+    bool is_listed[CLI_CODES];
+    uint32_t partition;
     bool fits = true;
 
     if (flag->kind == CLI_FIELD && !is_number) {
@@ -136,9 +148,8 @@ static int read_value(const struct cli_flag *flag, struct cli_value *value, stru
                                        strcmp(flag->value, "PATTERN") == 0 ? "pattern" : "path");
     case CLI_FIELD:
     case CLI_NUMBER:
-        (void)snprintf(number, sizeof(number), "a number from %llu to %llu",
+        (void)snprintf(formatted, sizeof(formatted), "a number from %llu to %llu",
                 (unsigned long long)flag->min, (unsigned long long)flag->max);
-        expected = number;
         fits = bytes_to_u64(text, &value->number) && value->number >= flag->min &&
                value->number <= flag->max;
         break;
@@ -159,6 +170,24 @@ static int read_value(const struct cli_flag *flag, struct cli_value *value, stru
         expected = "text or json";
         value->number = conf_text_is_one_of(text, "json");
         fits = value->number == 1 || conf_text_is_one_of(text, "text");
+        break;
+    case CLI_EXIT_CODES:
+        expected = "a list of exit codes from 0 to 255, such as 1 or 1,3";
+        fits = cli_read_exit_codes(value, is_listed);
+        break;
+    case CLI_FILE_SUFFIX:
+        (void)snprintf(formatted, sizeof(formatted),
+                "at most %d of the characters A-Z a-z 0-9 . _ -, and begin with a dot and a "
+                "letter, as .csv does",
+                SUFFIX_BYTES_MAX);
+        fits = is_suffix(value->text);
+        break;
+    case CLI_FRACTION:
+        (void)snprintf(formatted, sizeof(formatted),
+                "I/N, where N is from 1 to %d and I is from 0 to N-1 (three workers use 0/3, 1/3 "
+                "and 2/3)",
+                SHUFFLE_PARTITIONS_MAX);
+        fits = cli_read_partition(value, &partition, &partition);
         break;
     }
     return fits ? 0
@@ -528,44 +557,6 @@ bool cli_read_exit_codes(const struct cli_value *value, bool is_listed[static CL
     }
 }
 
-static int check_exit_codes(const struct cli *cli, struct error *err)
-{
-    const struct cli_value *codes = &cli->flag[CLI_OK_EXIT];
-    bool is_listed[CLI_CODES];
-
-    if (!cli_read_exit_codes(codes, is_listed)) {
-        return error_set(err, ERR_INVALID,
-                "--ok-exit is \"%.100s\", but must be a list of exit codes from 0 to 255, such as "
-                "1 or 1,3",
-                codes->text);
-    }
-    return 0;
-}
-
-/* A suffix begins with a dot and a letter, so that it cannot be mistaken for the worker number
- * at the end of a file name. */
-static bool is_suffix(const char *text)
-{
-    struct bytes suffix = bytes_text(text);
-
-    return suffix.size <= SUFFIX_BYTES_MAX && text[0] == '.' &&
-           isalpha((unsigned char)text[1]) != 0 && shuffle_wire_is_stage(suffix);
-}
-
-static int check_suffix(const struct cli *cli, struct error *err)
-{
-    const struct cli_value *suffix = &cli->flag[CLI_SUFFIX];
-
-    if (suffix->given && !is_suffix(suffix->text)) {
-        return error_set(err, ERR_INVALID,
-                "--suffix is \"%.100s\", but must begin with a dot and a letter, as .csv does, and "
-                "consist of at most %d of the characters A-Z "
-                "a-z 0-9 . _ -",
-                suffix->text, SUFFIX_BYTES_MAX);
-    }
-    return 0;
-}
-
 bool cli_read_partition(const struct cli_value *value, uint32_t *index, uint32_t *count)
 {
     struct bytes text = bytes_text(value->given ? value->text : "");
@@ -583,9 +574,7 @@ bool cli_read_partition(const struct cli_value *value, uint32_t *index, uint32_t
 
 static int check_partition(const struct cli *cli, struct error *err)
 {
-    const struct cli_value *partition = &cli->flag[CLI_PARTITION];
     uint32_t index;
-    uint32_t count;
 
     for (size_t i = 0; i < cli->arguments_count; i++) {
         if (cli_verb_argument_kind(cli->verb, i) == CLI_ARG_PARTITION &&
@@ -593,13 +582,7 @@ static int check_partition(const struct cli *cli, struct error *err)
             return ERR_INVALID;
         }
     }
-    if (partition->given && !cli_read_partition(partition, &index, &count)) {
-        return error_set(err, ERR_INVALID,
-                "--partition is \"%.100s\", but must be I/N, where N is from 1 to %d and I is from "
-                "0 to N-1; three workers use 0/3, 1/3 and 2/3",
-                partition->text, SHUFFLE_PARTITIONS_MAX);
-    }
-    if (partition->given && omits(cli, CLI_COMMIT_TO)) {
+    if (cli->flag[CLI_PARTITION].given && omits(cli, CLI_COMMIT_TO)) {
         return error_set(err, ERR_INVALID,
                 "--partition needs exactly-once delivery; add --commit-to DIR, with a separate "
                 "directory for each partition");
@@ -708,8 +691,7 @@ static int check_values(const struct cli *cli, struct error *err)
 int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
 {
     static int (*const checks[])(const struct cli *, struct error *) = {check_arguments,
-            check_rules, check_names, check_values, check_exit_codes, check_suffix, check_partition,
-            check_node_ids};
+            check_rules, check_names, check_values, check_partition, check_node_ids};
     struct parse p = {.cli = cli, .argv = argv + 1, .err = err};
     int rc;
 
