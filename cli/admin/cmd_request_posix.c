@@ -178,9 +178,8 @@ static int request(const struct cli *cli, const struct request *request)
 int cmd_request(const struct cli *cli)
 {
     struct request r = request_of(cli);
-    size_t nodes_count = cli_verb_has_argument(cli->verb, CLI_ARG_NODES) ? cli->arguments_count : 0;
 
-    for (size_t i = 0; i < nodes_count; i++) {
+    for (size_t i = 0; cli->verb == CLI_FORGET_NODE && i < cli->arguments_count; i++) {
         char digits[sizeof("18446744073709551615")];
         struct error err;
         uint64_t id = 0;

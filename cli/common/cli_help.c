@@ -262,7 +262,7 @@ static void print_verb(FILE *out, enum cli_verb_id id)
 {
     const struct cli_verb *verb = &cli_verbs[id];
     /* Flags after `--` would be passed to the program. */
-    bool has_program = cli_verb_has_argument(id, CLI_ARG_PROGRAM);
+    bool has_program = strstr(verb->arguments, "-- PROGRAM") != NULL;
     const char *command = find_command(verb->name);
 
     (void)fprintf(out, "usage: weft %s%s%s%s\n", verb->name, *verb->arguments == '\0' ? "" : " ",

@@ -421,9 +421,42 @@ static int check_flags(const struct cli *cli, struct error *err)
     return 0;
 }
 
+/* `kind` is "stage" or "source". */
+static int check_name(const char *name, const char *kind, struct error *err)
+{
+    if (!shuffle_wire_is_stage(bytes_text(name))) {
+        return error_set(err, ERR_INVALID,
+                "\"%s\" is not a valid %s name; use 1 to 64 of the characters A-Z a-z 0-9 . _ -",
+                name, kind);
+    }
+    return 0;
+}
+
+/* `r` collects the nodes of the earlier arguments. */
+static int check_argument(
+        enum cli_argument_kind kind, const char *text, struct request *r, struct error *err)
+{
+    if (kind == CLI_ARG_STAGE) {
+        return check_name(text, "stage", err);
+    }
+    if (kind == CLI_ARG_PARTITION) {
+        return request_read_partition(bytes_text(text), &r->partition, err);
+    }
+    if (kind == CLI_ARG_NODES && text[strspn(text, "0123456789")] == '\0') {
+        return request_add_node(r, bytes_text(text), err);
+    }
+    if ((kind == CLI_ARG_ENTRY || kind == CLI_ARG_PREFIX) && !bytes_is_utf8(bytes_text(text))) {
+        return error_set(err, ERR_INVALID,
+                "the name of a KV entry must be valid UTF-8; encode it first, for example with "
+                "base64");
+    }
+    return 0;
+}
+
 static int check_arguments(const struct cli *cli, struct error *err)
 {
     const struct cli_verb *verb = &cli_verbs[cli->verb];
+    struct request r = {.nodes_count = 0};
 
     if (cli->arguments_count < verb->arguments_min) {
         return error_set(err, ERR_INVALID, "an argument is missing; usage: weft %s %s", verb->name,
@@ -436,6 +469,11 @@ static int check_arguments(const struct cli *cli, struct error *err)
         return error_set(err, ERR_INVALID, "unexpected argument \"%s\"; usage: weft %s%s%s",
                 cli->arguments[verb->arguments_max], verb->name,
                 *verb->arguments == '\0' ? "" : " ", verb->arguments);
+    }
+    for (size_t i = 0; i < cli->arguments_count; i++) {
+        if (check_argument(cli_verb_argument_kind(cli->verb, i), cli->arguments[i], &r, err) != 0) {
+            return ERR_INVALID;
+        }
     }
     return 0;
 }
@@ -480,17 +518,6 @@ static bool omits(const struct cli *cli, enum cli_flag_id flag)
     return cli_verb_takes(cli->verb, flag) && !cli->flag[flag].given;
 }
 
-/* `kind` is "stage" or "source". */
-static int check_name(const char *name, const char *kind, struct error *err)
-{
-    if (!shuffle_wire_is_stage(bytes_text(name))) {
-        return error_set(err, ERR_INVALID,
-                "\"%s\" is not a valid %s name; use 1 to 64 of the characters A-Z a-z 0-9 . _ -",
-                name, kind);
-    }
-    return 0;
-}
-
 static int check_source_names(const struct cli *cli, struct error *err)
 {
     const char *text = cli_source_names(cli);
@@ -522,12 +549,6 @@ static int check_names(const struct cli *cli, struct error *err)
                 "--key-field is \"%s\", but must be a field number from 1 or a list such as 2,3; "
                 "columns have names only with --csv",
                 key->text);
-    }
-    for (size_t i = 0; i < cli->arguments_count; i++) {
-        if (cli_verb_argument_kind(cli->verb, i) == CLI_ARG_STAGE &&
-                check_name(cli->arguments[i], "stage", err) != 0) {
-            return ERR_INVALID;
-        }
     }
     if (name->given && check_name(name->text, "source", err) != 0) {
         return ERR_INVALID;
@@ -572,51 +593,14 @@ bool cli_read_partition(const struct cli_value *value, uint32_t *index, uint32_t
     return true;
 }
 
-static int check_partition(const struct cli *cli, struct error *err)
-{
-    uint32_t index;
-
-    for (size_t i = 0; i < cli->arguments_count; i++) {
-        if (cli_verb_argument_kind(cli->verb, i) == CLI_ARG_PARTITION &&
-                request_read_partition(bytes_text(cli->arguments[i]), &index, err) != 0) {
-            return ERR_INVALID;
-        }
-    }
-    if (cli->flag[CLI_PARTITION].given && omits(cli, CLI_COMMIT_TO)) {
-        return error_set(err, ERR_INVALID,
-                "--partition needs exactly-once delivery; add --commit-to DIR, with a separate "
-                "directory for each partition");
-    }
-    return 0;
-}
-
-static int check_node_ids(const struct cli *cli, struct error *err)
-{
-    struct request r = {.nodes_count = 0};
-    size_t count = cli_verb_has_argument(cli->verb, CLI_ARG_NODES) ? cli->arguments_count : 0;
-
-    for (size_t i = 0; i < count; i++) {
-        const char *text = cli->arguments[i];
-        bool is_name = text[strspn(text, "0123456789")] != '\0';
-
-        if (!is_name && request_add_node(&r, bytes_text(text), err) != 0) {
-            return ERR_INVALID;
-        }
-    }
-    return 0;
-}
-
 static int check_values(const struct cli *cli, struct error *err)
 {
     const struct cli_value *flag = cli->flag;
     const struct cli_value *delimiter = &flag[CLI_DELIMITER];
     const struct cli_value *field = &flag[CLI_KEY_FIELD];
     const char *first = cli->arguments_count > 0 ? cli->arguments[0] : "";
-    const struct cli_verb *verb = &cli_verbs[cli->verb];
     bool is_pipe = cli->verb == CLI_PIPE;
     bool follows_file = flag[CLI_FOLLOW].given && omits(cli, CLI_FROM);
-    bool is_entry =
-            verb->argument_kinds[0] == CLI_ARG_ENTRY || verb->argument_kinds[0] == CLI_ARG_PREFIX;
     const struct {
         bool is_wrong;
         const char *sentence;
@@ -670,14 +654,14 @@ static int check_values(const struct cli *cli, struct error *err)
                     "--delimiter can only be used together with --key-field or --csv"},
             {cli_is_json(cli) && flag[CLI_SHOW].given,
                     "--show prints an INI file, and does not support --output json"},
-            {is_entry && !bytes_is_utf8(bytes_text(first)),
-                    "the name of a KV entry must be valid UTF-8; encode it first, for example with "
-                    "base64"},
             {strcmp(first, "laminar") == 0 && omits(cli, CLI_RAW),
                     "the stage laminar carries LaminarDB's binary records; add --raw, or choose "
                     "another stage"},
             {flag[CLI_RAW].given && omits(cli, CLI_TO),
                     "--raw needs --to ID, the node that receives the records"},
+            {flag[CLI_PARTITION].given && omits(cli, CLI_COMMIT_TO),
+                    "--partition needs exactly-once delivery; add --commit-to DIR, with a separate "
+                    "directory for each partition"},
     };
 
     for (size_t i = 0; i < COUNT_OF(checks); i++) {
@@ -690,8 +674,8 @@ static int check_values(const struct cli *cli, struct error *err)
 
 int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
 {
-    static int (*const checks[])(const struct cli *, struct error *) = {check_arguments,
-            check_rules, check_names, check_values, check_partition, check_node_ids};
+    static int (*const checks[])(const struct cli *, struct error *) = {
+            check_arguments, check_rules, check_names, check_values};
     struct parse p = {.cli = cli, .argv = argv + 1, .err = err};
     int rc;
 

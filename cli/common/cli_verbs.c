@@ -400,16 +400,6 @@ bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag)
     return lists(cli_verb_common_flags(verb), flag);
 }
 
-bool cli_verb_has_argument(enum cli_verb_id verb, enum cli_argument_kind kind)
-{
-    for (size_t i = 0; i < CLI_ARGUMENT_KINDS_MAX; i++) {
-        if (cli_verbs[verb].argument_kinds[i] == kind) {
-            return true;
-        }
-    }
-    return false;
-}
-
 bool cli_verb_is_launcher(enum cli_verb_id verb)
 {
     return cli_verbs[verb].argument_kinds[0] == CLI_ARG_PROGRAM;
@@ -417,5 +407,8 @@ bool cli_verb_is_launcher(enum cli_verb_id verb)
 
 enum cli_argument_kind cli_verb_argument_kind(enum cli_verb_id verb, size_t index)
 {
+    if (cli_verbs[verb].argument_kinds[0] == CLI_ARG_NODES) {
+        return CLI_ARG_NODES;
+    }
     return index < CLI_ARGUMENT_KINDS_MAX ? cli_verbs[verb].argument_kinds[index] : CLI_ARG_TEXT;
 }

@@ -95,7 +95,6 @@ extern const struct cli_flag_list cli_common_flags;
 
 const struct cli_flag_list *cli_verb_common_flags(enum cli_verb_id verb);
 bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag);
-bool cli_verb_has_argument(enum cli_verb_id verb, enum cli_argument_kind kind);
 
 /* Returns true if the command's only arguments are a program and that program's arguments. */
 bool cli_verb_is_launcher(enum cli_verb_id verb);
