@@ -9,6 +9,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/writer.h"
 #include "cli/common/cli_verbs.h"
 
@@ -35,13 +36,20 @@ static const char peers_topic[] =
         "  weft stages [STAGE]   shows the state and the rates of each peer\n\n"
         "For a tutorial, see docs/learn/peers.md. The guarantees are in docs/reference/peers.md.";
 
-static const char *const headings[CLI_SECTIONS] = {
-        [CLI_SECTION_NODES] = "Run nodes",
-        [CLI_SECTION_RECORDS] = "Send and process records",
-        [CLI_SECTION_INSPECT] = "Inspect the cluster",
-        [CLI_SECTION_KV] = "Share small values between nodes (the KV store)",
-        [CLI_SECTION_ENCRYPTION] = "Manage encryption",
-        [CLI_SECTION_OTHER] = "Other commands",
+/* The sections of `weft --help`. Each list of commands ends with CLI_VERBS. */
+static const struct {
+    const char *heading;
+    enum cli_verb_id verbs[CLI_VERBS];
+} sections[] = {
+        {"Run nodes", {CLI_DEV, CLI_RUN, CLI_LEAVE, CLI_FORGET_NODE, CLI_CHECK_CONFIG, CLI_VERBS}},
+        {"Send and process records", {CLI_SEND, CLI_RECV, CLI_PIPE, CLI_OWNER, CLI_FORGET_SOURCE,
+                                             CLI_FORGET_PARTITION, CLI_FORGET_STAGE, CLI_VERBS}},
+        {"Inspect the cluster", {CLI_MEMBERS, CLI_STAGES, CLI_INFO, CLI_HEALTH, CLI_VERBS}},
+        {"Share small values between nodes (the KV store)",
+                {CLI_KV_GET, CLI_KV_SET, CLI_KV_DEL, CLI_KV_LS, CLI_KV_WATCH, CLI_VERBS}},
+        {"Manage encryption", {CLI_KEYS_GEN, CLI_KEYS_LIST, CLI_KEYS_ADD, CLI_KEYS_USE,
+                                      CLI_KEYS_REMOVE, CLI_KEYS_ROTATE, CLI_VERBS}},
+        {"Other commands", {CLI_BARRIER, CLI_SIM, CLI_VERSION, CLI_VERBS}},
 };
 
 static bool begins(const char *text, const char *prefix)
@@ -217,12 +225,10 @@ static void print_program(FILE *out)
             "try Weft out, run weft dev.",
             0);
     (void)fputs("\nusage: weft COMMAND [ARGUMENT…] [FLAG…]\n", out);
-    for (enum cli_section section = 0; section < CLI_SECTIONS; section++) {
-        (void)fprintf(out, "\n%s:\n", headings[section]);
-        for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
-            if (cli_verbs[id].section == section) {
-                print_summary(out, &cli_verbs[id]);
-            }
+    for (size_t i = 0; i < COUNT_OF(sections); i++) {
+        (void)fprintf(out, "\n%s:\n", sections[i].heading);
+        for (const enum cli_verb_id *id = sections[i].verbs; *id != CLI_VERBS; id++) {
+            print_summary(out, &cli_verbs[*id]);
         }
     }
     print_flags(out, NULL, &cli_common_flags);

@@ -52,17 +52,6 @@ struct cli_request {
     enum cli_names names;
 };
 
-/* The sections of `weft --help`. */
-enum cli_section {
-    CLI_SECTION_NODES,
-    CLI_SECTION_RECORDS,
-    CLI_SECTION_INSPECT,
-    CLI_SECTION_KV,
-    CLI_SECTION_ENCRYPTION,
-    CLI_SECTION_OTHER,
-    CLI_SECTIONS,
-};
-
 struct cli_verb {
     const char *name; /* One word, or two as in "kv get". */
     /* Names that other programs use. They are rejected with a suggestion of this command. */
@@ -83,7 +72,6 @@ struct cli_verb {
     bool waits_for_alignment; /* The default timeout depends on checkpoint.align_timeout. */
     bool may_lose_commits; /* The answer may report a forced recovery, which needs a warning. */
 
-    enum cli_section section;
     const char *summary; /* One line for the list of commands. */
     const char *example; /* A command line that works. */
 };
