@@ -31,8 +31,7 @@ enum {
 
 static const struct cli_request *kind_of(const struct cli *cli)
 {
-    static const struct cli_request checkpoints = {
-            REQUEST_CHECKPOINTS, "epoch", show_checkpoints, CLI_NAMES_ON_TERMINAL};
+    static const struct cli_request checkpoints = {REQUEST_CHECKPOINTS, "epoch", show_checkpoints};
 
     return cli->flag[CLI_CHECKPOINTS].given ? &checkpoints : &cli_verbs[cli->verb].request;
 }
@@ -114,7 +113,7 @@ static int print_answer(const struct cli *cli, const struct client_answer *answe
     } else if (kind->view != NULL) {
         show_answer(kind->view, answer->json, &style, stdout);
     }
-    if (cli_verbs[cli->verb].may_lose_commits) {
+    if (cli->verb == CLI_FORGET_NODE) {
         warn_of_recovery(answer);
     }
     return answer->exit;
@@ -126,7 +125,7 @@ static int print_answer(const struct cli *cli, const struct client_answer *answe
  * the reason, so `weft barrier` waits a little longer than that. */
 static uint64_t deadline_of(const struct cli *cli)
 {
-    return cli_verbs[cli->verb].waits_for_alignment && !cli->flag[CLI_TIMEOUT].given
+    return cli->verb == CLI_BARRIER && !cli->flag[CLI_TIMEOUT].given
                    ? client_now_ms() + settings_align_timeout_ms(cli) + BARRIER_GRACE_MS
                    : cmd_deadline_ms(cli_timeout_ms(cli));
 }
@@ -143,14 +142,16 @@ static int wait_for_end(const struct cli *cli, struct client *client, uint64_t d
     return rc == CLIENT_TIMED_OUT ? rc : 0;
 }
 
+/* True if the names of nodes are added to their ids. A script may split the lines of a plain table
+ * at spaces, so such a table has names only on a terminal. */
 static bool shows_names(const struct cli *cli)
 {
-    enum cli_names names = kind_of(cli)->names;
+    show_view *view = kind_of(cli)->view;
 
-    if (cli_is_json(cli) || names == CLI_NAMES_NEVER) {
-        return false;
+    if (view == show_keys || view == show_checkpoints) {
+        return !cli_is_json(cli) && isatty(STDOUT_FILENO) != 0;
     }
-    return names == CLI_NAMES_ALWAYS || isatty(STDOUT_FILENO) != 0;
+    return !cli_is_json(cli) && view == show_info;
 }
 
 static int request(const struct cli *cli, const struct request *request)
@@ -166,7 +167,7 @@ static int request(const struct cli *cli, const struct request *request)
         } else {
             code = print_answer(cli, &answer);
         }
-        if (cli_verbs[cli->verb].stops_node && code == CMD_EXIT_DONE &&
+        if (cli->verb == CLI_LEAVE && code == CMD_EXIT_DONE &&
                 wait_for_end(cli, &client, deadline_ms) != 0) {
             code = cmd_timed_out(cli);
         }

@@ -151,7 +151,7 @@ static int fail_call(const struct cli *cli, int rc, const struct error *err)
     if (rc == CLIENT_TIMED_OUT) {
         return cmd_timed_out(cli);
     }
-    if (cli_verbs[cli->verb].stops_node) {
+    if (cli->verb == CLI_LEAVE) {
         return cmd_fail(CMD_EXIT_FAILURE, "%s, so it may not have shut down cleanly", err->text);
     }
     return cmd_fail(rc == ERR_DENIED ? CMD_EXIT_FAILURE : CMD_EXIT_NO_NODE, "%s", err->text);

@@ -37,19 +37,11 @@ struct cli_flag_list {
     size_t count;
 };
 
-/* When the text of an answer has the names of nodes added to their ids. */
-enum cli_names {
-    CLI_NAMES_NEVER,
-    CLI_NAMES_ON_TERMINAL, /* This is for tables whose lines a script may split at spaces. */
-    CLI_NAMES_ALWAYS,
-};
-
 /* What a command requests, the expected answer, and how to print it as text. */
 struct cli_request {
     enum request_command command;
     const char *field; /* A field that the answer, or each of its items, must have. */
     show_view *view; /* Prints the answer, or is NULL if there is nothing to print. */
-    enum cli_names names;
 };
 
 struct cli_verb {
@@ -68,9 +60,6 @@ struct cli_verb {
     const char *missing_event;
     struct cli_request request; /* This is used by cmd_request and its relatives. */
     bool is_standalone; /* The command needs no running node. */
-    bool stops_node; /* The command has succeeded only when the node has answered and exited. */
-    bool waits_for_alignment; /* The default timeout depends on checkpoint.align_timeout. */
-    bool may_lose_commits; /* The answer may report a forced recovery, which needs a warning. */
 
     const char *summary; /* One line for the list of commands. */
     const char *example; /* A command line that works. */
