@@ -14,7 +14,6 @@
 #include "base/keyring.h"
 #include "base/text/read_json.h"
 #include "cli/common/settings_posix.h"
-#include "cli/common/show.h"
 #include "conf/key_file_posix.h"
 #include "connectors/common/progress_posix.h"
 
