@@ -21,27 +21,6 @@ enum {
 
 /* --- members --- */
 
-/* Adds the value of one of the member's KV entries, or null if it has no such entry. */
-static void add_value(struct json_object *object, const char *name, const struct gossip_member *m,
-        const char *key)
-{
-    const struct kv_entry *entry = kv_state_get(&m->state, bytes_text(key));
-
-    if (entry == NULL) {
-        json_add(object, name, NULL);
-    } else {
-        json_add_bytes(object, name, entry->value);
-    }
-}
-
-static void add_shuffle_addr(struct json_object *object, const struct gossip_member *m)
-{
-    struct addr addr = {.family = ADDR_NONE};
-
-    (void)addr_parse(node_member_value(m, NODE_SHUFFLE_ADDR_KEY), &addr);
-    json_add_addr(object, "shuffle_addr", &addr);
-}
-
 static void add_liveness(
         struct json_object *object, const struct node *n, const struct gossip_member *m)
 {
@@ -82,17 +61,19 @@ static void add_member(
 {
     bool is_v1 = gossip_versions_peek(&n->gossip.versions, &m->id.addr, n->now_ms) == GOSSIP_V1;
     struct checkpoint_health health = checkpoint_health(&n->checkpoint, node_member_id(m));
+    struct addr shuffle_addr = {.family = ADDR_NONE};
 
     json_add_digits_or_null(object, "id", node_member_id(m));
     json_add_bytes(object, "gossip_id", m->id.node_id);
     json_add_digits(object, "generation", m->id.generation);
     json_add_addr(object, "gossip_addr", &m->id.addr);
     json_add_text_or_null(object, "protocol", m->is_self ? "" : (is_v1 ? "v1" : "v0"));
-    add_value(object, "name", m, NODE_NAME_KEY);
+    json_add_bytes_or_null(object, "name", node_member_value(m, NODE_NAME_KEY));
     json_add_bytes_or_null(object, "state", node_member_state(m));
-    add_value(object, "version", m, NODE_VERSION_KEY);
+    json_add_bytes_or_null(object, "version", node_member_value(m, NODE_VERSION_KEY));
     add_zone(object, n, m);
-    add_shuffle_addr(object, m);
+    (void)addr_parse(node_member_value(m, NODE_SHUFFLE_ADDR_KEY), &shuffle_addr);
+    json_add_addr(object, "shuffle_addr", &shuffle_addr);
     add_liveness(object, n, m);
     json_add_number(object, "keys", m->state.visible);
     json_add_digits(object, "max_version", m->state.max_version);
