@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <libgen.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -238,15 +239,10 @@ static bool may_search(const struct stat *st, gid_t group)
 bool socket_path_group_can_search(const char *path, gid_t group)
 {
     char directory[SOCKET_PATH_BYTES];
-    char *end;
     struct stat st;
 
     (void)snprintf(directory, sizeof(directory), "%s", path);
-    end = strrchr(directory, '/');
-    if (end != NULL) {
-        end[end == directory ? 1 : 0] = '\0';
-    }
-    return stat(end == NULL ? "." : directory, &st) != 0 || may_search(&st, group);
+    return stat(dirname(directory), &st) != 0 || may_search(&st, group);
 }
 
 /* Lets the group search the directory. That is enough to connect, and does not allow the group
