@@ -28,6 +28,7 @@ uint64_t cmd_repeat_deadline_ms(uint64_t deadline_ms);
  * NULL. Returns 0, or the exit code after a message. */
 int cmd_find_node(const struct cli *cli, const char *text, uint64_t *id);
 
-/* Prints an answer with the names of nodes in its tables. The names are requested through `client`,
- * which invalidates that client's previous answer. */
-void cmd_show_with_names(show_view *view, struct bytes json, struct client *client);
+/* Prints an answer as JSON, or else with `view` unless that is NULL. Some views show the names of
+ * nodes. These are requested through `client`, which invalidates that client's previous answer. */
+void cmd_print_answer(
+        const struct cli *cli, show_view *view, struct bytes json, struct client *client);

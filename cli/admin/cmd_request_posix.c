@@ -84,15 +84,9 @@ static struct request request_of(const struct cli *cli)
     return r;
 }
 
-static void print_json(struct bytes json)
+static void warn_of_recovery(struct bytes answer)
 {
-    columns_put_json(json, stdout);
-    (void)fputc('\n', stdout);
-}
-
-static void warn_of_recovery(const struct client_answer *answer)
-{
-    struct json_object *json = json_parse(answer->json);
+    struct json_object *json = json_parse(answer);
 
     if (json_flag(json, "recovered")) {
         (void)fflush(stdout);
@@ -101,22 +95,6 @@ static void warn_of_recovery(const struct client_answer *answer)
                 "be missing or duplicated. Those nodes must return with an empty node.data_dir");
     }
     json_close(json);
-}
-
-static int print_answer(const struct cli *cli, const struct client_answer *answer)
-{
-    const struct cli_request *kind = kind_of(cli);
-    struct columns_style style = cmd_style(stdout);
-
-    if (cli_is_json(cli)) {
-        print_json(answer->json);
-    } else if (kind->view != NULL) {
-        show_answer(kind->view, answer->json, &style, stdout);
-    }
-    if (cli->verb == CLI_FORGET_NODE) {
-        warn_of_recovery(answer);
-    }
-    return answer->exit;
 }
 
 /* --- one answer --- */
@@ -142,18 +120,6 @@ static int wait_for_end(const struct cli *cli, struct client *client, uint64_t d
     return rc == CLIENT_TIMED_OUT ? rc : 0;
 }
 
-/* True if the names of nodes are added to their ids. A script may split the lines of a plain table
- * at spaces, so such a table has names only on a terminal. */
-static bool shows_names(const struct cli *cli)
-{
-    show_view *view = kind_of(cli)->view;
-
-    if (view == show_keys || view == show_checkpoints) {
-        return !cli_is_json(cli) && isatty(STDOUT_FILENO) != 0;
-    }
-    return !cli_is_json(cli) && view == show_info;
-}
-
 static int request(const struct cli *cli, const struct request *request)
 {
     uint64_t deadline_ms = deadline_of(cli);
@@ -162,11 +128,11 @@ static int request(const struct cli *cli, const struct request *request)
     int code = cmd_ask(cli, request, kind_of(cli)->field, deadline_ms, &client, &answer);
 
     if (code == CMD_EXIT_DONE) {
-        if (shows_names(cli)) {
-            cmd_show_with_names(kind_of(cli)->view, answer.json, &client);
-        } else {
-            code = print_answer(cli, &answer);
+        cmd_print_answer(cli, kind_of(cli)->view, answer.json, &client);
+        if (cli->verb == CLI_FORGET_NODE) {
+            warn_of_recovery(answer.json);
         }
+        code = answer.exit;
         if (cli->verb == CLI_LEAVE && code == CMD_EXIT_DONE &&
                 wait_for_end(cli, &client, deadline_ms) != 0) {
             code = cmd_timed_out(cli);
@@ -306,7 +272,7 @@ int cmd_members(const struct cli *cli)
     }
     code = ask_until(cli, &members, deadline_ms, &client, &answer);
     if (code == CMD_EXIT_DONE) {
-        code = print_answer(cli, &answer);
+        cmd_print_answer(cli, show_members, answer.json, &client);
         client_close(&client);
     }
     return cmd_finish(code);
@@ -380,7 +346,8 @@ static int watch(const struct cli *cli, struct client *client, uint64_t deadline
         if (!answer_has_field(answer.json, kind_of(cli)->field)) {
             return cmd_fail_answer(&answer);
         }
-        print_json(answer.json);
+        columns_put_json(answer.json, stdout);
+        (void)putchar('\n');
         printed++;
         if (fflush(stdout) != 0 || printed == cli->flag[CLI_COUNT].number) {
             break;

@@ -16,21 +16,6 @@ enum {
     SAMPLE_MS = 1200,
 };
 
-static void print(
-        const struct cli *cli, struct bytes earlier, struct bytes later, struct client *client)
-{
-    char *json = stages_add_rates(earlier, later);
-
-    if (cli_is_json(cli)) {
-        columns_put_json(bytes_text(json), stdout);
-        (void)putchar('\n');
-    } else {
-        cmd_show_with_names(cli->arguments_count > 0 ? stages_show_one : stages_show_all,
-                bytes_text(json), client);
-    }
-    free(json);
-}
-
 /* Asks the node for the view twice, and prints the second answer with rates. */
 int cmd_stages(const struct cli *cli)
 {
@@ -49,7 +34,11 @@ int cmd_stages(const struct cli *cli)
     code = cmd_ask(
             cli, &request, "node", cmd_deadline_ms(cli_timeout_ms(cli)), &clients[1], &answers[1]);
     if (code == CMD_EXIT_DONE) {
-        print(cli, answers[0].json, answers[1].json, &clients[1]);
+        char *json = stages_add_rates(answers[0].json, answers[1].json);
+
+        cmd_print_answer(cli, request.stage.size > 0 ? stages_show_one : stages_show_all,
+                bytes_text(json), &clients[1]);
+        free(json);
         client_close(&clients[1]);
     }
     client_close(&clients[0]);

@@ -1,10 +1,12 @@
-/* Translates between the ids and the names of nodes. It needs only the list of members, so it works
- * with nodes of every release. */
+/* Translates between the ids and the names of nodes, in arguments and in printed answers. */
 #include "cli/admin/admin.h"
+
+#include <unistd.h>
 
 #include "api/client_posix.h"
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
+#include "cli/admin/stages_json.h"
 
 enum {
     CELL_BYTES = 512,
@@ -94,9 +96,9 @@ static void add_dead_nodes(struct json_object *shown, struct json_object *member
     name_column(rows, "node", members);
 }
 
-void cmd_show_with_names(show_view *view, struct bytes json, struct client *client)
+static void show_with_names(show_view *view, struct bytes json, const struct columns_style *style,
+        struct client *client)
 {
-    struct columns_style style = cmd_style(stdout);
     struct json_object *shown = json_parse(json);
     struct json_object *stages = json_field(shown, "stages");
     struct json_object *members = NULL;
@@ -117,7 +119,31 @@ void cmd_show_with_names(show_view *view, struct bytes json, struct client *clie
     if (stages != NULL) {
         add_dead_nodes(shown, members);
     }
-    view(shown, &style, stdout);
+    view(shown, style, stdout);
     json_close(members);
     json_close(shown);
+}
+
+/* A script may split the lines of a plain table at spaces, so that has names only on a terminal. */
+static bool has_names(show_view *view)
+{
+    if (view == show_keys || view == show_checkpoints) {
+        return isatty(STDOUT_FILENO) != 0;
+    }
+    return view == show_info || view == stages_show_all || view == stages_show_one;
+}
+
+void cmd_print_answer(
+        const struct cli *cli, show_view *view, struct bytes json, struct client *client)
+{
+    struct columns_style style = cmd_style(stdout);
+
+    if (cli_is_json(cli)) {
+        columns_put_json(json, stdout);
+        (void)putchar('\n');
+    } else if (has_names(view)) {
+        show_with_names(view, json, &style, client);
+    } else if (view != NULL) {
+        show_answer(view, json, &style, stdout);
+    }
 }
