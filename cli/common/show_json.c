@@ -93,9 +93,11 @@ static const char *format_number(
     return strstr(name, "bytes") != NULL ? format_bytes(number, text) : format_count(number, text);
 }
 
-static struct bytes format_value(
-        struct json_object *value, const char *name, char text[static FORMAT_TEXT_BYTES])
+struct bytes show_field(
+        struct json_object *object, const char *name, char text[static FORMAT_TEXT_BYTES])
 {
+    struct json_object *value = json_field(object, name);
+
     if (json_object_is_type(value, json_type_double)) {
         (void)snprintf(text, FORMAT_TEXT_BYTES, "%.2f", json_object_get_double(value));
         return bytes_text(text);
@@ -104,12 +106,6 @@ static struct bytes format_value(
         return bytes_text(format_number(json_object_get_uint64(value), name, text));
     }
     return json_string(value).size > 0 ? json_string(value) : bytes_text("-");
-}
-
-struct bytes show_field(
-        struct json_object *object, const char *name, char text[static FORMAT_TEXT_BYTES])
-{
-    return format_value(json_field(object, name), name, text);
 }
 
 /* True unless the field is absent, null, empty or a count of 0. A time of 0 is a value. */
@@ -146,11 +142,13 @@ static void print_braces(FILE *out, struct json_object *object, const char *brac
         }
         (void)fwrite(word + 1, 1, strcspn(word + 1, "|}"), out);
     } else if (json_count(value) == 0) {
-        columns_put_text(format_value(value, name, text), out);
+        columns_put_text(show_field(object, name, text), out);
     } else {
         for (size_t i = 0; i < json_count(value); i++) {
+            const char *item = json_object_get_string(json_item(value, i));
+
             (void)fputs(i == 0 ? "" : ", ", out);
-            columns_put_text(format_value(json_item(value, i), name, text), out);
+            columns_put_text(bytes_text(item == NULL ? "" : item), out);
         }
     }
 }

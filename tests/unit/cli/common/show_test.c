@@ -2,6 +2,7 @@
 
 #include "base/macros.h"
 #include "base/text/format.h"
+#include "base/text/read_json.h"
 #include "cli/common/show.h"
 #include "node/monitor/answers/report_json.h"
 #include "tests/cmocka.h"
@@ -258,6 +259,19 @@ TEST(names_and_items_are_printed_with_escapes)
     assert_null(strchr(text, '\x1b'));
     assert_contains(text, "dropped  3 \\x1b[2J\n");
     assert_contains(text, "left out: nodes \\x1b[2J, , 4\n");
+}
+
+TEST(template_selects_plurals_and_omits_parts_without_a_value)
+{
+    struct json_object *object =
+            json_parse(bytes_text("{\"one\":[7],\"two\":2,\"none\":[],\"zero\":0,\"age_ms\":0}"));
+    FILE *out = open_text();
+
+    show_template(out, object,
+            "{one|node|nodes} {one}, {two} {two|batch|batches}[ {none}][ {zero}][, {age_ms} ago]");
+    close_text(out);
+    json_close(object);
+    assert_string_equal(text, "node 7, 2 batches, 0 ms ago");
 }
 
 TEST(members_drop_columns_to_fit_a_terminal)
