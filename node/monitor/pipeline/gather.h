@@ -10,8 +10,7 @@
 #include "node/core/state/state.h"
 #include "node/monitor/pipeline/view.h"
 
-/* A query whose number has this bit asks for the node's summary (pipeline/summary_json.h). Earlier
- * releases see an ordinary number, and answer with their whole `info`. */
+/* A query whose number has this bit asks for the node's summary (pipeline/summary_json.h). */
 #define NODE_QUERY_SUMMARY (UINT64_C(1) << 63)
 
 /* No query has this number. An answer with it contains a sample (sampling.h). */
