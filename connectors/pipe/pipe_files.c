@@ -9,6 +9,7 @@
 #include "base/macros.h"
 #include "clients/c/exactly_once/files/commit_files.h"
 #include "connectors/spool/spool_format.h"
+#include "shuffle/wire/job_names.h"
 
 #define DONE_PREFIX "done-"
 #define FAILED_PREFIX "failed-"
@@ -99,6 +100,145 @@ static int find(struct pipe_files *p, const char *place, struct search *s, struc
 
     s->stage = bytes_text(p->stage);
     return d->ops->list(d, place, match_name, s) == 0 ? 0 : fail(p, "list", place, err);
+}
+
+/* --- the lists of the jobs that have set input aside ---
+ *
+ * A job that lists its sources receives no records when it is run again, because those sources have
+ * finished. Its output still lacks the records in DIR/failed. The marker DIR/.failed-lists/NAME
+ * therefore contains the list of the job that has set DIR/failed/NAME aside. It is durable before
+ * that file appears, and has no meaning once the operator has removed the file.
+ *
+ * Every job needs new names, so a list that shares any name with a marker is taken for a retry.
+ *
+ * Functions that return int return the result of an operation of the directory. */
+
+enum {
+    PRUNED_MAX = 128, /* How many markers are removed after one listing. */
+};
+
+static const char *marker_path(const char *name, char path[static PIPE_NAME_BYTES])
+{
+    (void)snprintf(path, PIPE_NAME_BYTES, PIPE_FAILED_LISTS "/%s", name);
+    return path;
+}
+
+static bool is_file_removed(struct directory *d, const char *name)
+{
+    char path[PIPE_NAME_BYTES];
+    struct file_status file;
+
+    (void)snprintf(path, sizeof(path), PIPE_FAILED "/%s", name);
+    return d->ops->lstat(d, path, &file) == ERR_NOT_FOUND;
+}
+
+/* A marker ends with a newline, which shows that no crash has truncated it. */
+static bool read_marker(struct directory *d, const char *path, struct shuffle_job_names *names)
+{
+    char text[SHUFFLE_JOB_NAMES_BYTES + 1];
+    size_t size;
+
+    if (d->ops->read(d, path, text, sizeof(text), &size) != 0) {
+        return false;
+    }
+    return size > 0 && text[size - 1] == '\n' &&
+           shuffle_job_names_parse(names, bytes_of(text, size - 1), false, NULL) == 0;
+}
+
+/* Durably assigns `file`, a path such as "failed/NAME", to `list`, unless the file already has a
+ * valid marker. */
+static int assign_to_list(struct directory *d, const char *file, const char *list)
+{
+    char text[SHUFFLE_JOB_NAMES_BYTES + 2];
+    char path[PIPE_NAME_BYTES];
+    struct shuffle_job_names names;
+    int rc;
+
+    if (read_marker(d, marker_path(file + strlen(PIPE_FAILED "/"), path), &names)) {
+        return 0;
+    }
+    rc = d->ops->make_directory(d, PIPE_FAILED_LISTS);
+    if (rc != 0 && rc != DIRECTORY_EXISTS) {
+        return rc;
+    }
+    (void)snprintf(text, sizeof(text), "%s\n", list);
+    rc = d->ops->sync(d, ".");
+    rc = rc == 0 ? d->ops->write(d, path, bytes_text(text)) : rc;
+    rc = rc == 0 ? d->ops->sync(d, path) : rc;
+    return rc == 0 ? d->ops->sync(d, PIPE_FAILED_LISTS) : rc;
+}
+
+struct list_search {
+    struct directory *directory;
+    struct shuffle_job_names names;
+    bool is_found;
+};
+
+static bool share_a_name(const struct shuffle_job_names *a, const struct shuffle_job_names *b)
+{
+    for (size_t i = 0; i < a->count; i++) {
+        if (shuffle_job_names_find(b, bytes_text(a->items[i].text)) < b->count) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void match_marker(void *context, const char *name)
+{
+    struct list_search *s = context;
+    char path[PIPE_NAME_BYTES];
+    struct shuffle_job_names names;
+
+    if (s->is_found || is_file_removed(s->directory, name)) {
+        return;
+    }
+    s->is_found = !read_marker(s->directory, marker_path(name, path), &names) ||
+                  share_a_name(&names, &s->names);
+}
+
+static bool has_file_of_list(struct directory *d, const char *list)
+{
+    struct list_search search = {.directory = d};
+    int rc = shuffle_job_names_parse(&search.names, bytes_text(list), false, NULL);
+
+    assert(rc == 0);
+    rc = d->ops->list(d, PIPE_FAILED_LISTS, match_marker, &search);
+    return search.is_found || (rc != 0 && rc != ERR_NOT_FOUND);
+}
+
+struct stale_markers {
+    struct directory *directory;
+    char paths[PRUNED_MAX][PIPE_NAME_BYTES];
+    size_t count;
+};
+
+static void collect_if_stale(void *context, const char *name)
+{
+    struct stale_markers *stale = context;
+
+    if (stale->count < PRUNED_MAX && is_file_removed(stale->directory, name)) {
+        (void)marker_path(name, stale->paths[stale->count++]);
+    }
+}
+
+/* Durably removes the markers whose files do not exist. */
+static int prune_lists(struct directory *d)
+{
+    struct stale_markers stale = {.directory = d};
+    int rc;
+
+    do {
+        stale.count = 0;
+        rc = d->ops->list(d, PIPE_FAILED_LISTS, collect_if_stale, &stale);
+        for (size_t i = 0; rc == 0 && i < stale.count; i++) {
+            rc = d->ops->remove(d, stale.paths[i]);
+        }
+        if (rc == 0 && stale.count > 0) {
+            rc = d->ops->sync(d, PIPE_FAILED_LISTS);
+        }
+    } while (rc == 0 && stale.count == PRUNED_MAX);
+    return rc == ERR_NOT_FOUND ? 0 : rc;
 }
 
 /* --- input that was set aside --- */
@@ -197,9 +337,9 @@ static int assign_next_file(struct pipe_files *p, uint64_t epoch, struct error *
         return rc;
     }
     choose_failed_name(p, epoch, name);
-    rc = failed_lists_prune(&p->directory);
+    rc = prune_lists(&p->directory);
     if (rc == 0 && p->list != NULL) {
-        rc = failed_lists_assign(&p->directory, name, p->list);
+        rc = assign_to_list(&p->directory, name, p->list);
     }
     return rc == 0 ? 0 : fail(p, "update", PIPE_FAILED_LISTS, err);
 }
@@ -215,7 +355,7 @@ static void adopt_file(void *context, const char *name, const struct file_status
 
     (void)file;
     if (a->rc == 0) {
-        a->rc = failed_lists_assign(&a->files->directory, name, a->files->list);
+        a->rc = assign_to_list(&a->files->directory, name, a->files->list);
     }
 }
 
@@ -223,7 +363,7 @@ static void adopt_file(void *context, const char *name, const struct file_status
  * belong to that job. */
 static int recover_lists(struct pipe_files *p, struct error *err)
 {
-    struct adoption adoption = {p, failed_lists_prune(&p->directory)};
+    struct adoption adoption = {p, prune_lists(&p->directory)};
 
     if (p->list != NULL && pipe_files_is_incomplete(p)) {
         pipe_files_visit_failed(&p->directory, p->stage, adopt_file, &adoption);
@@ -429,7 +569,7 @@ bool pipe_files_is_incomplete(struct pipe_files *p)
 
 bool pipe_files_has_failed_input(struct pipe_files *p)
 {
-    return p->list != NULL && failed_lists_has_file(&p->directory, p->list);
+    return p->list != NULL && has_file_of_list(&p->directory, p->list);
 }
 
 static int remove_marker(struct pipe_files *p, const char *name, struct error *err)

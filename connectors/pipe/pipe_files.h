@@ -14,17 +14,18 @@
  * After the last batch, the run marker in DIR/in (run_file_posix.h) becomes DIR/ended. That file is
  * removed when all output has been committed. Until then, a restarted pipe only sends the output.
  * The empty file DIR/incomplete exists from the time a job sets input aside until that job ends.
- * A retry of the job creates it again if that input is still in DIR/failed (failed_lists.h).
+ * A retry of the job creates it again if that input is still in DIR/failed.
  *
  * This is a core, which reaches its files only through `directory`. One thread at a time may use
  * it. Functions return 0, or a negative code with a message, unless they say otherwise. */
 #pragma once
 
-#include "connectors/pipe/failed_lists.h"
 #include "connectors/pipe/fence.h"
 
 #define PIPE_IN "in"
 #define PIPE_OUT "out"
+#define PIPE_FAILED "failed"
+#define PIPE_FAILED_LISTS ".failed-lists"
 #define PIPE_ENDED "ended"
 #define PIPE_INCOMPLETE "incomplete"
 
@@ -104,7 +105,8 @@ int pipe_files_mark_incomplete(struct pipe_files *p, struct error *err);
 bool pipe_files_is_incomplete(struct pipe_files *p);
 
 /* True if DIR/failed holds input that this job has set aside, in this or an earlier attempt. It is
- * always false for a job without a list, whose attempts cannot be told from new jobs. */
+ * always false for a job without a list, whose attempts cannot be told from new jobs. It is also
+ * true if an error prevents ruling that out. */
 bool pipe_files_has_failed_input(struct pipe_files *p);
 
 /* Removes DIR/ended, so that the job receives further input. */
