@@ -1,6 +1,7 @@
 #include "connectors/pipe/dead_letters_posix.h"
 
 #include <fcntl.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
@@ -14,64 +15,52 @@ enum {
     READ_BYTES = 32 << 10,
 };
 
-/* One pass over the files. */
-struct pass {
-    const struct dead_letters *letters;
-    bool is_csv; /* Each file begins with a header, and a quoted field may contain line ends. */
-    uint64_t sum;
-};
-
-static void add_hash(void *context, const char *name, const struct file_status *file)
+/* Each CSV file begins with a header, and its quoted fields may contain line ends. An edited file
+ * may lack the terminator of its last row. */
+static uint64_t count_records(
+        const struct dead_letters *d, const struct pipe_failed_file *file, bool is_csv)
 {
-    struct pass *pass = context;
-    const uint64_t parts[] = {hash_xxh3(bytes_text(name)), file->size, file->changed_ns};
-
-    pass->sum += hash_words(parts, COUNT_OF(parts));
-}
-
-/* An edited file may lack the terminator of its last row. */
-static uint64_t count_rows(const struct pass *pass, int fd)
-{
+    int fd = openat(d->fd, file->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    uint64_t headers = is_csv ? 1 : 0;
     char data[READ_BYTES];
     bool is_quoted = false;
     bool is_in_row = false;
     uint64_t rows = 0;
     ssize_t size;
 
-    while ((size = read(fd, data, sizeof(data))) > 0) {
+    while (fd >= 0 && (size = read(fd, data, sizeof(data))) > 0) {
         for (ssize_t i = 0; i < size; i++) {
             rows += !is_in_row;
-            is_quoted ^= pass->is_csv && data[i] == '"';
-            is_in_row = is_quoted || data[i] != pass->letters->terminator;
+            is_quoted ^= is_csv && data[i] == '"';
+            is_in_row = is_quoted || data[i] != d->terminator;
         }
     }
-    return rows;
-}
-
-static void add_records(void *context, const char *name, const struct file_status *file)
-{
-    struct pass *pass = context;
-    int fd = openat(pass->letters->fd, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    uint64_t rows = fd >= 0 ? count_rows(pass, fd) : 0;
-    uint64_t headers = pass->is_csv ? 1 : 0;
-
-    pass->sum += rows > headers ? rows - headers : file->size > 0;
     descriptor_close(&fd);
+    return rows > headers ? rows - headers : file->status.size > 0;
 }
 
-uint64_t dead_letters_count(void *context)
+uint64_t dead_letters_count(struct dead_letters *d)
 {
-    struct dead_letters *d = context;
     struct directory directory = directory_posix(d->fd, "");
-    struct pass listing = {.letters = d};
-    struct pass count = {.letters = d};
+    struct pipe_failed failed = pipe_files_list_failed(&directory, d->stage);
+    uint64_t hash = 0;
 
-    pipe_files_visit_failed(&directory, d->stage, add_hash, &listing);
-    if (listing.sum != d->listing_hash) {
-        count.is_csv = faccessat(d->fd, REPLAY_HAS_HEADER, F_OK, 0) == 0;
-        pipe_files_visit_failed(&directory, d->stage, add_records, &count);
-        d->listing_hash = listing.sum;
-        d->records = count.sum;
+    for (size_t i = 0; i < failed.count; i++) {
+        const struct pipe_failed_file *file = &failed.files[i];
+        const uint64_t parts[] = {
+                hash_xxh3(bytes_text(file->path)), file->status.size, file->status.changed_ns};
+
+        hash += hash_words(parts, COUNT_OF(parts));
     }
+    if (hash != d->listing_hash) {
+        bool is_csv = faccessat(d->fd, REPLAY_HAS_HEADER, F_OK, 0) == 0;
+
+        d->listing_hash = hash;
+        d->records = 0;
+        for (size_t i = 0; i < failed.count; i++) {
+            d->records += count_records(d, &failed.files[i], is_csv);
+        }
+    }
+    free(failed.files);
     return d->records;
 }

@@ -16,6 +16,5 @@ struct dead_letters {
     uint64_t records;
 };
 
-/* Returns the number of records that are set aside now. `context` is a struct dead_letters, which
- * one thread at a time may use. */
-uint64_t dead_letters_count(void *context);
+/* Returns the number of records that are set aside now. One thread at a time may use `d`. */
+uint64_t dead_letters_count(struct dead_letters *d);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "clients/c/exactly_once/files/commit_files.h"
 #include "connectors/spool/spool_format.h"
@@ -40,25 +41,26 @@ static bool has_number_after(const char *prefix, const char *name)
 }
 
 /* Matches done-EPOCH and failed-EPOCH-RECORDS. */
-static bool is_committed_run(struct bytes stage, const char *name)
+static bool is_committed_run(struct pipe_files *p, const char *name)
 {
-    (void)stage;
+    (void)p;
     return has_number_after(DONE_PREFIX, name) ||
            (has_number_after(FAILED_PREFIX, name) && strrchr(name, '-') != strchr(name, '-') &&
                    has_number_after("-", strrchr(name, '-')));
 }
 
-static bool is_run_marker(struct bytes stage, const char *name)
+static bool is_run_marker(struct pipe_files *p, const char *name)
 {
     const char *suffix = strrchr(name, '.');
 
-    (void)stage;
+    (void)p;
     return name[0] == '.' && suffix != name && strcmp(suffix, COMMIT_MARKER_SUFFIX) == 0;
 }
 
 /* An unfinished file of the stage "a" has the form of a batch of the stage ".a". */
-static bool is_foreign_batch(struct bytes stage, const char *name)
+static bool is_foreign_batch(struct pipe_files *p, const char *name)
 {
+    struct bytes stage = bytes_text(p->stage);
     struct bytes named = without_last_part(without_last_part(bytes_text(name)));
     struct commit_file file;
 
@@ -79,27 +81,38 @@ static bool is_output(struct bytes name)
            (name.size == PIPE_EPOCH_DIGITS && isdigit(name.data[0]));
 }
 
+/* The names in a directory that `matches` selects. The caller frees `names`. */
 struct search {
-    bool (*matches)(struct bytes stage, const char *name);
-    struct bytes stage;
-    char found[DIRECTORY_NAME_BYTES]; /* This is empty if no name matches. */
+    struct pipe_files *files;
+    bool (*matches)(struct pipe_files *p, const char *name);
+    char (*names)[DIRECTORY_NAME_BYTES];
+    size_t count;
 };
 
-static void match_name(void *context, const char *name)
+static void add_match(void *context, const char *name)
 {
     struct search *s = context;
 
-    if (s->matches(s->stage, name)) {
-        (void)snprintf(s->found, sizeof(s->found), "%s", name);
+    if (s->matches(s->files, name)) {
+        s->names = array_grow(s->names, s->count, sizeof(*s->names));
+        (void)snprintf(s->names[s->count++], sizeof(*s->names), "%s", name);
     }
 }
 
-static int find(struct pipe_files *p, const char *place, struct search *s, struct error *err)
+/* Stores the name of a matching file in `place`, or "" if there is none. */
+static int find(struct pipe_files *p, const char *place,
+        bool (*matches)(struct pipe_files *p, const char *name),
+        char name[static DIRECTORY_NAME_BYTES], struct error *err)
 {
-    struct directory *d = &p->directory;
+    struct search search = {.files = p, .matches = matches};
+    int rc = p->directory.ops->list(&p->directory, place, add_match, &search);
 
-    s->stage = bytes_text(p->stage);
-    return d->ops->list(d, place, match_name, s) == 0 ? 0 : fail(p, "list", place, err);
+    name[0] = '\0';
+    if (search.count > 0) {
+        memcpy(name, search.names[0], DIRECTORY_NAME_BYTES);
+    }
+    free(search.names);
+    return rc == 0 ? 0 : fail(p, "list", place, err);
 }
 
 /* --- the lists of the jobs that have set input aside ---
@@ -113,23 +126,19 @@ static int find(struct pipe_files *p, const char *place, struct search *s, struc
  *
  * Functions that return int return the result of an operation of the directory. */
 
-enum {
-    PRUNED_MAX = 128, /* How many markers are removed after one listing. */
-};
-
 static const char *marker_path(const char *name, char path[static PIPE_NAME_BYTES])
 {
     (void)snprintf(path, PIPE_NAME_BYTES, PIPE_FAILED_LISTS "/%s", name);
     return path;
 }
 
-static bool is_file_removed(struct directory *d, const char *name)
+static bool is_file_removed(struct pipe_files *p, const char *name)
 {
     char path[PIPE_NAME_BYTES];
     struct file_status file;
 
     (void)snprintf(path, sizeof(path), PIPE_FAILED "/%s", name);
-    return d->ops->lstat(d, path, &file) == ERR_NOT_FOUND;
+    return p->directory.ops->lstat(&p->directory, path, &file) == ERR_NOT_FOUND;
 }
 
 /* A marker ends with a newline, which shows that no crash has truncated it. */
@@ -168,125 +177,80 @@ static int assign_to_list(struct directory *d, const char *file, const char *lis
     return rc == 0 ? d->ops->sync(d, PIPE_FAILED_LISTS) : rc;
 }
 
-struct list_search {
-    struct directory *directory;
-    struct shuffle_job_names names;
-    bool is_found;
-};
-
-static bool share_a_name(const struct shuffle_job_names *a, const struct shuffle_job_names *b)
+/* True if the marker's file remains, and the marker is unreadable or shares a name with the job. */
+static bool is_marker_of_job(struct pipe_files *p, const char *name)
 {
-    for (size_t i = 0; i < a->count; i++) {
-        if (shuffle_job_names_find(b, bytes_text(a->items[i].text)) < b->count) {
+    char path[PIPE_NAME_BYTES];
+    struct shuffle_job_names marked;
+    struct shuffle_job_names own;
+    int rc = shuffle_job_names_parse(&own, bytes_text(p->list), false, NULL);
+
+    assert(rc == 0);
+    if (is_file_removed(p, name)) {
+        return false;
+    }
+    if (!read_marker(&p->directory, marker_path(name, path), &marked)) {
+        return true;
+    }
+    for (size_t i = 0; i < marked.count; i++) {
+        if (shuffle_job_names_find(&own, bytes_text(marked.items[i].text)) < own.count) {
             return true;
         }
     }
     return false;
 }
 
-static void match_marker(void *context, const char *name)
-{
-    struct list_search *s = context;
-    char path[PIPE_NAME_BYTES];
-    struct shuffle_job_names names;
-
-    if (s->is_found || is_file_removed(s->directory, name)) {
-        return;
-    }
-    s->is_found = !read_marker(s->directory, marker_path(name, path), &names) ||
-                  share_a_name(&names, &s->names);
-}
-
-static bool has_file_of_list(struct directory *d, const char *list)
-{
-    struct list_search search = {.directory = d};
-    int rc = shuffle_job_names_parse(&search.names, bytes_text(list), false, NULL);
-
-    assert(rc == 0);
-    rc = d->ops->list(d, PIPE_FAILED_LISTS, match_marker, &search);
-    return search.is_found || (rc != 0 && rc != ERR_NOT_FOUND);
-}
-
-struct stale_markers {
-    struct directory *directory;
-    char paths[PRUNED_MAX][PIPE_NAME_BYTES];
-    size_t count;
-};
-
-static void collect_if_stale(void *context, const char *name)
-{
-    struct stale_markers *stale = context;
-
-    if (stale->count < PRUNED_MAX && is_file_removed(stale->directory, name)) {
-        (void)marker_path(name, stale->paths[stale->count++]);
-    }
-}
-
 /* Durably removes the markers whose files do not exist. */
-static int prune_lists(struct directory *d)
+static int prune_lists(struct pipe_files *p)
 {
-    struct stale_markers stale = {.directory = d};
-    int rc;
+    struct directory *d = &p->directory;
+    struct search stale = {.files = p, .matches = is_file_removed};
+    char path[PIPE_NAME_BYTES];
+    int rc = d->ops->list(d, PIPE_FAILED_LISTS, add_match, &stale);
 
-    do {
-        stale.count = 0;
-        rc = d->ops->list(d, PIPE_FAILED_LISTS, collect_if_stale, &stale);
-        for (size_t i = 0; rc == 0 && i < stale.count; i++) {
-            rc = d->ops->remove(d, stale.paths[i]);
-        }
-        if (rc == 0 && stale.count > 0) {
-            rc = d->ops->sync(d, PIPE_FAILED_LISTS);
-        }
-    } while (rc == 0 && stale.count == PRUNED_MAX);
+    for (size_t i = 0; rc == 0 && i < stale.count; i++) {
+        rc = d->ops->remove(d, marker_path(stale.names[i], path));
+    }
+    if (rc == 0 && stale.count > 0) {
+        rc = d->ops->sync(d, PIPE_FAILED_LISTS);
+    }
+    free(stale.names);
     return rc == ERR_NOT_FOUND ? 0 : rc;
 }
 
 /* --- input that was set aside --- */
 
-struct failed_listing {
-    struct directory *directory;
-    const char *stage;
-    void (*visit)(void *context, const char *name, const struct file_status *file);
-    void *context;
-};
-
-static void visit_if_set_aside(void *context, const char *name)
+static void add_if_set_aside(void *context, const char *name)
 {
-    const struct failed_listing *l = context;
-    struct directory *d = l->directory;
-    char path[PIPE_NAME_BYTES];
-    struct file_status file;
+    struct pipe_failed *failed = context;
+    struct directory *d = failed->directory;
+    struct pipe_failed_file file;
 
-    (void)snprintf(path, sizeof(path), PIPE_FAILED "/%s", name);
-    if (is_set_aside(bytes_text(l->stage), name) && d->ops->stat(d, path, &file) == 0 &&
-            file.is_regular) {
-        l->visit(l->context, path, &file);
+    (void)snprintf(file.path, sizeof(file.path), PIPE_FAILED "/%s", name);
+    if (is_set_aside(bytes_text(failed->stage), name) &&
+            d->ops->stat(d, file.path, &file.status) == 0 && file.status.is_regular) {
+        failed->files = array_grow(failed->files, failed->count, sizeof(file));
+        failed->files[failed->count++] = file;
     }
 }
 
-void pipe_files_visit_failed(struct directory *d, const char *stage,
-        void (*visit)(void *context, const char *name, const struct file_status *file),
-        void *context)
+struct pipe_failed pipe_files_list_failed(struct directory *d, const char *stage)
 {
-    struct failed_listing listing = {d, stage, visit, context};
+    struct pipe_failed failed = {.directory = d, .stage = stage};
 
-    (void)d->ops->list(d, PIPE_FAILED, visit_if_set_aside, &listing);
-}
-
-static void measure_file(void *context, const char *name, const struct file_status *file)
-{
-    struct pipe_usage *usage = context;
-
-    (void)name;
-    usage->files++;
-    usage->bytes += file->size;
+    (void)d->ops->list(d, PIPE_FAILED, add_if_set_aside, &failed);
+    return failed;
 }
 
 struct pipe_usage pipe_files_measure_failed(struct pipe_files *p)
 {
-    struct pipe_usage usage = {0};
+    struct pipe_failed failed = pipe_files_list_failed(&p->directory, p->stage);
+    struct pipe_usage usage = {.files = failed.count};
 
-    pipe_files_visit_failed(&p->directory, p->stage, measure_file, &usage);
+    for (size_t i = 0; i < failed.count; i++) {
+        usage.bytes += failed.files[i].status.size;
+    }
+    free(failed.files);
     return usage;
 }
 
@@ -337,38 +301,28 @@ static int assign_next_file(struct pipe_files *p, uint64_t epoch, struct error *
         return rc;
     }
     choose_failed_name(p, epoch, name);
-    rc = prune_lists(&p->directory);
+    rc = prune_lists(p);
     if (rc == 0 && p->list != NULL) {
         rc = assign_to_list(&p->directory, name, p->list);
     }
     return rc == 0 ? 0 : fail(p, "update", PIPE_FAILED_LISTS, err);
 }
 
-struct adoption {
-    struct pipe_files *files;
-    int rc;
-};
-
-static void adopt_file(void *context, const char *name, const struct file_status *file)
-{
-    struct adoption *a = context;
-
-    (void)file;
-    if (a->rc == 0) {
-        a->rc = assign_to_list(&a->files->directory, name, a->files->list);
-    }
-}
-
 /* Release 0.8 records only that the unfinished job is incomplete. Any file without a list may then
  * belong to that job. */
 static int recover_lists(struct pipe_files *p, struct error *err)
 {
-    struct adoption adoption = {p, prune_lists(&p->directory)};
+    struct pipe_failed failed = {.count = 0};
+    int rc = prune_lists(p);
 
     if (p->list != NULL && pipe_files_is_incomplete(p)) {
-        pipe_files_visit_failed(&p->directory, p->stage, adopt_file, &adoption);
+        failed = pipe_files_list_failed(&p->directory, p->stage);
     }
-    return adoption.rc == 0 ? 0 : fail(p, "update", PIPE_FAILED_LISTS, err);
+    for (size_t i = 0; rc == 0 && i < failed.count; i++) {
+        rc = assign_to_list(&p->directory, failed.files[i].path, p->list);
+    }
+    free(failed.files);
+    return rc == 0 ? 0 : fail(p, "update", PIPE_FAILED_LISTS, err);
 }
 
 /* --- runs --- */
@@ -475,14 +429,14 @@ static int sync_earlier_steps(struct pipe_files *p, struct error *err)
 
 int pipe_files_recover(struct pipe_files *p, struct error *err)
 {
-    struct search run = {.matches = is_committed_run};
-    int rc = find(p, ".", &run, err);
+    char run[DIRECTORY_NAME_BYTES];
+    int rc = find(p, ".", is_committed_run, run, err);
 
     rc = rc == 0 ? sync_earlier_steps(p, err) : rc;
-    if (rc == 0 && run.found[0] != '\0') {
+    if (rc == 0 && run[0] != '\0') {
         /* The batches are removed without the fence, and the run might be a successor's. */
         rc = fence_check(p->fence, err);
-        rc = rc == 0 ? complete_run(p, run.found, err) : rc;
+        rc = rc == 0 ? complete_run(p, run, err) : rc;
     }
     rc = rc == 0 ? recover_lists(p, err) : rc;
     return rc == 0 ? fence_claim(p->fence, PIPE_OUT, is_output, err) : rc;
@@ -490,37 +444,23 @@ int pipe_files_recover(struct pipe_files *p, struct error *err)
 
 int pipe_files_check_stage(struct pipe_files *p, struct error *err)
 {
-    struct search batch = {.matches = is_foreign_batch};
-    int rc = find(p, PIPE_IN, &batch, err);
+    char batch[DIRECTORY_NAME_BYTES];
+    int rc = find(p, PIPE_IN, is_foreign_batch, batch, err);
 
-    if (rc != 0 || batch.found[0] == '\0') {
+    if (rc != 0 || batch[0] == '\0') {
         return rc;
     }
     return error_set(err, ERR_INVALID,
             "%.250s/" PIPE_IN "/%s is a batch of another stage; each pipe needs its own --dir",
-            p->directory.path, batch.found);
+            p->directory.path, batch);
 }
 
 /* --- jobs --- */
 
-/* Stores the path of the run marker, or "" if there is none. */
-static int find_run_marker(
-        struct pipe_files *p, char path[static PIPE_NAME_BYTES], struct error *err)
-{
-    struct search marker = {.matches = is_run_marker};
-    int rc = find(p, PIPE_IN, &marker, err);
-
-    path[0] = '\0';
-    if (marker.found[0] != '\0') {
-        (void)snprintf(path, PIPE_NAME_BYTES, PIPE_IN "/%s", marker.found);
-    }
-    return rc;
-}
-
 int pipe_files_find_job(struct pipe_files *p, struct pipe_job *job, struct error *err)
 {
     struct directory *d = &p->directory;
-    char marker[PIPE_NAME_BYTES];
+    char marker[DIRECTORY_NAME_BYTES];
     struct file_status ended;
     int rc;
 
@@ -528,7 +468,7 @@ int pipe_files_find_job(struct pipe_files *p, struct pipe_job *job, struct error
         *job = (struct pipe_job){.is_unfinished = true, .has_ended = true, .end = ended.size};
         return 0;
     }
-    rc = find_run_marker(p, marker, err);
+    rc = find(p, PIPE_IN, is_run_marker, marker, err);
     *job = (struct pipe_job){.is_unfinished = rc == 0 && marker[0] != '\0'};
     return rc;
 }
@@ -536,15 +476,17 @@ int pipe_files_find_job(struct pipe_files *p, struct pipe_job *job, struct error
 int pipe_files_end_input(struct pipe_files *p, struct error *err)
 {
     struct directory *d = &p->directory;
-    char marker[PIPE_NAME_BYTES];
+    char marker[DIRECTORY_NAME_BYTES];
+    char path[PIPE_NAME_BYTES];
     int rc = fence_check(p->fence, err);
 
-    rc = rc == 0 ? find_run_marker(p, marker, err) : rc;
+    rc = rc == 0 ? find(p, PIPE_IN, is_run_marker, marker, err) : rc;
     if (rc != 0 || marker[0] == '\0') {
         return rc;
     }
+    (void)snprintf(path, sizeof(path), PIPE_IN "/%s", marker);
     /* An earlier pipe may have woken up and made the same rename. */
-    rc = d->ops->rename(d, marker, PIPE_ENDED);
+    rc = d->ops->rename(d, path, PIPE_ENDED);
     return (rc == 0 || rc == ERR_NOT_FOUND) && d->ops->sync(d, ".") == 0
                    ? 0
                    : fail(p, "create", PIPE_ENDED, err);
@@ -569,7 +511,15 @@ bool pipe_files_is_incomplete(struct pipe_files *p)
 
 bool pipe_files_has_failed_input(struct pipe_files *p)
 {
-    return p->list != NULL && has_file_of_list(&p->directory, p->list);
+    struct search markers = {.files = p, .matches = is_marker_of_job};
+    int rc;
+
+    if (p->list == NULL) {
+        return false;
+    }
+    rc = p->directory.ops->list(&p->directory, PIPE_FAILED_LISTS, add_match, &markers);
+    free(markers.names);
+    return markers.count > 0 || (rc != 0 && rc != ERR_NOT_FOUND);
 }
 
 static int remove_marker(struct pipe_files *p, const char *name, struct error *err)

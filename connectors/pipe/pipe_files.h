@@ -72,11 +72,19 @@ struct pipe_usage {
 
 struct pipe_usage pipe_files_measure_failed(struct pipe_files *p);
 
-/* Calls `visit` for each file of DIR/failed that holds input of `stage`, with its name relative to
- * DIR. It takes no struct pipe_files, so that another thread can call it with its own `d`. */
-void pipe_files_visit_failed(struct directory *d, const char *stage,
-        void (*visit)(void *context, const char *name, const struct file_status *file),
-        void *context);
+struct pipe_failed {
+    struct directory *directory;
+    const char *stage;
+    struct pipe_failed_file {
+        char path[PIPE_NAME_BYTES]; /* It is relative to DIR. */
+        struct file_status status;
+    } * files; /* The caller frees this array. */
+    size_t count;
+};
+
+/* Lists the files of DIR/failed that hold input of `stage`. It takes no struct pipe_files, so that
+ * another thread can call it with its own `d`. */
+struct pipe_failed pipe_files_list_failed(struct directory *d, const char *stage);
 
 /* Creates DIR/failed if it is missing. */
 int pipe_files_prepare_failed(struct pipe_files *p, struct error *err);
