@@ -19,7 +19,7 @@
 #include "connectors/formats/magic.h"
 #include "connectors/formats/text.h"
 #include "connectors/listen/listen_posix.h"
-#include "connectors/send/replay_posix.h"
+#include "connectors/pipe/dead_letters_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -345,7 +345,7 @@ int cmd_send(const struct cli *cli)
     }
     options.files.paths = cli->arguments + 1;
     options.files.paths_count = cli->arguments_count - 1;
-    code = replay_check(&options.files, cli->flag[CLI_FROM].text);
+    code = dead_letters_check_replay(&options.files, cli->flag[CLI_FROM].text);
     if (code != CMD_EXIT_DONE) {
         return code;
     }

@@ -89,8 +89,8 @@ struct pipe_failed pipe_files_list_failed(struct directory *d, const char *stage
 /* Creates DIR/failed if it is missing. */
 int pipe_files_prepare_failed(struct pipe_files *p, struct error *err);
 
-/* Records whether the next file in DIR/failed needs the note `name` (replay_posix.h). A note stays
- * for as long as an earlier file may need it, and becomes durable with the commit point. */
+/* Records whether the next file in DIR/failed needs the note `name` (dead_letters_posix.h). A note
+ * stays for as long as an earlier file may need it, and becomes durable with the commit point. */
 int pipe_files_update_note(
         struct pipe_files *p, const char *name, bool is_needed, struct error *err);
 

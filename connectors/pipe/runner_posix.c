@@ -17,8 +17,8 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "connectors/common/cmd.h"
+#include "connectors/pipe/dead_letters_posix.h"
 #include "connectors/pipe/filter_posix.h"
-#include "connectors/send/replay_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -339,8 +339,9 @@ static int prepare_failed_directory(const struct runner *r, struct error *err)
     bool has_header = *weft_batches_header(r->filter.batches) != '\0';
     int rc = pipe_files_prepare_failed(r->files, err);
 
-    rc = rc == 0 ? pipe_files_update_note(r->files, REPLAY_HAS_HEADER, has_header, err) : rc;
-    rc = rc == 0 ? pipe_files_update_note(r->files, REPLAY_HAS_KEYS, has_separate_keys(r), err)
+    rc = rc == 0 ? pipe_files_update_note(r->files, DEAD_LETTERS_HAS_HEADER, has_header, err) : rc;
+    rc = rc == 0 ? pipe_files_update_note(
+                           r->files, DEAD_LETTERS_HAS_KEYS, has_separate_keys(r), err)
                  : rc;
     return rc == 0 ? FILTER_DONE : filter_result_of(r->files->directory.error);
 }
