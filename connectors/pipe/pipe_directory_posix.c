@@ -18,7 +18,6 @@
 #include "clients/c/exactly_once/status_posix.h"
 #include "connectors/common/cmd.h"
 #include "connectors/common/standby_posix.h"
-#include "connectors/pipe/pipe_files.h"
 
 enum {
     DIRECTORY_MODE = 0777,
@@ -68,23 +67,7 @@ static void on_set_aside(void *context, const char *name, uint64_t records)
             format_count(records, count), records == 1 ? "" : "s", d->path, name);
 }
 
-/* --- runs and jobs --- */
-
-/* The spool reads the directory that it has opened, so it would miss output in a replacement. */
-int pipe_directory_commit_output(struct pipe_directory *d, uint64_t epoch)
-{
-    struct error err;
-    int rc = pipe_files_commit_output(&d->files, epoch, &err);
-    struct stat opened;
-    struct stat named;
-
-    if (rc == 0 && fstat(d->spool.fd, &opened) == 0 && fstatat(d->fd, PIPE_OUT, &named, 0) == 0 &&
-            (opened.st_dev != named.st_dev || opened.st_ino != named.st_ino)) {
-        rc = error_set(&err, ERR_IO, "%.300s was replaced; start the pipe again", d->out);
-    }
-    spool_wake(&d->spool);
-    return pipe_directory_exit_code(rc, &err);
-}
+/* --- jobs --- */
 
 static int report_failed(struct pipe_directory *d)
 {

@@ -38,9 +38,6 @@ void pipe_directory_close(struct pipe_directory *d);
  * to resume. Sets `exit` to the code with which that job must end. */
 int pipe_directory_resume_job(struct pipe_directory *d, int *exit);
 
-/* Commits the output of the run on the batches up to `epoch`, and wakes the sender. */
-int pipe_directory_commit_output(struct pipe_directory *d, uint64_t epoch);
-
 /* Removes the state of a job whose output is committed. Sets `exit` to a failure if the job has set
  * input aside, or if DIR/failed still holds the input of earlier jobs. */
 int pipe_directory_finish_job(struct pipe_directory *d, int *exit);

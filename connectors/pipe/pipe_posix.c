@@ -43,8 +43,6 @@ struct pipe {
     bool has_seen_node;
     struct supervisor supervisor;
     struct runner runner;
-    bool is_finished; /* the input has ended, and all output is committed */
-    int signal_fd; /* a signalfd, which only the main thread reads */
     int stop_fd; /* an eventfd that tells the runner's thread to exit */
     pthread_t thread;
     int exit; /* the exit code that the runner's thread reports */
@@ -100,25 +98,7 @@ static void report_exit(struct pipe *p, const char *refusal)
     status_reporter_close(&own, false);
 }
 
-/* --- the program --- */
-
-/* Processes the current batches, up to `epoch`. Returns false if the thread must exit. */
-static bool process_batches(struct pipe *p, uint64_t epoch)
-{
-    struct error err;
-    int rc;
-
-    switch (runner_run(&p->runner)) {
-    case RUNNER_DONE:
-        return pipe_directory_commit_output(&p->dir, epoch) == CMD_EXIT_DONE;
-    case RUNNER_GAVE_UP:
-        rc = pipe_files_set_aside(&p->dir.files, epoch, p->runner.outcome.records, &err);
-        return pipe_directory_exit_code(rc, &err) == CMD_EXIT_DONE;
-    case RUNNER_STOPPED:
-        break;
-    }
-    return false;
-}
+/* --- the thread --- */
 
 static bool is_still_owner(const struct pipe *p)
 {
@@ -174,8 +154,6 @@ static bool await_handover(const struct pipe *p)
     return true;
 }
 
-/* --- the thread --- */
-
 /* Waits until the output of the completed runs is committed. Returns false if the thread must exit
  * before then. */
 static bool drain_output(const struct pipe *p)
@@ -226,7 +204,7 @@ static void *run_batches(void *context)
         rc = WEFT_AGAIN;
     }
     while (rc == WEFT_OK) {
-        rc = process_batches(p, epoch) ? next_batches(p, &epoch) : WEFT_AGAIN;
+        rc = runner_run(&p->runner, epoch) ? next_batches(p, &epoch) : WEFT_AGAIN;
     }
     if (rc == WEFT_ERROR) {
         p->exit = cmd_fail(CMD_EXIT_FAILURE, "%s", weft_batches_error(p->dir.batches));
@@ -240,18 +218,6 @@ static void *run_batches(void *context)
         spool_finish(&p->dir.spool, may_end && end_input(p));
     }
     return NULL;
-}
-
-static struct runner runner_of(struct pipe *p)
-{
-    return (struct runner){.filter = {.options = p->options,
-                                   .batches = p->dir.batches,
-                                   .supervisor = &p->supervisor,
-                                   .stop_fd = p->stop_fd},
-            .files = &p->dir.files,
-            .reporter = batches_reporter(p->dir.batches),
-            .spool = &p->dir.spool,
-            .signal_fd = p->signal_fd};
 }
 
 static void open_batches(struct pipe *p)
@@ -328,26 +294,24 @@ static int await_partition(struct pipe *p)
     return code;
 }
 
-static int start_thread(struct pipe *p, const struct rows_options *rows)
+static int start_thread(struct pipe *p, int signal_fd)
 {
     if (p->dir.batches == NULL) {
         open_batches(p);
     }
     p->stop_fd = eventfd(0, EFD_CLOEXEC);
-    p->runner = runner_of(p);
-    runner_init(&p->runner, rows);
+    p->runner = (struct runner){.filter = {.options = p->options,
+                                        .batches = p->dir.batches,
+                                        .supervisor = &p->supervisor,
+                                        .stop_fd = p->stop_fd},
+            .dir = &p->dir,
+            .reporter = batches_reporter(p->dir.batches),
+            .signal_fd = signal_fd};
+    runner_init(&p->runner);
     return p->stop_fd >= 0 && pthread_create(&p->thread, NULL, run_batches, p) == 0
                    ? CMD_EXIT_DONE
                    : cmd_fail(CMD_EXIT_FAILURE,
                              "cannot start a thread: out of threads or file descriptors");
-}
-
-static void stop_thread(struct pipe *p)
-{
-    if (!p->dir.has_ended) {
-        (void)eventfd_write(p->stop_fd, 1);
-        (void)pthread_join(p->thread, NULL);
-    }
 }
 
 /* --- the sender's hooks --- */
@@ -415,12 +379,14 @@ static int send_output(struct pipe *p)
     }
     if (code == CMD_EXIT_DONE) {
         options.stop_fd = cmd_catch_signals();
-        p->signal_fd = options.stop_fd;
-        code = p->dir.has_ended ? CMD_EXIT_DONE : start_thread(p, &options.files.rows);
+        code = p->dir.has_ended ? CMD_EXIT_DONE : start_thread(p, options.stop_fd);
     }
     if (code == CMD_EXIT_DONE) {
         code = send_run(client_release(&client), &options);
-        stop_thread(p);
+        if (!p->dir.has_ended) {
+            (void)eventfd_write(p->stop_fd, 1);
+            (void)pthread_join(p->thread, NULL);
+        }
     }
     if (code == CMD_EXIT_DONE && (p->dir.has_ended || batches_are_over(p->dir.batches))) {
         report_exit(p, NULL);
@@ -435,7 +401,7 @@ static int send_output(struct pipe *p)
         return code;
     }
     spool_end_source(&p->dir.spool);
-    p->is_finished = true;
+    supervisor_close(&p->supervisor, true);
     return p->exit;
 }
 
@@ -486,7 +452,7 @@ static int run_pipe(struct pipe *p)
         code = send_output(p);
     }
     if (code != NODE_ABSENT) {
-        supervisor_close(&p->supervisor, p->is_finished);
+        supervisor_close(&p->supervisor, false);
     }
     pipe_directory_close(&p->dir);
     return code;

@@ -18,7 +18,6 @@
 #include "base/xmalloc.h"
 #include "connectors/common/cmd.h"
 #include "connectors/pipe/dead_letters_posix.h"
-#include "connectors/pipe/filter_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -45,7 +44,7 @@ bool runner_is_interrupted(const struct runner *r)
 {
     struct pollfd pending = {r->signal_fd, POLLIN, 0};
 
-    return poll(&pending, 1, 0) > 0 || atomic_load(&r->spool->is_interrupted);
+    return poll(&pending, 1, 0) > 0 || atomic_load(&r->dir->spool.is_interrupted);
 }
 
 static const char *program_of(const struct runner *r)
@@ -85,10 +84,10 @@ static int next_row(struct rows *rows, int fd, off_t *offset, struct row *row, s
     return rc;
 }
 
-/* Parses the row that has defined the columns, as a file of its own. */
-static void define_columns(const struct output_check *c, struct rows *rows)
+/* Parses the row that has defined the columns, if there is one, as a file of its own. */
+static void define_columns(const struct runner *r, struct rows *rows)
 {
-    struct bytes rest = bytes_of(c->columns, c->columns_bytes);
+    struct bytes rest = bytes_of(r->columns, r->columns_bytes);
     struct row row;
 
     rows_begin(rows, "an earlier output");
@@ -104,45 +103,44 @@ static void define_columns(const struct output_check *c, struct rows *rows)
     }
 }
 
-/* Returns FILTER_DONE, FILTER_FAILED if the sender would refuse the file, or ERR_IO. `name` is used
- * in the message. */
-static int check_rows(const struct output_check *c, int fd, const char *name, struct error *err)
+/* Returns FILTER_DONE, FILTER_FAILED if the sender would refuse the output, or ERR_IO. */
+static int check_output(const struct runner *r, struct error *err)
 {
+    char name[ROWS_NAME_BYTES];
     struct rows rows;
     struct row row;
     off_t offset = 0;
     int rc;
 
-    rows_init(&rows, &c->options, SHUFFLE_BODY_MAX);
-    if (c->columns != NULL) {
-        define_columns(c, &rows);
-    }
+    (void)snprintf(name, sizeof(name), "the output of %.200s", program_of(r));
+    rows_init(&rows, &r->dir->options->send.files.rows, SHUFFLE_BODY_MAX);
+    define_columns(r, &rows);
     rows_begin(&rows, name);
-    while ((rc = next_row(&rows, fd, &offset, &row, err)) > ROWS_MORE) {
+    while ((rc = next_row(&rows, r->filter.out_fd, &offset, &row, err)) > ROWS_MORE) {
     }
     rows_close(&rows);
     return rc == ROWS_MORE ? FILTER_DONE : rc == ERR_IO ? ERR_IO : FILTER_FAILED;
 }
 
 /* Reports that the file will be sent, so that it defines the columns if none are known yet. */
-static void remember_columns(struct output_check *c, int fd)
+static void remember_columns(struct runner *r, int fd)
 {
     struct error ignored;
     struct rows rows;
     struct row row;
     off_t offset = 0;
 
-    if (c->columns != NULL || c->options.keys.kind != RECORD_KEY_CSV) {
+    if (r->columns != NULL || r->dir->options->send.files.rows.keys.kind != RECORD_KEY_CSV) {
         return;
     }
-    rows_init(&rows, &c->options, SHUFFLE_BODY_MAX);
+    rows_init(&rows, &r->dir->options->send.files.rows, SHUFFLE_BODY_MAX);
     rows_begin(&rows, "the output");
-    while (c->columns == NULL && next_row(&rows, fd, &offset, &row, &ignored) > ROWS_MORE) {
+    while (r->columns == NULL && next_row(&rows, fd, &offset, &row, &ignored) > ROWS_MORE) {
         if (rows.keys.columns != 0) {
-            c->columns_bytes = row.record.body.size + 1;
-            c->columns = xmalloc(c->columns_bytes);
-            memcpy(c->columns, row.record.body.data, row.record.body.size);
-            c->columns[row.record.body.size] = rows.input.terminator;
+            r->columns_bytes = row.record.body.size + 1;
+            r->columns = xmalloc(r->columns_bytes);
+            memcpy(r->columns, row.record.body.data, row.record.body.size);
+            r->columns[row.record.body.size] = rows.input.terminator;
         }
     }
     rows_close(&rows);
@@ -155,17 +153,16 @@ static int is_output(const struct dirent *entry)
 }
 
 /* The files are sent in the order of their names. */
-void runner_init(struct runner *r, const struct rows_options *options)
+void runner_init(struct runner *r)
 {
     struct dirent **entries = NULL;
-    int count = scandir(r->spool->path, &entries, is_output, alphasort);
+    int count = scandir(r->dir->spool.path, &entries, is_output, alphasort);
 
-    r->check = (struct output_check){.options = *options};
     for (int i = 0; i < count; i++) {
-        int fd = openat(r->spool->fd, entries[i]->d_name, O_RDONLY | O_CLOEXEC);
+        int fd = openat(r->dir->spool.fd, entries[i]->d_name, O_RDONLY | O_CLOEXEC);
 
         if (fd >= 0) {
-            remember_columns(&r->check, fd);
+            remember_columns(r, fd);
             (void)close(fd);
         }
         free(entries[i]);
@@ -175,8 +172,8 @@ void runner_init(struct runner *r, const struct rows_options *options)
 
 void runner_close(struct runner *r)
 {
-    free(r->check.columns);
-    r->check.columns = NULL;
+    free(r->columns);
+    r->columns = NULL;
 }
 
 /* --- the output file --- */
@@ -184,19 +181,19 @@ void runner_close(struct runner *r)
 static int fail_output(const struct runner *r, const char *action, struct error *err)
 {
     return error_set_system(err, filter_result_of(errno), errno, "cannot %s %s/%s", action,
-            r->files->directory.path, r->files->fence->output);
+            r->dir->path, r->dir->fence.output);
 }
 
 static void remove_output(const struct runner *r)
 {
-    (void)unlinkat(r->files->directory.fd, r->files->fence->output, 0);
+    (void)unlinkat(r->dir->fd, r->dir->fence.output, 0);
 }
 
 /* If an earlier pipe was killed, its supervisor holds the lock on its output until it has stopped
  * the program. Returns false if the thread must exit. */
 static bool remove_earlier_output(const struct runner *r)
 {
-    int fd = openat(r->files->directory.fd, r->files->fence->output, O_RDWR | O_CLOEXEC);
+    int fd = openat(r->dir->fd, r->dir->fence.output, O_RDWR | O_CLOEXEC);
     bool is_stopped = false;
 
     while (fd >= 0 && !is_stopped && flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
@@ -215,11 +212,11 @@ static int open_output(struct runner *r, struct error *err)
     if (!remove_earlier_output(r)) {
         return FILTER_STOPPED;
     }
-    if (fence_check(r->files->fence, err) != 0) {
+    if (fence_check(&r->dir->fence, err) != 0) {
         return ERR_DENIED;
     }
-    r->filter.out_fd = openat(r->files->directory.fd, r->files->fence->output,
-            O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+    r->filter.out_fd = openat(
+            r->dir->fd, r->dir->fence.output, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
     if (r->filter.out_fd < 0) {
         return fail_output(r, "create", err);
     }
@@ -238,14 +235,6 @@ static int sync_output(struct runner *r, int rc, struct error *err)
         rc = fail_output(r, "sync", err);
     }
     return rc;
-}
-
-static int check_output(const struct runner *r, struct error *err)
-{
-    char name[ROWS_NAME_BYTES];
-
-    (void)snprintf(name, sizeof(name), "the output of %.200s", program_of(r));
-    return check_rows(&r->check, r->filter.out_fd, name, err);
 }
 
 /* --- one run --- */
@@ -279,7 +268,7 @@ static int run_once(struct runner *r, struct error *err)
     }
     rc = sync_output(r, rc, err);
     if (rc == FILTER_DONE) {
-        remember_columns(&r->check, r->filter.out_fd);
+        remember_columns(r, r->filter.out_fd);
     }
     (void)close(r->filter.out_fd);
     if (rc == FILTER_DONE) {
@@ -307,14 +296,14 @@ static int rewind_input(const struct runner *r, struct error *err)
  * bad record never blocks the stage. */
 static int check_room_for_input(const struct runner *r, struct error *err)
 {
-    uint64_t used_bytes = pipe_files_measure_failed(r->files).bytes;
+    uint64_t used_bytes = pipe_files_measure_failed(&r->dir->files).bytes;
     char limit[FORMAT_TEXT_BYTES];
 
     if (used_bytes > 0 && used_bytes + r->outcome.bytes > r->filter.options->part_bytes) {
         return error_set(err, FILTER_UNAVAILABLE,
                 "%.300s/" PIPE_FAILED " would exceed %s, a third of --max-bytes; move its "
                 "files elsewhere, or raise the limit",
-                r->files->directory.path, format_bytes(r->filter.options->part_bytes, limit));
+                r->dir->path, format_bytes(r->filter.options->part_bytes, limit));
     }
     return FILTER_DONE;
 }
@@ -337,13 +326,14 @@ static bool has_separate_keys(const struct runner *r)
 static int prepare_failed_directory(const struct runner *r, struct error *err)
 {
     bool has_header = *weft_batches_header(r->filter.batches) != '\0';
-    int rc = pipe_files_prepare_failed(r->files, err);
+    int rc = pipe_files_prepare_failed(&r->dir->files, err);
 
-    rc = rc == 0 ? pipe_files_update_note(r->files, DEAD_LETTERS_HAS_HEADER, has_header, err) : rc;
-    rc = rc == 0 ? pipe_files_update_note(
-                           r->files, DEAD_LETTERS_HAS_KEYS, has_separate_keys(r), err)
+    rc = rc == 0 ? pipe_files_update_note(&r->dir->files, DEAD_LETTERS_HAS_HEADER, has_header, err)
                  : rc;
-    return rc == 0 ? FILTER_DONE : filter_result_of(r->files->directory.error);
+    rc = rc == 0 ? pipe_files_update_note(
+                           &r->dir->files, DEAD_LETTERS_HAS_KEYS, has_separate_keys(r), err)
+                 : rc;
+    return rc == 0 ? FILTER_DONE : filter_result_of(r->dir->files.directory.error);
 }
 
 /* Writes the input into the output file. Returns as filter_run does. */
@@ -357,7 +347,7 @@ static int copy_input(struct runner *r, struct error *err)
     if (wait_for_stop(r, was_signalled ? SHUTDOWN_MS : 0)) {
         return FILTER_STOPPED;
     }
-    rc = fence_check(r->files->fence, err);
+    rc = fence_check(&r->dir->fence, err);
     rc = rc == FILTER_DONE ? check_room_for_input(r, err) : rc;
     rc = rc == FILTER_DONE ? rewind_input(r, err) : rc;
     rc = rc == FILTER_DONE ? prepare_failed_directory(r, err) : rc;
@@ -437,39 +427,34 @@ static int prepare_retry(struct runner *r, uint64_t failures, int pause_ms, stru
     return wait_for_stop(r, pause_ms) ? FILTER_STOPPED : rewind_input(r, err);
 }
 
-static enum runner_result run_with_retries(struct runner *r)
+/* Returns FILTER_DONE, FILTER_STOPPED or an error. Sets `has_given_up` if the file holds the
+ * program's input instead of its output. */
+static int run_with_retries(struct runner *r, bool *has_given_up, struct error *err)
 {
     uint64_t failures_max = r->filter.options->failures_max;
-    int pause_ms = RETRY_MS;
     uint64_t failures = 0;
-    struct error err;
-    int rc;
 
-    do {
-        rc = run_once(r, &err);
-        if (rc == FILTER_DONE) {
-            return RUNNER_DONE;
+    for (int pause_ms = RETRY_MS;; pause_ms = MIN(2 * pause_ms, RETRY_MAX_MS)) {
+        int rc = run_once(r, err);
+
+        if (rc != FILTER_FAILED && rc != FILTER_UNAVAILABLE) {
+            return rc;
         }
-        if (rc == FILTER_FAILED || rc == FILTER_UNAVAILABLE) {
-            status_add_failure(
-                    r->reporter, STATUS_PROGRAM, status_is_disk_full(&err) ? NULL : err.text, "");
-        }
+        status_add_failure(
+                r->reporter, STATUS_PROGRAM, status_is_disk_full(err) ? NULL : err->text, "");
         failures += rc == FILTER_FAILED;
         if (rc == FILTER_FAILED && failures_max > 0 && failures >= failures_max) {
-            rc = give_up(r, failures, &err);
+            rc = give_up(r, failures, err);
+            if (rc != FILTER_FAILED) {
+                *has_given_up = true;
+                return rc;
+            }
         }
-        if (rc == FILTER_DONE) {
-            return RUNNER_GAVE_UP;
+        rc = prepare_retry(r, rc == FILTER_FAILED ? failures : 0, pause_ms, err);
+        if (rc != FILTER_DONE) {
+            return rc;
         }
-        if (rc == FILTER_FAILED || rc == FILTER_UNAVAILABLE) {
-            rc = prepare_retry(r, rc == FILTER_FAILED ? failures : 0, pause_ms, &err);
-        }
-        pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
-    } while (rc == FILTER_DONE);
-    if (rc < 0) {
-        cmd_notice("%s", err.text);
     }
-    return RUNNER_STOPPED;
 }
 
 /* --- room --- */
@@ -478,9 +463,9 @@ static enum runner_result run_with_retries(struct runner *r)
  * alone never blocks the program, because only the user can remove it. */
 static bool has_room(const struct runner *r)
 {
-    uint64_t waiting_bytes = spool_bytes(r->spool);
+    uint64_t waiting_bytes = spool_bytes(&r->dir->spool);
 
-    return waiting_bytes == 0 || waiting_bytes + pipe_files_measure_failed(r->files).bytes <
+    return waiting_bytes == 0 || waiting_bytes + pipe_files_measure_failed(&r->dir->files).bytes <
                                          r->filter.options->part_bytes;
 }
 
@@ -496,7 +481,7 @@ static bool wait_for_room(struct runner *r)
             "%s is paused, because its unsent output for %s%s has reached %s, a third of "
             "--max-bytes",
             program_of(r), r->filter.options->send.files.stage,
-            pipe_files_measure_failed(r->files).bytes == 0
+            pipe_files_measure_failed(&r->dir->files).bytes == 0
                     ? ""
                     : ", together with the input that was set aside,",
             format_bytes(r->filter.options->part_bytes, limit));
@@ -506,20 +491,42 @@ static bool wait_for_room(struct runner *r)
     return is_ready;
 }
 
-enum runner_result runner_run(struct runner *r)
+/* The spool reads the directory that it has opened, so it would miss output in a replacement. */
+static int commit_output(struct pipe_directory *d, uint64_t epoch, struct error *err)
 {
-    enum runner_result result;
+    int rc = pipe_files_commit_output(&d->files, epoch, err);
+
+    if (rc == 0 && !descriptor_has_name(d->spool.fd, d->fd, PIPE_OUT, 0)) {
+        rc = error_set(err, ERR_IO, "%.300s was replaced; start the pipe again", d->out);
+    }
+    spool_wake(&d->spool);
+    return rc;
+}
+
+bool runner_run(struct runner *r, uint64_t epoch)
+{
+    bool has_given_up = false;
     struct error status;
+    struct error err;
+    int rc;
 
     if (!has_room(r) && !wait_for_room(r)) {
-        return RUNNER_STOPPED;
+        return false;
     }
     (void)error_set(&status, 0, "%s is running", program_of(r));
     status_set_text(r->reporter, status.text);
-    result = run_with_retries(r);
+    rc = run_with_retries(r, &has_given_up, &err);
     status_set_text(r->reporter, "");
-    if (result != RUNNER_STOPPED) {
+    if (rc == FILTER_DONE) {
         status_end_failures(r->reporter, STATUS_PROGRAM, 0);
+        if (has_given_up) {
+            rc = pipe_files_set_aside(&r->dir->files, epoch, r->outcome.records, &err);
+        } else {
+            rc = commit_output(r->dir, epoch, &err);
+        }
     }
-    return result;
+    if (rc < 0) {
+        cmd_notice("%s", err.text);
+    }
+    return rc == 0;
 }

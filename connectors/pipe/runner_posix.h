@@ -6,47 +6,35 @@
  * send` would refuse. A full disk, a program that cannot be started and an interruption of the
  * pipe do not count. The count is not stored, so it begins at zero after a restart.
  *
- * Either way the result is the synced file DIR/output-TOKEN (fence.h), which the caller renames. */
+ * Either way the result is the synced file DIR/output-TOKEN (fence.h), which then replaces the
+ * batches. */
 #pragma once
 
 #include "clients/c/exactly_once/status_posix.h"
-#include "connectors/formats/rows.h"
 #include "connectors/pipe/filter_posix.h"
-#include "connectors/pipe/pipe_files.h"
-#include "connectors/spool/spool_posix.h"
-
-enum runner_result {
-    RUNNER_DONE, /* the file holds the program's output */
-    RUNNER_GAVE_UP, /* the file holds the program's input */
-    RUNNER_STOPPED, /* the pipe is stopping, or an error has been reported */
-};
-
-/* How the sender will parse the output. */
-struct output_check {
-    struct rows_options options;
-    /* The row that has defined the columns, or NULL. It is the header if there is one. */
-    uint8_t *columns;
-    size_t columns_bytes;
-};
+#include "connectors/pipe/pipe_directory_posix.h"
 
 /* The caller sets the fields up to `signal_fd`; all pointers and descriptors are borrowed. */
 struct runner {
     struct filter filter; /* the runner sets its `out_fd` */
-    struct pipe_files *files;
+    struct pipe_directory *dir;
     struct status_reporter *reporter; /* Tells the node what the program is doing. */
-    const struct spool *spool;
     int signal_fd; /* a signalfd, which only the main thread reads */
     struct filter_outcome outcome; /* the outcome of the latest run */
-    struct output_check check;
+    /* The row that has defined the output's columns, or NULL. It is the header if there is one. */
+    uint8_t *columns;
+    size_t columns_bytes;
 };
 
 /* Takes the columns from the output that is waiting in the spool, if there is any. */
-void runner_init(struct runner *r, const struct rows_options *options);
+void runner_init(struct runner *r);
 
 /* Also accepts a runner that is all zeros. */
 void runner_close(struct runner *r);
 
-enum runner_result runner_run(struct runner *r);
+/* Processes the current batches, which end with `epoch`. Returns false if the pipe is stopping, or
+ * after reporting an error. */
+bool runner_run(struct runner *r, uint64_t epoch);
 
 /* True if the pipe has received SIGINT or SIGTERM. */
 bool runner_is_interrupted(const struct runner *r);
