@@ -54,7 +54,7 @@ uint64_t handover_find_passed(struct handover *h, uint64_t settled_epoch)
     struct outputs outputs = {.oldest = UINT64_MAX};
     struct batch_usage input;
 
-    if (batch_files_measure(d->in, h->stage, 0, &input, NULL) != 0 ||
+    if (batch_files_measure(d->in, d->options->stage, 0, &input, NULL) != 0 ||
             !add_outputs(&outputs, d->path) || !add_outputs(&outputs, d->out) ||
             !add_outputs(&outputs, d->out) || outputs.oldest <= h->output_epoch) {
         return h->passed_epoch;
@@ -96,13 +96,14 @@ static struct json_object *find_lagging(
 /* Returns the node's description of the stage, which the caller closes, or NULL. */
 static struct json_object *ask_for_reports(const struct handover *h, uint64_t *own_node)
 {
-    const struct request request = {.command = REQUEST_PIPELINE, .stage = bytes_text(h->stage)};
+    const struct request request = {
+            .command = REQUEST_PIPELINE, .stage = bytes_text(h->dir->options->stage)};
     uint64_t deadline_ms = client_now_ms() + ANSWER_MS;
     struct json_object *document = NULL;
     struct client_answer answer;
     struct client client;
 
-    if (stream_connect(&client, h->socket, NULL) != 0) {
+    if (stream_connect(&client, h->dir->options->send.socket, NULL) != 0) {
         return NULL;
     }
     if (stream_ask(&client, &(struct request){.command = REQUEST_OUTCOME}, deadline_ms, &answer) &&
@@ -124,12 +125,14 @@ bool handover_is_complete(const struct handover *h, struct error *why)
 
     /* If the directory cannot be read, let the run begin, because it will report that error. */
     if (realpath(h->dir->path, directory) == NULL ||
-            batch_files_measure(h->dir->in, h->stage, 0, &input, NULL) != 0 || input.files == 0) {
+            batch_files_measure(h->dir->in, h->dir->options->stage, 0, &input, NULL) != 0 ||
+            input.files == 0) {
         return true;
     }
     document = ask_for_reports(h, &node);
     if (document == NULL) {
-        (void)error_set(why, 0, "waiting for the node to report the other pipes of %s", h->stage);
+        (void)error_set(why, 0, "waiting for the node to report the other pipes of %s",
+                h->dir->options->stage);
         return false;
     }
     lagging = find_lagging(json_field(json_item(json_field(document, "stages"), 0), "sink_rows"),

@@ -11,12 +11,10 @@
 
 #include "connectors/pipe/pipe_directory_posix.h"
 
-/* The caller sets the first three fields, which are borrowed. The others start at 0, and belong to
- * the thread of the status reporter. */
+/* The caller sets `dir`, which is borrowed. The other fields start at 0, and belong to the thread
+ * of the status reporter. */
 struct handover {
     const struct pipe_directory *dir;
-    const char *stage;
-    const char *socket;
     uint64_t passed_epoch;
     /* The input up to `processed_epoch` has been processed, and its output is in the files up to
      * `output_epoch`. */

@@ -13,25 +13,16 @@
  * Functions return 0, or a negative code with a message, unless they say otherwise. */
 #pragma once
 
-#include "api/client_posix.h"
-#include "clients/c/exactly_once/files/commit_files.h"
-#include "clients/c/weft.h"
-#include "connectors/pipe/unsent.h"
-
-/* The caller sets both fields, and surveys `unsent` before the first check. */
-struct outdated {
-    struct commit_partition partition;
-    struct unsent unsent;
-};
+#include "connectors/pipe/pipe_directory_posix.h"
 
 /* Asks the node, and returns ERR_DENIED if the directory is outdated. Returns CLIENT_TIMED_OUT if
  * the node has not answered by `deadline_ms`, and ERR_IO if the connection has failed. */
-int outdated_check(
-        const struct outdated *o, struct client *client, uint64_t deadline_ms, struct error *err);
+int outdated_check(const struct pipe_directory *d, struct client *client, uint64_t deadline_ms,
+        struct error *err);
 
 /* The final check. `committed` is the number of records under the source's name. */
-int outdated_check_finally(
-        struct outdated *o, const char *socket, uint64_t committed, struct error *err);
+int outdated_check_finally(struct pipe_directory *d, uint64_t committed, struct error *err);
 
 /* Tells the cluster that the records of the spool's file at `path` follow. */
-void outdated_announce(const struct outdated *o, struct weft_source *source, const char *path);
+void outdated_announce(
+        const struct pipe_directory *d, struct weft_source *source, const char *path);

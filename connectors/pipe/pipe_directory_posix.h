@@ -6,6 +6,7 @@
 
 #include "connectors/pipe/pipe_files.h"
 #include "connectors/pipe/pipe_options_posix.h"
+#include "connectors/pipe/unsent.h"
 
 enum {
     PIPE_PATH_BYTES = 4096,
@@ -23,6 +24,7 @@ struct pipe_directory {
     struct fence fence;
     struct pipe_files files;
     struct spool spool;
+    struct unsent unsent; /* With a partition, the owner surveys this after the recovery. */
     struct weft_batches *batches; /* The owner opens and closes them, after the recovery. */
     bool has_ended; /* The input ended before this pipe started. */
     uint64_t records_set_aside; /* This counts only what this process has set aside. */

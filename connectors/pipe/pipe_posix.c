@@ -36,7 +36,6 @@ enum {
 struct pipe {
     const struct pipe_options *options;
     struct pipe_directory dir;
-    struct outdated outdated; /* used only with a partition */
     struct dead_letters dead_letters; /* Only the thread of a reporter uses this. */
     struct handover handover; /* used only without a partition */
     uint64_t deadline_ms; /* the end of the waits that follow the lock */
@@ -250,7 +249,7 @@ static int connect_node(struct pipe *p, struct client *client)
 /* Returns true if the directory is accepted or `code` has been set, and false to try again. */
 static bool try_partition(struct pipe *p, struct client *client, struct error *reason, int *code)
 {
-    int rc = outdated_check(&p->outdated, client, client_now_ms() + ANSWER_MS, reason);
+    int rc = outdated_check(&p->dir, client, client_now_ms() + ANSWER_MS, reason);
 
     if (rc == ERR_DENIED) {
         report_exit(p, reason->text);
@@ -264,7 +263,7 @@ static bool try_partition(struct pipe *p, struct client *client, struct error *r
     }
     rc = batches_check_partition(p->dir.batches);
     (void)error_set(reason, 0, "%s", weft_batches_error(p->dir.batches));
-    if (rc == WEFT_OK && unsent_mark_unchecked(&p->outdated.unsent, reason) != 0) {
+    if (rc == WEFT_OK && unsent_mark_unchecked(&p->dir.unsent, reason) != 0) {
         rc = WEFT_ERROR;
     }
     *code = rc == WEFT_ERROR ? cmd_fail(CMD_EXIT_FAILURE, "%s", reason->text) : CMD_EXIT_DONE;
@@ -331,7 +330,7 @@ static int on_named(void *context, uint64_t committed, struct error *err)
     if (rc != 0 || !has_partition(p)) {
         return rc;
     }
-    rc = outdated_check_finally(&p->outdated, p->options->send.socket, committed, err);
+    rc = outdated_check_finally(&p->dir, committed, err);
     if (rc == ERR_DENIED) {
         report_exit(p, err->text);
     }
@@ -343,7 +342,7 @@ static void on_send(void *context, struct weft_source *source, const char *path)
     const struct pipe *p = context;
 
     if (has_partition(p)) {
-        outdated_announce(&p->outdated, source, path);
+        outdated_announce(&p->dir, source, path);
     }
 }
 
@@ -411,9 +410,9 @@ static int recover(struct pipe *p)
     int rc = pipe_files_recover(&p->dir.files, &err);
 
     if (rc == 0 && has_partition(p)) {
-        p->outdated = (struct outdated){.partition = p->options->partition,
-                .unsent = {.directory = p->dir.files.directory, .stage = p->dir.files.stage}};
-        rc = unsent_survey(&p->outdated.unsent, &err);
+        p->dir.unsent =
+                (struct unsent){.directory = p->dir.files.directory, .stage = p->dir.files.stage};
+        rc = unsent_survey(&p->dir.unsent, &err);
     }
     return pipe_directory_exit_code(rc, &err);
 }
@@ -424,8 +423,7 @@ static int open_directory(struct pipe *p)
     struct status_reporter standby;
     int code;
 
-    p->handover = (struct handover){
-            .dir = &p->dir, .stage = subject.stage, .socket = p->options->send.socket};
+    p->handover = (struct handover){.dir = &p->dir};
     status_reporter_init(&standby, &subject);
     code = pipe_directory_open(&p->dir, p->options, &standby);
     status_reporter_stop(&standby, false);
