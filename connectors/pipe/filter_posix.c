@@ -11,8 +11,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/files/descriptor_posix.h"
-#include "base/xmalloc.h"
+#include "base/macros.h"
 #include "connectors/common/cmd.h"
 #include "connectors/common/executable_posix.h"
 
@@ -58,19 +59,15 @@ static int start_program(struct run *r, struct error *err)
     if (pipe2(in, O_CLOEXEC) != 0) {
         return error_set(err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
     }
-    if (pipe2(out, O_CLOEXEC) != 0) {
-        rc = error_set(err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
-        (void)close(in[0]);
-        (void)close(in[1]);
-        return rc;
-    }
-    rc = supervisor_start(r->filter->supervisor, r->filter->options->command,
-            &(struct supervisor_files){
-                    .in_fd = in[0], .out_fd = out[1], .lock_fd = r->filter->out_fd});
-    (void)close(out[1]);
     r->unread_fd = in[0];
     r->stdin_fd = in[1];
+    if (pipe2(out, O_CLOEXEC) != 0) {
+        return error_set(err, ERR_IO, "cannot create a pipe: %s", strerror(errno));
+    }
     r->stdout_fd = out[0];
+    rc = supervisor_start(
+            r->filter->supervisor, r->filter->options->command, in[0], out[1], r->filter->out_fd);
+    (void)close(out[1]);
     (void)fcntl(r->stdin_fd, F_SETFL, O_NONBLOCK);
     (void)fcntl(r->stdin_fd, F_SETPIPE_SZ, BUFFER_BYTES);
     (void)fcntl(r->stdout_fd, F_SETPIPE_SZ, BUFFER_BYTES);
@@ -85,10 +82,7 @@ static void add_record(struct run *r, const struct weft_record *record)
 {
     size_t size = record->size + 1;
 
-    if (r->input == NULL || r->end + size > r->capacity) {
-        r->capacity = r->end + size > BUFFER_BYTES ? r->end + size : (size_t)BUFFER_BYTES;
-        r->input = xrealloc(r->input, r->capacity);
-    }
+    r->input = array_reserve(r->input, &r->capacity, MAX(r->end + size, BUFFER_BYTES), 1);
     memcpy(r->input + r->end, record->data, record->size);
     r->input[r->end + record->size] = r->filter->options->terminator;
     r->end += size;
@@ -260,15 +254,6 @@ static int take_status(struct run *r, struct error *err)
                                    r->filter->options->command[0]);
 }
 
-static void report_lingering(struct run *r)
-{
-    r->has_reported_lingering = true;
-    cmd_notice(
-            "%s has exited, but a process that it started still has its output open, and the pipe "
-            "waits for that process; if it is meant to keep running, start it with >/dev/null",
-            r->filter->options->command[0]);
-}
-
 /* A program that has closed its output may still read its input, and a child of a program that
  * has exited may still write output. */
 static int exchange(struct run *r, struct error *err)
@@ -282,7 +267,11 @@ static int exchange(struct run *r, struct error *err)
         bool may_linger = r->has_exited && !r->has_reported_lingering;
 
         if (poll(fds, 4, may_linger ? LINGER_MS : -1) == 0) {
-            report_lingering(r);
+            r->has_reported_lingering = true;
+            cmd_notice("%s has exited, but a process that it started still has its output open, "
+                       "and the pipe waits for that process; if it is meant to keep running, start "
+                       "it with >/dev/null",
+                    r->filter->options->command[0]);
         }
         if (fds[0].revents != 0) {
             rc = take_output(r, err);

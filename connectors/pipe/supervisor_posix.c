@@ -65,14 +65,13 @@ static void send_report(const struct watch *w, enum report_kind kind, int value)
 }
 
 /* The program starts with no signal blocked, and with the default action for SIGPIPE. */
-static int spawn_program(
-        struct watch *w, char *const *command, const struct supervisor_files *files)
+static int spawn_program(struct watch *w, char *const *command, int in_fd, int out_fd)
 {
     posix_spawnattr_t attributes;
     sigset_t signals;
     int rc;
 
-    if (dup2(files->in_fd, STDIN_FILENO) < 0 || dup2(files->out_fd, STDOUT_FILENO) < 0) {
+    if (dup2(in_fd, STDIN_FILENO) < 0 || dup2(out_fd, STDOUT_FILENO) < 0) {
         return errno;
     }
     (void)posix_spawnattr_init(&attributes);
@@ -84,23 +83,6 @@ static int spawn_program(
     rc = posix_spawnp(&w->program, command[0], NULL, &attributes, command, environ);
     (void)posix_spawnattr_destroy(&attributes);
     return rc;
-}
-
-/* The pipe's connections and locks must not stay open when the pipe dies. */
-static void close_inherited_files(const struct watch *w)
-{
-    const int kept[] = {w->run_fd, w->lifeline_fd, w->lock_fd};
-
-    children_close_files(kept, COUNT_OF(kept));
-}
-
-static int open_exits(void)
-{
-    sigset_t signals;
-
-    (void)sigemptyset(&signals);
-    (void)sigaddset(&signals, SIGCHLD);
-    return signalfd(-1, &signals, SFD_NONBLOCK);
 }
 
 /* Reaps the children that have exited. Returns true if any descendant is left. */
@@ -185,18 +167,22 @@ static bool watch_program(struct watch *w)
     return false;
 }
 
-static _Noreturn void supervise(
-        struct watch *w, char *const *command, const struct supervisor_files *files)
+static _Noreturn void supervise(struct watch *w, char *const *command, int in_fd, int out_fd)
 {
+    const int kept[] = {w->run_fd, w->lifeline_fd, w->lock_fd};
+    sigset_t exits;
     int reason;
 
     (void)signal(SIGCHLD, SIG_DFL);
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
-    reason = spawn_program(w, command, files);
+    reason = spawn_program(w, command, in_fd, out_fd);
     (void)setsid();
-    close_inherited_files(w);
+    /* The pipe's connections and locks must not stay open when the pipe dies. */
+    children_close_files(kept, COUNT_OF(kept));
     children_change_title(TITLE, command);
-    w->exits_fd = open_exits();
+    (void)sigemptyset(&exits);
+    (void)sigaddset(&exits, SIGCHLD);
+    w->exits_fd = signalfd(-1, &exits, SFD_NONBLOCK);
     send_report(w, REPORT_STARTED, reason);
     if (watch_program(w)) {
         stop_all(w);
@@ -252,8 +238,7 @@ void supervisor_close(struct supervisor *s, bool leaves_processes)
     descriptor_close(&s->lifeline[0]);
 }
 
-int supervisor_start(
-        struct supervisor *s, char *const *command, const struct supervisor_files *files)
+int supervisor_start(struct supervisor *s, char *const *command, int in_fd, int out_fd, int lock_fd)
 {
     sigset_t all;
     sigset_t before;
@@ -269,10 +254,10 @@ int supervisor_start(
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
     child = fork();
     if (child == 0) {
-        supervise(&(struct watch){.run_fd = ends[1],
-                          .lifeline_fd = s->lifeline[1],
-                          .lock_fd = files->lock_fd},
-                command, files);
+        supervise(
+                &(struct watch){
+                        .run_fd = ends[1], .lifeline_fd = s->lifeline[1], .lock_fd = lock_fd},
+                command, in_fd, out_fd);
     }
     reason = child < 0 ? errno : ESRCH;
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);

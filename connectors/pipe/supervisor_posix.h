@@ -38,13 +38,6 @@ struct supervisor {
 /* The value before supervisor_open. supervisor_close accepts it. */
 #define SUPERVISOR_CLOSED ((struct supervisor){.fd = -1, .lifeline = {-1, -1}})
 
-struct supervisor_files {
-    int in_fd; /* the program's standard input */
-    int out_fd; /* the program's standard output */
-    /* The supervisor keeps this file open, and thus locked, until the run is over. */
-    int lock_fd;
-};
-
 /* Returns 0, or ERR_IO with a message. */
 int supervisor_open(struct supervisor *s, struct error *err);
 
@@ -52,10 +45,12 @@ int supervisor_open(struct supervisor *s, struct error *err);
  * `leaves_processes` is set. */
 void supervisor_close(struct supervisor *s, bool leaves_processes);
 
-/* Starts a run. `command` ends with NULL, and its words are part of main's `argv`. Returns 0, or
- * the errno value that says why the program could not be started. */
+/* Starts a run, with `in_fd` and `out_fd` as the program's standard input and output. `command`
+ * ends with NULL, and its words are part of main's `argv`. The supervisor keeps `lock_fd` open, and
+ * thus locked, until the run is over. Returns 0, or the errno value that says why the program could
+ * not be started. */
 int supervisor_start(
-        struct supervisor *s, char *const *command, const struct supervisor_files *files);
+        struct supervisor *s, char *const *command, int in_fd, int out_fd, int lock_fd);
 
 /* Waits for the program's status, as waitpid reports it. Returns false if the supervisor was
  * killed. */
