@@ -108,10 +108,9 @@ static bool is_binary_file(const char *path)
 }
 
 /* Reads the first rows as they will be read when they are sent. */
-static int check_rows(const struct send_input_options *options, size_t index, struct rows *rows,
+static int check_rows(const struct send_input_options *options, const char *path, struct rows *rows,
         struct error *err)
 {
-    const char *path = send_input_path_at(options, index);
     size_t room;
     uint8_t *text;
     struct input_file_preview preview;
@@ -146,12 +145,12 @@ static int check_input(const struct send_input_options *options, struct error *e
     int rc = 0;
 
     rows_init(&rows, &options->rows, SHUFFLE_BODY_MAX);
-    for (size_t i = 0; rc == 0 && i < send_input_count(options); i++) {
-        const char *path = send_input_path_at(options, i);
+    for (size_t i = 0; rc == 0 && i < options->paths_count; i++) {
+        const char *path = options->paths[i];
         int reason = check_readable(path);
 
         if (reason == 0) {
-            rc = check_rows(options, i, &rows, err);
+            rc = check_rows(options, path, &rows, err);
         } else {
             rc = error_set(err, ERR_IO, "cannot read %s: %s", send_input_shown_name(path),
                     strerror(reason));
@@ -336,6 +335,7 @@ static int listen_for_records(const struct cli *cli, struct send_options options
 
 int cmd_send(const struct cli *cli)
 {
+    static char *const only_stdin[] = {"-"};
     struct send_options options = send_options_of(cli);
     struct error err;
     int code;
@@ -354,6 +354,10 @@ int cmd_send(const struct cli *cli)
     }
     if (cli->flag[CLI_FOLLOW].given) {
         return follow_file(cli, options);
+    }
+    if (options.files.paths_count == 0) {
+        options.files.paths = only_stdin;
+        options.files.paths_count = 1;
     }
     code = check_input(&options.files, &err);
     if (code != CMD_EXIT_DONE) {

@@ -17,16 +17,6 @@ const char *send_input_shown_name(const char *path)
     return send_input_is_stdin(path) ? "standard input" : path;
 }
 
-size_t send_input_count(const struct send_input_options *options)
-{
-    return options->paths_count == 0 ? 1 : options->paths_count;
-}
-
-const char *send_input_path_at(const struct send_input_options *options, size_t i)
-{
-    return options->paths_count == 0 ? "-" : options->paths[i];
-}
-
 enum weft_format send_input_format(const struct send_input_options *options)
 {
     const struct rows_options *rows = &options->rows;
@@ -72,8 +62,8 @@ static bool is_terminal(const char *path)
 
 bool send_input_include_terminal(const struct send_input_options *options)
 {
-    for (size_t i = 0; options->spool == NULL && i < send_input_count(options); i++) {
-        if (is_terminal(send_input_path_at(options, i))) {
+    for (size_t i = 0; i < options->paths_count; i++) {
+        if (is_terminal(options->paths[i])) {
             return true;
         }
     }

@@ -24,7 +24,7 @@ struct send_input_hooks {
 struct send_input_options {
     const char *stage;
     char *const *paths; /* `-` is standard input */
-    size_t paths_count; /* 0 if only standard input is read */
+    size_t paths_count; /* This is 0 only for a spool or a listener. */
     struct rows_options rows;
     bool accepts_binary; /* Files are decompressed, but their content may be anything. */
     uint64_t to; /* The node that receives all records, or 0. */
@@ -38,11 +38,6 @@ struct send_input_options {
     struct spool *spool; /* a spool directory that replaces `paths`, or NULL */
     const struct send_input_hooks *hooks; /* NULL unless the spool holds the output of a pipe */
 };
-
-/* These two return the number of files and the path of each. Without paths, standard input is the
- * only file. */
-size_t send_input_count(const struct send_input_options *options);
-const char *send_input_path_at(const struct send_input_options *options, size_t i);
 
 bool send_input_is_stdin(const char *path);
 

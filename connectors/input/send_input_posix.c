@@ -333,7 +333,7 @@ static int open_next(struct send_input *f, struct error *err)
     if (f->options->spool != NULL) {
         return open_spooled(f, err);
     }
-    path = send_input_path_at(f->options, f->next++);
+    path = f->options->paths[f->next++];
     f->fd = send_input_is_stdin(path) ? STDIN_FILENO
                                       : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (f->fd < 0) {
@@ -653,7 +653,7 @@ static int next_input(struct send_input *f, struct error *err)
     if (f->options->spool != NULL) {
         return next_spooled(f, err);
     }
-    return f->next < send_input_count(f->options) ? open_next(f, err) : end_of_input(f, err);
+    return f->next < f->options->paths_count ? open_next(f, err) : end_of_input(f, err);
 }
 
 /* Committed records are only skipped, so reading them does not have to wait for a sink. */

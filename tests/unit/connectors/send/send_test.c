@@ -16,8 +16,10 @@ enum {
 
 #define NEW_PATH "/tmp/weft-send-XXXXXX"
 
+static char *const ONLY_STDIN[] = {"-"};
+
 static const struct send_options USUAL = {
-        .files = {.stage = "words"},
+        .files = {.stage = "words", .paths = ONLY_STDIN, .paths_count = 1},
         .sinks = 2,
         .deadline_ms = UINT64_MAX,
         .stop_fd = -1,
