@@ -1,5 +1,5 @@
-/* The command `weft send`: reads its flags, checks its input before it waits for sinks, and then
- * runs the source of send_posix.c. */
+/* `weft send` checks its input before it waits for sinks, and then runs the source of send_posix.c.
+ * `weft pipe` only reads its flags, and runs the pipe of connectors/pipe/pipe_posix.h. */
 #include "cli/send/cmd_send_posix.h"
 
 #include <errno.h>
@@ -20,6 +20,8 @@
 #include "connectors/formats/text.h"
 #include "connectors/listen/listen_posix.h"
 #include "connectors/pipe/dead_letters_posix.h"
+#include "connectors/pipe/pipe_posix.h"
+#include "connectors/send/send_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -59,7 +61,8 @@ static struct record_key_options keys_of(const struct cli_value *flag)
     return keys;
 }
 
-struct send_options send_options_of(const struct cli *cli)
+/* Returns the options that the command's flags specify. The caller adds the files. */
+static struct send_options send_options_of(const struct cli *cli)
 {
     const struct cli_value *flag = cli->flag;
 
@@ -367,4 +370,48 @@ int cmd_send(const struct cli *cli)
         return code;
     }
     return connect_and_send(cli, options);
+}
+
+/* --- weft pipe --- */
+
+static int connect_node(const void *cli, uint64_t deadline_ms, struct client *client)
+{
+    return cmd_connect(cli, deadline_ms, client);
+}
+
+int cmd_pipe(const struct cli *cli)
+{
+    const struct cli_value *flag = cli->flag;
+    uint64_t max_bytes =
+            flag[CLI_MAX_BYTES].given ? flag[CLI_MAX_BYTES].number : WEFT_BATCHES_MAX_BYTES;
+    size_t words = cli->arguments_count - 2;
+    char **command = xcalloc(words + 1, sizeof(*command));
+    struct pipe_options options = {.stage = cli->arguments[0],
+            .directory = flag[CLI_DIR].text,
+            .command = memcpy(command, cli->arguments + 2, words * sizeof(*command)),
+            .sources = cli_sources(cli),
+            .source_names = cli_source_names(cli),
+            .interval_ms = (uint32_t)flag[CLI_COMMIT_INTERVAL].number,
+            .part_bytes = (max_bytes - 1) / 3 + 1,
+            .failures_max = flag[CLI_MAX_FAILURES].number,
+            .is_ok_exit = {[0] = true},
+            .ok_exits = flag[CLI_OK_EXIT].text,
+            .terminator = flag[CLI_NULL].given ? '\0' : '\n',
+            .timeout_ms = cli_timeout_ms(cli),
+            .send = send_options_of(cli),
+            .connect = connect_node,
+            .context = cli};
+    char socket[CONF_SOCKET_BYTES];
+    int code = settings_socket(cli, socket);
+
+    (void)cli_read_partition(
+            &flag[CLI_PARTITION], &options.partition.index, &options.partition.count);
+    (void)cli_read_exit_codes(&flag[CLI_OK_EXIT], options.is_ok_exit);
+    options.send.files.stage = cli->arguments[1];
+    options.send.socket = socket;
+    if (code == CMD_EXIT_DONE) {
+        code = pipe_run(&options);
+    }
+    free(command);
+    return cmd_finish(code);
 }
