@@ -140,8 +140,7 @@ static int check_rows(const struct send_input_options *options, const char *path
     return rc;
 }
 
-/* Checks that the files can be read, that they are text, and that their first rows have keys.
- * Returns 0, or prints a message, stores it in `err`, and returns the exit code. */
+/* Checks that the files can be read, that they are text, and that their first rows have keys. */
 static int check_input(const struct send_input_options *options, struct error *err)
 {
     struct rows rows;
@@ -160,7 +159,7 @@ static int check_input(const struct send_input_options *options, struct error *e
         }
     }
     rows_close(&rows);
-    return rc == 0 ? CMD_EXIT_DONE : cmd_fail(CMD_EXIT_FAILURE, "%s", err->text);
+    return rc;
 }
 
 /* --- reporting unreadable input to the sinks --- */
@@ -175,29 +174,16 @@ static int fail_when_started(void *context, const struct weft_event *event)
     return 0;
 }
 
-/* Waits until the node has forwarded the failure to the sinks. */
-static void wait_for_failure(struct weft_source *source)
-{
-    uint64_t deadline_ms = client_now_ms() + FAIL_MS;
-
-    while (weft_source_advance(source) == WEFT_OK && client_remaining_ms(deadline_ms) > 0) {
-        struct weft_poll next = weft_source_poll(source);
-
-        (void)poll(&(struct pollfd){next.fd, next.events, 0}, 1, client_remaining_ms(deadline_ms));
-    }
-}
-
 /* Sinks that are waiting for this source must not receive the records of the next job instead. They
  * are therefore given a source that fails without sending a record, which ends their input. This
  * function prints nothing. */
-static void fail_at_sinks(const struct cli *cli, const struct send_options *options)
+static void fail_at_sinks(const char *socket, const struct send_options *options)
 {
-    char socket[CONF_SOCKET_BYTES];
+    uint64_t deadline_ms = client_now_ms() + FAIL_MS;
     struct weft_source *source;
     struct client client;
 
-    if (settings_socket(cli, socket) != CMD_EXIT_DONE ||
-            client_connect(&client, socket, NULL) != 0) {
+    if (client_connect(&client, socket, NULL) != 0) {
         return;
     }
     source = weft_source_attach(client_release(&client), options->files.stage, options->sinks,
@@ -205,7 +191,12 @@ static void fail_at_sinks(const struct cli *cli, const struct send_options *opti
     send_set_node(source, options);
     weft_source_set_timeout(source, 0);
     weft_source_on_event(source, fail_when_started, source);
-    wait_for_failure(source);
+    /* Wait until the node has forwarded the failure to the sinks. */
+    while (weft_source_advance(source) == WEFT_OK && client_remaining_ms(deadline_ms) > 0) {
+        struct weft_poll next = weft_source_poll(source);
+
+        (void)poll(&(struct pollfd){next.fd, next.events, 0}, 1, client_remaining_ms(deadline_ms));
+    }
     weft_source_close(source);
 }
 
@@ -229,14 +220,12 @@ static bool has_name_finished(const char *socket, const struct send_input_option
 
 /* A finished name whose next run fails counts as unfinished, so this run must take the name although
  * it has nothing to send. It asks for the largest number of sinks, so that it waits and opens no stream. */
-static void reopen_name(const struct cli *cli, const struct send_input_options *files)
+static void reopen_name(const char *socket, const struct send_input_options *files)
 {
-    char socket[CONF_SOCKET_BYTES];
     struct weft_source *source;
     uint64_t committed;
 
-    if (files->name == NULL || settings_socket(cli, socket) != CMD_EXIT_DONE ||
-            !has_name_finished(socket, files)) {
+    if (files->name == NULL || !has_name_finished(socket, files)) {
         return;
     }
     source = weft_source_open_named(socket, files->stage, SHUFFLE_SINKS_MAX, files->name);
@@ -245,18 +234,21 @@ static void reopen_name(const struct cli *cli, const struct send_input_options *
     weft_source_close(source);
 }
 
-/* Shows in `weft stages` why a source has failed before it was attached. */
+/* Tells the cluster that a source has failed before it was attached. `weft stages` shows why. */
 static void report_failure(
-        const struct cli *cli, const struct send_input_options *files, const struct error *err)
+        const struct cli *cli, const struct send_options *options, const char *why)
 {
     char socket[CONF_SOCKET_BYTES];
     struct source_status status;
 
-    if (settings_socket(cli, socket) == CMD_EXIT_DONE) {
-        source_status_init(&status, files->stage, files->name);
-        source_status_enable(&status, socket);
-        source_status_end(&status, err->text);
+    if (settings_socket(cli, socket) != CMD_EXIT_DONE) {
+        return;
     }
+    fail_at_sinks(socket, options);
+    reopen_name(socket, &options->files);
+    source_status_init(&status, options->files.stage, options->files.name);
+    source_status_enable(&status, socket);
+    source_status_end(&status, why);
 }
 
 /* --- running --- */
@@ -362,12 +354,10 @@ int cmd_send(const struct cli *cli)
         options.files.paths = only_stdin;
         options.files.paths_count = 1;
     }
-    code = check_input(&options.files, &err);
-    if (code != CMD_EXIT_DONE) {
-        fail_at_sinks(cli, &options);
-        reopen_name(cli, &options.files);
-        report_failure(cli, &options.files, &err);
-        return code;
+    if (check_input(&options.files, &err) != 0) {
+        cmd_notice("%s", err.text);
+        report_failure(cli, &options, err.text);
+        return CMD_EXIT_FAILURE;
     }
     return connect_and_send(cli, options);
 }
