@@ -1,5 +1,5 @@
 /* The interface through which a follower sees its log: the live file, and the rotated files beside
- * it. connectors/follow/follow_files_posix.c implements it, and so does the simulated directory of
+ * it. connectors/follow/send_follow_posix.c implements it, and so does the simulated directory of
  * the tests. A follower never changes a file. */
 #pragma once
 

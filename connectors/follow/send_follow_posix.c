@@ -1,13 +1,362 @@
 #include "connectors/follow/send_follow_posix.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "api/client_posix.h"
 #include "base/hash.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "clients/c/sources_sinks/source_posix.h"
 #include "connectors/follow/follow_watch.h"
+#include "connectors/formats/magic.h"
+#include "connectors/formats/text.h"
+#include "connectors/input/input_file_posix.h"
+
+enum {
+    BLOCK_BYTES = 64 << 10,
+    MAGIC_BYTES = 4096, /* This much of a file is examined for a foreign format. */
+};
+
+struct open_file {
+    const struct follow_directory *directory;
+    int fd;
+    char name[ROWS_NAME_BYTES];
+    /* For a compressed file, the latest block of its content. `block` is NULL for other files. */
+    struct input_file decoder;
+    uint8_t *block;
+    uint64_t block_offset;
+    size_t block_size;
+    bool is_at_end;
+    /* The file was empty or incomplete when it was opened, so its format is unknown. Every read
+     * then returns no bytes and the result of that first attempt. */
+    bool is_unchecked;
+    int first_rc;
+    struct error first_error;
+};
+
+static struct follow_stat convert(const struct stat *st)
+{
+    const uint64_t identity[] = {st->st_dev, st->st_ino};
+
+    return (struct follow_stat){.inode = hash_words(identity, COUNT_OF(identity)) | 1,
+            .size = (uint64_t)st->st_size,
+            .modified_ns =
+                    (uint64_t)st->st_mtim.tv_sec * 1000000000 + (uint64_t)st->st_mtim.tv_nsec,
+            .is_deleted = st->st_nlink == 0};
+}
+
+static int refuse(const char *name, int error, struct error *err)
+{
+    return error_set_system(
+            err, error == ENOENT ? ERR_NOT_FOUND : ERR_IO, error, "cannot read %.300s", name);
+}
+
+/* --- the directory --- */
+
+/* Returns a pattern for the names that begin with `path`. The caller frees it. */
+static char *pattern_of(const char *path)
+{
+    char *pattern = xmalloc(2 * strlen(path) + sizeof("?*"));
+    char *at = pattern;
+
+    for (; *path != '\0'; path++) {
+        if (strchr("*?[\\", *path) != NULL) {
+            *at++ = '\\';
+        }
+        *at++ = *path;
+    }
+    memcpy(at, "?*", sizeof("?*"));
+    return pattern;
+}
+
+static int is_serious(const char *path, int error)
+{
+    (void)path;
+    return error != ENOENT && error != ENOTDIR;
+}
+
+static int list_matches(
+        const char *pattern, follow_add_function *add, void *listing, struct error *err)
+{
+    glob_t found = {0};
+    int rc = glob(pattern, GLOB_NOSORT, is_serious, &found);
+
+    for (size_t i = 0; rc == 0 && i < found.gl_pathc; i++) {
+        struct stat st;
+
+        if (stat(found.gl_pathv[i], &st) == 0 && S_ISREG(st.st_mode)) {
+            const struct follow_stat converted = convert(&st);
+
+            add(listing, found.gl_pathv[i], &converted);
+        }
+    }
+    rc = rc == 0 || rc == GLOB_NOMATCH ? 0
+                                       : error_set(err, ERR_IO,
+                                                 "cannot list the rotated files %.300s; check the "
+                                                 "directory's permissions",
+                                                 pattern);
+    globfree(&found);
+    return rc;
+}
+
+static int list_files(void *context, follow_add_function *add, void *listing, struct error *err)
+{
+    static const char *const endings[] = {"", ".gz", ".zst"};
+    const struct follow_directory *d = context;
+    size_t capacity = strlen(d->files.path) + sizeof(".zst");
+    char *pattern = d->files.is_dated ? xmalloc(capacity) : pattern_of(d->files.path);
+    int rc = d->files.has_pattern ? 0 : list_matches(pattern, add, listing, err);
+
+    for (size_t i = 0; rc == 0 && d->files.is_dated && i < COUNT_OF(endings); i++) {
+        (void)snprintf(pattern, capacity, "%s%s", d->files.path, endings[i]);
+        rc = list_matches(pattern, add, listing, err);
+    }
+    free(pattern);
+    return rc == 0 && d->options->rotated != NULL
+                   ? list_matches(d->options->rotated, add, listing, err)
+                   : rc;
+}
+
+/* A path is a pattern if it has a wildcard after its longest part that exists. */
+static bool is_pattern(const char *path)
+{
+    char *part = xmalloc_check(strdup(path));
+    struct stat st;
+    size_t size;
+
+    while (part[0] != '\0' && lstat(part, &st) != 0) {
+        char *slash = strrchr(part, '/');
+
+        *(slash == NULL ? part : slash) = '\0';
+    }
+    size = strlen(part);
+    free(part);
+    return strpbrk(path + size, "*?[") != NULL;
+}
+
+static int stat_path(void *context, struct follow_stat *result, struct error *err)
+{
+    const char *path = ((const struct follow_directory *)context)->files.path;
+    struct stat st;
+
+    if (stat(path, &st) != 0) {
+        return refuse(path, errno, err);
+    }
+    if (!S_ISREG(st.st_mode)) {
+        return error_set(
+                err, ERR_INVALID, "cannot follow %.300s, which is not a regular file", path);
+    }
+    *result = convert(&st);
+    return 0;
+}
+
+static void print_report(void *context, enum follow_level level, const char *text)
+{
+    struct follow_directory *d = context;
+    uint64_t hash = hash_xxh3(bytes_text(text));
+
+    if (hash != d->wait_hash) {
+        d->print(d->context, level != FOLLOW_NOTICE, text);
+    }
+    d->wait_hash = level == FOLLOW_WAIT ? hash : 0;
+    if (level >= FOLLOW_WAIT) {
+        source_status_trouble(d->status, level == FOLLOW_LOSS, text);
+    }
+}
+
+/* --- one file --- */
+
+static int read_plain(const struct open_file *file, uint64_t offset, uint8_t *to, size_t capacity,
+        size_t *size, struct error *err)
+{
+    ssize_t got = 1;
+
+    for (*size = 0; *size < capacity && got > 0; *size += (size_t)got) {
+        got = pread(file->fd, to + *size, capacity - *size, (off_t)(offset + *size));
+        if (got < 0) {
+            return refuse(file->name, errno, err);
+        }
+    }
+    return 0;
+}
+
+static int read_next_block(struct open_file *file, struct error *err)
+{
+    struct pollfd stop = {.fd = file->directory->stop_fd, .events = POLLIN};
+    int rc;
+
+    if (poll(&stop, 1, 0) > 0) {
+        return error_set(err, ERR_IO, "interrupted");
+    }
+    file->block_offset += file->block_size;
+    rc = input_file_read(&file->decoder, file->block, BLOCK_BYTES, &file->block_size, err);
+    file->is_at_end = rc == INPUT_FILE_END;
+    return rc < 0 ? rc : 0;
+}
+
+static int read_compressed(struct open_file *file, uint64_t offset, uint8_t *to, size_t capacity,
+        size_t *size, struct error *err)
+{
+    int rc = 0;
+
+    if (offset < file->block_offset) {
+        file->block_offset = file->block_size = 0;
+        file->is_at_end = false;
+        rc = input_file_rewind(&file->decoder, err);
+    }
+    for (*size = 0; rc == 0 && *size < capacity && !file->is_at_end;) {
+        uint64_t at = offset + *size - file->block_offset;
+
+        if (at < file->block_size) {
+            size_t part = MIN(file->block_size - (size_t)at, capacity - *size);
+
+            memcpy(to + *size, file->block + at, part);
+            *size += part;
+        } else {
+            rc = read_next_block(file, err);
+        }
+    }
+    return rc;
+}
+
+static int read_file(void *handle, uint64_t offset, uint8_t *to, size_t capacity, size_t *size,
+        struct error *err)
+{
+    struct open_file *file = handle;
+
+    if (file->is_unchecked) {
+        *size = 0;
+        return error_set(err, file->first_rc, "%s", file->first_error.text);
+    }
+    return file->block == NULL ? read_plain(file, offset, to, capacity, size, err)
+                               : read_compressed(file, offset, to, capacity, size, err);
+}
+
+static void close_file(void *handle)
+{
+    struct open_file *file = handle;
+
+    input_file_close(&file->decoder);
+    (void)close(file->fd);
+    free(file->block);
+    free(file);
+}
+
+/* Refuses to begin following a binary file. Damage in a log that is already being followed must
+ * not stop its later lines. */
+static int check_text(struct open_file *file, struct error *err)
+{
+    struct text text = {.verdict = TEXT_UNDECIDED};
+    uint8_t *sample;
+    size_t size;
+    int rc;
+
+    if (file->directory->has_position || !send_input_are_checked(file->directory->options)) {
+        return 0;
+    }
+    sample = xmalloc(TEXT_SAMPLE_BYTES);
+    rc = read_plain(file, 0, sample, TEXT_SAMPLE_BYTES, &size, err);
+    if (rc == 0 && text_examine(&text, bytes_of(sample, size), true) == TEXT_IS_BINARY) {
+        rc = error_set(err, ERR_INVALID, "%.300s " TEXT_REFUSAL "; " TEXT_REMEDY, file->name);
+    }
+    free(sample);
+    return rc;
+}
+
+/* Sets up the decompression of a rotated file, and refuses a format that does not consist of lines.
+ * NUL bytes at the beginning are left over from a truncation. */
+static int check_format(struct open_file *file, bool is_live, struct error *err)
+{
+    const struct send_input_options *options = file->directory->options;
+    /* A first line that merely does not look like JSON or CSV is a bad line like any other. */
+    bool has_any_first_line =
+            options->skips_bad ||
+            (file->directory->has_position && options->rows.keys.kind == RECORD_KEY_JSON);
+    const char *format;
+    uint8_t begin[MAGIC_BYTES];
+    size_t size;
+    int rc = read_plain(file, 0, begin, sizeof(begin), &size, err);
+
+    if (rc == 0 && size > 0 && decompress_detect(bytes_of(begin, size), true) != COMPRESSION_NONE) {
+        if (is_live) {
+            return error_set(err, ERR_INVALID,
+                    "cannot follow %.300s, which is compressed; send it without --follow",
+                    file->name);
+        }
+        input_file_init(&file->decoder, file->fd, file->name, true);
+        file->block = xmalloc(BLOCK_BYTES);
+        file->first_rc = read_compressed(file, 0, begin, sizeof(begin), &size, &file->first_error);
+    }
+    file->is_unchecked = size == 0 || file->first_rc != 0;
+    if (rc != 0 || file->is_unchecked || begin[0] == '\0') {
+        return rc;
+    }
+    format = magic_find(
+            bytes_of(begin, size), false, has_any_first_line ? NULL : &options->rows.keys);
+    if (send_input_are_checked(options) && format != NULL) {
+        return error_set(err, ERR_INVALID, "%.300s %s", file->name, format);
+    }
+    return is_live ? check_text(file, err) : 0;
+}
+
+static int open_file(void *context, const char *name, void **handle, struct error *err)
+{
+    const struct follow_directory *d = context;
+    int fd = open(name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    struct open_file *file;
+    int rc;
+
+    if (fd < 0) {
+        return refuse(name, errno, err);
+    }
+    file = xmalloc(sizeof(*file));
+    *file = (struct open_file){.directory = d, .fd = fd};
+    (void)snprintf(file->name, sizeof(file->name), "%s", name);
+    rc = check_format(file, strcmp(name, d->files.path) == 0, err);
+    if (rc != 0) {
+        close_file(file);
+        return rc;
+    }
+    *handle = file;
+    return 0;
+}
+
+static void stat_file(void *handle, struct follow_stat *result)
+{
+    const struct open_file *file = handle;
+    struct stat st = {0};
+
+    (void)fstat(file->fd, &st); /* If this fails, so does the next read. */
+    *result = convert(&st);
+    result->is_compressed = file->block != NULL;
+}
+
+static void follow_directory_init(struct follow_directory *d)
+{
+    bool is_dated = is_pattern(d->options->paths[0]);
+
+    d->files = (struct follow_files){.path = d->options->paths[0],
+            .has_pattern = d->options->rotated != NULL || is_dated,
+            .is_dated = is_dated,
+            .context = d,
+            .list = list_files,
+            .stat_path = stat_path,
+            .open = open_file,
+            .stat = stat_file,
+            .read = read_file,
+            .close = close_file,
+            .report = print_report};
+}
+
+/* --- the source --- */
 
 int send_follow_open(struct send_follow *s, struct send_input *input, struct error *err)
 {

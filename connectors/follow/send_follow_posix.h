@@ -1,15 +1,28 @@
-/* The input of `weft send --follow`: passes the records and positions of a follower
- * (connectors/follow/follow.h) to the source. It takes the place of the functions of
- * send_input_posix.h that open and read files, and shares that file's rows and counters. */
+/* The input of `weft send --follow`: gives a follower (connectors/follow/follow.h) the files of a
+ * real file system, and passes its records and positions to the source. It takes the place of the
+ * functions of send_input_posix.h that open and read files, and shares that file's rows and
+ * counters. */
 #pragma once
 
+#include "clients/c/sources_sinks/source_status_posix.h"
 #include "connectors/follow/follow.h"
-#include "connectors/follow/follow_files_posix.h"
 #include "connectors/input/send_input_posix.h"
 
 enum {
     /* A source has one CSV header, so a file with another header needs a new source. */
     SEND_FOLLOW_OTHER_HEADER = 1,
+};
+
+struct follow_directory {
+    struct follow_files files;
+    const struct send_input_options *options; /* Its only path is the live file. */
+    /* A read that has to decompress a lot fails if this descriptor is readable. It may be -1. */
+    int stop_fd;
+    void (*print)(void *context, bool is_problem, const char *text);
+    void *context;
+    struct source_status *status; /* NULL until the source has started. */
+    bool has_position; /* The log has been read before, so a file may begin inside a line. */
+    uint64_t wait_hash; /* The latest wait that was printed. */
 };
 
 struct send_follow {
