@@ -26,7 +26,7 @@ enum {
 };
 
 struct open_file {
-    const struct follow_directory *directory;
+    const struct send_follow *owner;
     int fd;
     char name[ROWS_NAME_BYTES];
     /* For a compressed file, the latest block of its content. `block` is NULL for other files. */
@@ -110,18 +110,18 @@ static int list_matches(
 static int list_files(void *context, follow_add_function *add, void *listing, struct error *err)
 {
     static const char *const endings[] = {"", ".gz", ".zst"};
-    const struct follow_directory *d = context;
-    size_t capacity = strlen(d->files.path) + sizeof(".zst");
-    char *pattern = d->files.is_dated ? xmalloc(capacity) : pattern_of(d->files.path);
-    int rc = d->files.has_pattern ? 0 : list_matches(pattern, add, listing, err);
+    const struct send_follow *s = context;
+    size_t capacity = strlen(s->files.path) + sizeof(".zst");
+    char *pattern = s->files.is_dated ? xmalloc(capacity) : pattern_of(s->files.path);
+    int rc = s->files.has_pattern ? 0 : list_matches(pattern, add, listing, err);
 
-    for (size_t i = 0; rc == 0 && d->files.is_dated && i < COUNT_OF(endings); i++) {
-        (void)snprintf(pattern, capacity, "%s%s", d->files.path, endings[i]);
+    for (size_t i = 0; rc == 0 && s->files.is_dated && i < COUNT_OF(endings); i++) {
+        (void)snprintf(pattern, capacity, "%s%s", s->files.path, endings[i]);
         rc = list_matches(pattern, add, listing, err);
     }
     free(pattern);
-    return rc == 0 && d->options->rotated != NULL
-                   ? list_matches(d->options->rotated, add, listing, err)
+    return rc == 0 && s->input->options->rotated != NULL
+                   ? list_matches(s->input->options->rotated, add, listing, err)
                    : rc;
 }
 
@@ -144,7 +144,7 @@ static bool is_pattern(const char *path)
 
 static int stat_path(void *context, struct follow_stat *result, struct error *err)
 {
-    const char *path = ((const struct follow_directory *)context)->files.path;
+    const char *path = ((const struct send_follow *)context)->files.path;
     struct stat st;
 
     if (stat(path, &st) != 0) {
@@ -160,15 +160,15 @@ static int stat_path(void *context, struct follow_stat *result, struct error *er
 
 static void print_report(void *context, enum follow_level level, const char *text)
 {
-    struct follow_directory *d = context;
+    struct send_follow *s = context;
     uint64_t hash = hash_xxh3(bytes_text(text));
 
-    if (hash != d->wait_hash) {
-        d->print(d->context, level != FOLLOW_NOTICE, text);
+    if (hash != s->wait_hash) {
+        s->input->print(s->input->context, level != FOLLOW_NOTICE, text);
     }
-    d->wait_hash = level == FOLLOW_WAIT ? hash : 0;
+    s->wait_hash = level == FOLLOW_WAIT ? hash : 0;
     if (level >= FOLLOW_WAIT) {
-        source_status_trouble(d->status, level == FOLLOW_LOSS, text);
+        source_status_trouble(s->status, level == FOLLOW_LOSS, text);
     }
 }
 
@@ -190,7 +190,7 @@ static int read_plain(const struct open_file *file, uint64_t offset, uint8_t *to
 
 static int read_next_block(struct open_file *file, struct error *err)
 {
-    struct pollfd stop = {.fd = file->directory->stop_fd, .events = POLLIN};
+    struct pollfd stop = {.fd = file->owner->stop_fd, .events = POLLIN};
     int rc;
 
     if (poll(&stop, 1, 0) > 0) {
@@ -259,7 +259,7 @@ static int check_text(struct open_file *file, struct error *err)
     size_t size;
     int rc;
 
-    if (file->directory->has_position || !send_input_are_checked(file->directory->options)) {
+    if (file->owner->has_position || !send_input_are_checked(file->owner->input->options)) {
         return 0;
     }
     sample = xmalloc(TEXT_SAMPLE_BYTES);
@@ -275,11 +275,11 @@ static int check_text(struct open_file *file, struct error *err)
  * NUL bytes at the beginning are left over from a truncation. */
 static int check_format(struct open_file *file, bool is_live, struct error *err)
 {
-    const struct send_input_options *options = file->directory->options;
+    const struct send_input_options *options = file->owner->input->options;
     /* A first line that merely does not look like JSON or CSV is a bad line like any other. */
     bool has_any_first_line =
             options->skips_bad ||
-            (file->directory->has_position && options->rows.keys.kind == RECORD_KEY_JSON);
+            (file->owner->has_position && options->rows.keys.kind == RECORD_KEY_JSON);
     const char *format;
     uint8_t begin[MAGIC_BYTES];
     size_t size;
@@ -309,7 +309,7 @@ static int check_format(struct open_file *file, bool is_live, struct error *err)
 
 static int open_file(void *context, const char *name, void **handle, struct error *err)
 {
-    const struct follow_directory *d = context;
+    const struct send_follow *s = context;
     int fd = open(name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     struct open_file *file;
     int rc;
@@ -318,9 +318,9 @@ static int open_file(void *context, const char *name, void **handle, struct erro
         return refuse(name, errno, err);
     }
     file = xmalloc(sizeof(*file));
-    *file = (struct open_file){.directory = d, .fd = fd};
+    *file = (struct open_file){.owner = s, .fd = fd};
     (void)snprintf(file->name, sizeof(file->name), "%s", name);
-    rc = check_format(file, strcmp(name, d->files.path) == 0, err);
+    rc = check_format(file, strcmp(name, s->files.path) == 0, err);
     if (rc != 0) {
         close_file(file);
         return rc;
@@ -339,14 +339,19 @@ static void stat_file(void *handle, struct follow_stat *result)
     result->is_compressed = file->block != NULL;
 }
 
-static void follow_directory_init(struct follow_directory *d)
-{
-    bool is_dated = is_pattern(d->options->paths[0]);
+/* --- the source --- */
 
-    d->files = (struct follow_files){.path = d->options->paths[0],
-            .has_pattern = d->options->rotated != NULL || is_dated,
+int send_follow_open(
+        struct send_follow *s, struct send_input *input, int stop_fd, struct error *err)
+{
+    const struct send_input_options *options = input->options;
+    bool is_dated = is_pattern(options->paths[0]);
+
+    *s = (struct send_follow){.input = input, .stop_fd = stop_fd};
+    s->files = (struct follow_files){.path = options->paths[0],
+            .has_pattern = options->rotated != NULL || is_dated,
             .is_dated = is_dated,
-            .context = d,
+            .context = s,
             .list = list_files,
             .stat_path = stat_path,
             .open = open_file,
@@ -354,18 +359,7 @@ static void follow_directory_init(struct follow_directory *d)
             .read = read_file,
             .close = close_file,
             .report = print_report};
-}
-
-/* --- the source --- */
-
-int send_follow_open(struct send_follow *s, struct send_input *input, struct error *err)
-{
-    const struct send_input_options *options = input->options;
-
-    s->input = input;
-    s->directory.options = options;
-    follow_directory_init(&s->directory);
-    return follow_init(&s->follow, &s->directory.files, &input->rows,
+    return follow_init(&s->follow, &s->files, &input->rows,
             (struct follow_options){options->skips_bad, options->accepts_gap, options->joins_lines},
             err);
 }
@@ -386,8 +380,8 @@ int send_follow_begin(struct send_follow *s, struct error *err)
     if (weft_source_position(source, &position, &skip) != WEFT_OK) {
         return error_set(err, ERR_IO, "%s", weft_source_error(source));
     }
-    s->directory.status = source_status_of(source);
-    s->directory.has_position = position.size > 0;
+    s->status = source_status_of(source);
+    s->has_position = position.size > 0;
     return follow_resume(&s->follow, bytes_of(position.data, position.size), skip,
             weft_source_record_max(source), err);
 }
@@ -464,7 +458,7 @@ int send_follow_send(struct send_follow *s, struct error *err)
     if (status == FOLLOW_POSITION || input->records > records) {
         position = follow_position(&s->follow, memory);
         if (position.size > 0) {
-            s->directory.has_position = true;
+            s->has_position = true;
             source_put_position(input->source, position);
         }
     }

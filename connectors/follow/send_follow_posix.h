@@ -13,22 +13,15 @@ enum {
     SEND_FOLLOW_OTHER_HEADER = 1,
 };
 
-struct follow_directory {
-    struct follow_files files;
-    const struct send_input_options *options; /* Its only path is the live file. */
+struct send_follow {
+    struct send_input *input; /* Its only path is the live file. */
     /* A read that has to decompress a lot fails if this descriptor is readable. It may be -1. */
     int stop_fd;
-    void (*print)(void *context, bool is_problem, const char *text);
-    void *context;
+    struct follow_files files;
+    struct follow follow;
     struct source_status *status; /* NULL until the source has started. */
     bool has_position; /* The log has been read before, so a file may begin inside a line. */
     uint64_t wait_hash; /* The latest wait that was printed. */
-};
-
-struct send_follow {
-    struct send_input *input;
-    struct follow_directory directory;
-    struct follow follow;
     uint64_t committed; /* The committed records among those that this command has sent. */
     /* The current file's header, until it is sent along with that file's first record, or NULL. */
     uint8_t *header;
@@ -37,9 +30,9 @@ struct send_follow {
     bool is_idle; /* There is nothing to send until some time has passed. */
 };
 
-/* The caller has set the fields `stop_fd`, `print` and `context` of `directory`. Call
- * send_follow_close even after an error. */
-int send_follow_open(struct send_follow *s, struct send_input *input, struct error *err);
+/* Call send_follow_close even after an error. */
+int send_follow_open(
+        struct send_follow *s, struct send_input *input, int stop_fd, struct error *err);
 void send_follow_close(struct send_follow *s);
 
 /* Resumes from the committed position. Call this when the source has started. */

@@ -641,7 +641,7 @@ static void warn_if_without_records(struct send_input *f)
         (void)error_set(&warning, 0,
                 "%.300s contains no records, but only a header or lines that are skipped%s",
                 f->rows.name, spool == NULL ? "" : "; it is deleted");
-        f->warn(f->context, warning.text);
+        f->print(f->context, true, warning.text);
     }
     f->has_content = false;
 }

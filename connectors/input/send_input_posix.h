@@ -11,9 +11,9 @@
 struct send_input {
     const struct send_input_options *options;
     struct weft_source *source; /* set before send_input_begin */
-    /* Prints a warning at once, because a service never reaches the end of its input. The owner
-     * sets this after send_input_init. */
-    void (*warn)(void *context, const char *text);
+    /* Prints a message at once, because a service never reaches the end of its input. The owner
+     * sets this after send_input_init. `is_problem` is false for a mere notice. */
+    void (*print)(void *context, bool is_problem, const char *text);
     void *context;
     enum weft_format format;
     struct rows rows;

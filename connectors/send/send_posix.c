@@ -667,21 +667,14 @@ static void print_end(const struct send *s)
     }
 }
 
-static void print_warning(void *context, const char *text)
-{
-    struct send *s = context;
-
-    progress_show(&s->progress, bytes_text(""));
-    cmd_notice("%s", text);
-}
-
-/* Prints a message of a spool or a follower. --quiet suppresses notices, but not problems. */
+/* Prints a message about the input. --quiet suppresses notices, but not problems. */
 static void print_input_message(void *context, bool is_problem, const char *text)
 {
     struct send *s = context;
 
     if (is_problem || s->options->shows_progress) {
-        print_warning(s, text);
+        progress_show(&s->progress, bytes_text(""));
+        cmd_notice("%s", text);
     }
 }
 
@@ -696,18 +689,6 @@ static void send_followed_file(struct send *s)
         give_up(s, CMD_EXIT_FAILURE);
     }
     warn_of_new_doubts(s);
-}
-
-static void open_follower(struct send *s, struct send_follow *follower)
-{
-    *follower = (struct send_follow){
-            .directory = {
-                    .stop_fd = s->options->stop_fd, .print = print_input_message, .context = s}};
-    s->follower = follower;
-    if (send_follow_open(follower, &s->files, &s->failure) != 0) {
-        s->exit = CMD_EXIT_FAILURE;
-        s->state = ENDED;
-    }
 }
 
 void send_set_node(struct weft_source *source, const struct send_options *options)
@@ -726,7 +707,7 @@ int send_run(int fd, const struct send_options *options)
     };
 
     send_input_init(&s.files, &options->files);
-    s.files.warn = print_warning;
+    s.files.print = print_input_message;
     s.files.context = &s;
     progress_init(
             &s.progress, options->shows_progress, send_input_include_terminal(&options->files));
@@ -736,7 +717,11 @@ int send_run(int fd, const struct send_options *options)
                 (struct spool_report){.print = print_input_message, .context = &s};
     }
     if (options->files.is_followed) {
-        open_follower(&s, &follower);
+        s.follower = &follower;
+        if (send_follow_open(&follower, &s.files, options->stop_fd, &s.failure) != 0) {
+            s.exit = CMD_EXIT_FAILURE;
+            s.state = ENDED;
+        }
     }
     s.source = weft_source_attach_named(
             fd, options->files.stage, options->sinks, s.files.format, options->files.name);
