@@ -287,9 +287,10 @@ static int reject_excel_sep_line(const struct rows *r, struct bytes record, stru
             (const char *)line.data, flags);
 }
 
-static void note_warning(const struct rows *r, struct rows_warning *d)
+static void note_warning(struct rows *r, struct rows_warning *d)
 {
     if (d->count++ == 0) {
+        r->warning_kinds++;
         d->line = input_last_line(&r->input);
         (void)snprintf(d->file, sizeof(d->file), "%s", r->name);
     }

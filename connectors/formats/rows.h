@@ -65,6 +65,7 @@ struct rows {
     struct rows_warning quoted;
     /* True while `quoted` is empty and the unread input may contain a quote. */
     bool checks_quotes;
+    unsigned warning_kinds; /* How many of the warnings above have a count. */
     enum rows_error error;
 };
 

@@ -1,5 +1,6 @@
 #include "connectors/send/send_posix.h"
 
+#include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -521,105 +522,48 @@ static void print_total(const struct send_input *sent, uint64_t took_ms)
             format_ms(took_ms, took), format_count(sent->records * 1000 / (took_ms + 1), rate));
 }
 
-static void warn_of_keyless(const struct send_input *f)
-{
-    const struct rows_warning *missing = &f->rows.keyless;
-    char name[ROWS_FIELD_BYTES];
-    char keyless[FORMAT_TEXT_BYTES];
-    char lines[FORMAT_TEXT_BYTES];
-
-    cmd_notice(
-            "%s of %s lines have no field %s, so they were all sent to one sink with an empty key; "
-            "the first is line %llu of %s",
-            format_count(missing->count, keyless),
-            format_count(f->committed_skipped + f->records - f->headers, lines),
-            rows_field(&f->rows, name), (unsigned long long)missing->line, missing->file);
-}
-
-static void warn_of_irregular(const struct rows_warning *odd)
-{
-    char lines[FORMAT_TEXT_BYTES];
-
-    cmd_notice("%s line%s misplaced quotes or a different number of fields from the header, so the "
-               "key may be wrong; the first is line %llu of %s",
-            format_count(odd->count, lines), odd->count == 1 ? " has" : "s have",
-            (unsigned long long)odd->line, odd->file);
-}
-
-static void warn_of_bad_encoding(const struct rows_warning *bad)
-{
-    cmd_notice(
-            "line %llu of %s is not UTF-8, so its key differs from the same text in UTF-8; iconv "
-            "converts the file, for example from WINDOWS-1252",
-            (unsigned long long)bad->line, bad->file);
-}
-
-static void warn_of_quoted(const struct rows_warning *quoted)
-{
-    cmd_notice(
-            "line %llu of %s has a delimiter inside quotes, before or in the key field; lines are "
-            "split at every delimiter, so keys may be wrong. If the input is CSV, add --csv",
-            (unsigned long long)quoted->line, quoted->file);
-}
-
-static void warn_of_reordered(const struct rows_warning *mixed)
-{
-    cmd_notice("%s begins with the same fields as the first file, in a different order; if these "
-               "lines are headers, add --header so that such files are rejected",
-            mixed->file);
-}
-
-/* Reports how many lines --skip-long has left out. */
-static void warn_of_skipped(const struct send_input *f)
-{
-    char skipped[FORMAT_TEXT_BYTES];
-    char most[FORMAT_TEXT_BYTES];
-
-    cmd_notice("%s line%s longer than %s bytes and skipped", format_count(f->rows.skipped, skipped),
-            f->rows.skipped == 1 ? " was" : "s were", format_count(f->rows.input.line_max, most));
-}
-
 /* Reports the records that were sent although they, or their keys, may be wrong. */
 static void warn_of_doubtful_records(const struct send_input *f)
 {
+    const struct rows *r = &f->rows;
+    char field[ROWS_FIELD_BYTES];
+    char count[FORMAT_TEXT_BYTES];
+    char total[FORMAT_TEXT_BYTES];
+
     if (f->unterminated != NULL && f->records > 0) {
         cmd_notice(
                 "the last line of %s has no line end and was sent as a record; if that line grows, "
                 "the input cannot be resumed under this name",
                 f->unterminated);
     }
-    if (f->rows.keyless.count > 0) {
-        warn_of_keyless(f);
+    if (r->keyless.count > 0) {
+        cmd_notice("%s of %s lines have no field %s, so they were all sent to one sink with an "
+                   "empty key; the first is line %" PRIu64 " of %s",
+                format_count(r->keyless.count, count),
+                format_count(f->committed_skipped + f->records - f->headers, total),
+                rows_field(r, field), r->keyless.line, r->keyless.file);
     }
-    if (f->rows.bad_encoding.count > 0 && !f->options->accepts_binary) {
-        warn_of_bad_encoding(&f->rows.bad_encoding);
+    if (r->bad_encoding.count > 0 && !f->options->accepts_binary) {
+        cmd_notice("line %" PRIu64 " of %s is not UTF-8, so its key differs from the same text in "
+                   "UTF-8; iconv converts the file, for example from WINDOWS-1252",
+                r->bad_encoding.line, r->bad_encoding.file);
     }
-    if (f->rows.quoted.count > 0) {
-        warn_of_quoted(&f->rows.quoted);
+    if (r->quoted.count > 0) {
+        cmd_notice("line %" PRIu64 " of %s has a delimiter inside quotes, before or in the key "
+                   "field; lines are split at every delimiter, so keys may be wrong. If the input "
+                   "is CSV, add --csv",
+                r->quoted.line, r->quoted.file);
     }
-    if (f->rows.reordered.count > 0) {
-        warn_of_reordered(&f->rows.reordered);
+    if (r->reordered.count > 0) {
+        cmd_notice("%s begins with the same fields as the first file, in a different order; if "
+                   "these lines are headers, add --header so that such files are rejected",
+                r->reordered.file);
     }
-    if (f->rows.irregular.count > 0) {
-        warn_of_irregular(&f->rows.irregular);
-    }
-}
-
-/* A follower never reaches the end of its input, so it warns whenever a new kind of doubt arises. */
-static void warn_of_new_doubts(struct send *s)
-{
-    const struct rows *rows = &s->files.rows;
-    const struct rows_warning *kinds[] = {
-            &rows->keyless, &rows->bad_encoding, &rows->quoted, &rows->reordered, &rows->irregular};
-    unsigned doubts = 0;
-
-    for (size_t i = 0; i < COUNT_OF(kinds); i++) {
-        doubts += kinds[i]->count > 0 ? 1 : 0;
-    }
-    if (doubts > s->doubts) {
-        s->doubts = doubts;
-        progress_show(&s->progress, bytes_text(""));
-        warn_of_doubtful_records(&s->files);
+    if (r->irregular.count > 0) {
+        cmd_notice("%s line%s misplaced quotes or a different number of fields from the header, so "
+                   "the key may be wrong; the first is line %" PRIu64 " of %s",
+                format_count(r->irregular.count, count),
+                r->irregular.count == 1 ? " has" : "s have", r->irregular.line, r->irregular.file);
     }
 }
 
@@ -645,12 +589,16 @@ static void print_end(const struct send *s)
 {
     const struct spool *spool = s->options->files.spool;
     uint64_t took_ms = s->started_ms == 0 ? 0 : client_now_ms() - s->started_ms;
+    const struct rows *rows = &s->files.rows;
+    char count[FORMAT_TEXT_BYTES];
+    char most[FORMAT_TEXT_BYTES];
 
     if (s->options->is_json) {
         print_report(s, took_ms);
     }
-    if (s->files.rows.skipped > 0 && s->follower == NULL) {
-        warn_of_skipped(&s->files);
+    if (rows->skipped > 0 && s->follower == NULL) {
+        cmd_notice("%s line%s longer than %s bytes and skipped", format_count(rows->skipped, count),
+                rows->skipped == 1 ? " was" : "s were", format_count(rows->input.line_max, most));
     }
     if (s->failure.text[0] != '\0') {
         (void)cmd_fail(s->exit, "%s", s->failure.text);
@@ -688,7 +636,12 @@ static void send_followed_file(struct send *s)
     } else if (rc < 0) {
         give_up(s, CMD_EXIT_FAILURE);
     }
-    warn_of_new_doubts(s);
+    /* A follower never reaches the end of its input, so it warns whenever a new doubt arises. */
+    if (s->files.rows.warning_kinds > s->doubts) {
+        s->doubts = s->files.rows.warning_kinds;
+        progress_show(&s->progress, bytes_text(""));
+        warn_of_doubtful_records(&s->files);
+    }
 }
 
 void send_set_node(struct weft_source *source, const struct send_options *options)
