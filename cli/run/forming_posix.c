@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/client_posix.h"
+#include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "cli/common/ask.h"
 #include "connectors/common/progress_posix.h"
@@ -19,11 +20,9 @@ enum {
 
 static void append(char line[static LINE_BYTES], const char *separator, struct bytes text)
 {
-    size_t used = strlen(line);
-
     if (text.size > 0) {
-        (void)snprintf(line + used, LINE_BYTES - used, "%s%.*s", separator, (int)text.size,
-                (const char *)text.data);
+        format_append(
+                line, LINE_BYTES, "%s%.*s", separator, (int)text.size, (const char *)text.data);
     }
 }
 
@@ -32,16 +31,14 @@ static void describe(struct json_object *group, char line[static LINE_BYTES])
     struct json_object *members = json_field(group, "members");
     uint64_t joining = json_number(group, "joining");
     uint64_t size = json_number(group, "size");
-    char lack[LINE_BYTES];
 
     append(line, "group ", json_text(group, "name"));
     if (joining >= size || json_number(group, "running") > 0) {
         append(line, " has not formed: ", json_text(group, "wait"));
         return;
     }
-    (void)snprintf(
-            lack, sizeof(lack), "%" PRIu64 " of its %" PRIu64 " members", size - joining, size);
-    append(line, " still lacks ", bytes_text(lack));
+    format_append(line, LINE_BYTES, " still lacks %" PRIu64 " of its %" PRIu64 " members",
+            size - joining, size);
     for (size_t i = 0; i < json_count(members); i++) {
         struct bytes name = json_text(json_item(members, i), "name");
 

@@ -108,11 +108,8 @@ void progress_watch_node(struct progress *p, const char *socket)
 
 static void add_clause(struct error *cause, const char *prefix, struct bytes text)
 {
-    size_t used = strlen(cause->text);
-
     if (text.size > 0) {
-        (void)snprintf(cause->text + used, sizeof(cause->text) - used, "; %s%.*s", prefix,
-                (int)text.size, (const char *)text.data);
+        error_append(cause, "; %s%.*s", prefix, (int)text.size, (const char *)text.data);
     }
 }
 

@@ -220,31 +220,33 @@ static bool is_header(const struct rows *r, struct bytes line, struct csv_format
     return is_right;
 }
 
-static void write_flags(const struct rows *r, uint64_t lines_to_skip, uint8_t delimiter,
-        char *flags, size_t capacity)
+/* Appends the flags that would read the file to the message in `err`. */
+static void suggest_flags(
+        const struct rows *r, uint64_t lines_to_skip, uint8_t delimiter, struct error *err)
 {
     const char given[] = {(char)delimiter, '\0'};
-    int used = 0;
+    bool is_other_delimiter = delimiter != r->keys.options.format.delimiter;
 
-    flags[0] = '\0';
-    if (lines_to_skip > 0) {
-        used = snprintf(flags, capacity, " --skip-lines %llu", (unsigned long long)lines_to_skip);
+    if (lines_to_skip > 0 || is_other_delimiter) {
+        error_append(err, "; to read this file, add");
     }
-    if (delimiter != r->keys.options.format.delimiter) {
-        (void)snprintf(flags + used, capacity - (size_t)used, " --delimiter '%s'",
-                delimiter == '\t' ? "\\t" : given);
+    if (lines_to_skip > 0) {
+        error_append(err, " --skip-lines %llu", (unsigned long long)lines_to_skip);
+    }
+    if (is_other_delimiter) {
+        error_append(err, " --delimiter '%s'", delimiter == '\t' ? "\\t" : given);
     }
 }
 
 /* Searches for the real header of a table that begins with other lines or uses another
- * delimiter, and writes the flags that would read it. `text` begins with the line that was
+ * delimiter, and suggests the flags that would read it. The search begins at the line that was
  * rejected as the header. */
-static void find_flags(const struct rows *r, struct bytes text, char *flags, size_t capacity)
+static void suggest_header(const struct rows *r, const uint8_t *rejected, struct error *err)
 {
     static const char delimiters[] = CSV_COMMON_DELIMITERS;
+    struct bytes text = bytes_of(rejected, (size_t)(r->input.data + r->input.end - rejected));
     struct csv_format given = r->keys.options.format;
 
-    flags[0] = '\0';
     for (uint64_t i = r->options->lines_to_skip;
             i < r->options->lines_to_skip + HEADER_LINES_MAX && text.size > 0; i++) {
         struct bytes line = bytes_cut(&text, '\n');
@@ -254,37 +256,25 @@ static void find_flags(const struct rows *r, struct bytes text, char *flags, siz
 
             format.delimiter = d == 0 ? given.delimiter : (uint8_t)delimiters[d - 1];
             if (is_header(r, line, format)) {
-                write_flags(r, i, format.delimiter, flags, capacity);
+                suggest_flags(r, i, format.delimiter, err);
                 return;
             }
         }
     }
 }
 
-static int refuse_header(
-        const struct rows *r, struct bytes header, const char *why, struct error *err)
-{
-    const uint8_t *end = r->input.data + r->input.end;
-    char flags[64];
-
-    find_flags(r, bytes_of(header.data, (size_t)(end - header.data)), flags, sizeof(flags));
-    return error_set(err, ERR_INVALID, "%s %s%s%s", r->name, why,
-            flags[0] == '\0' ? "" : "; to read this file, add", flags);
-}
-
 /* Rejects a first line such as `sep=;`, which tells Excel the delimiter and is not a record. */
 static int reject_excel_sep_line(const struct rows *r, struct bytes record, struct error *err)
 {
     struct bytes line = bytes_line(record);
-    char flags[64];
 
     if (line.size != 5 || !bytes_starts_with(line, bytes_text("sep="))) {
         return 0;
     }
-    write_flags(r, r->options->lines_to_skip + 1, line.data[4], flags, sizeof(flags));
-    return error_set(err, ERR_INVALID,
-            "%s begins with Excel's delimiter line \"%.5s\"; to read this file, add%s", r->name,
-            (const char *)line.data, flags);
+    (void)error_set(err, 0, "%s begins with Excel's delimiter line \"%.5s\"", r->name,
+            (const char *)line.data);
+    suggest_flags(r, r->options->lines_to_skip + 1, line.data[4], err);
+    return ERR_INVALID;
 }
 
 static void note_warning(struct rows *r, struct rows_warning *d)
@@ -393,7 +383,6 @@ __attribute__((noinline)) static int take_first(
         struct rows *r, const struct row *row, struct error *err)
 {
     bool is_first = false;
-    struct error why;
 
     if (r->input.kind != INPUT_CSV) {
         return ROWS_RECORD;
@@ -411,8 +400,9 @@ __attribute__((noinline)) static int take_first(
                 "--skip-lines 1, omit --header, and select the key by number",
                 r->name);
     }
-    if (record_key_take_header(&r->keys, row->record.body, &is_first, &why) != 0) {
-        return refuse_header(r, row->record.body, why.text, err);
+    if (record_key_take_header(&r->keys, row->record.body, &is_first, err) != 0) {
+        suggest_header(r, row->record.body.data, err);
+        return error_prefix(err, ERR_INVALID, "%s ", r->name);
     }
     return is_first ? ROWS_HEADER : REPEATED_HEADER;
 }

@@ -385,13 +385,14 @@ int send_input_begin(struct send_input *f, const char *sinks, struct error *err)
     return rc;
 }
 
-/* Handles an error in the current file. A spool restores the file's name if none of its records was
- * sent. */
+/* Handles an error in the current file, unless `rc` is 0. A spool restores the file's name if none
+ * of its records was sent. */
 static int reject_file(struct send_input *f, int rc)
 {
     struct spool *spool = f->options->spool;
 
-    if (spool != NULL && (records_in_file(f) > 0 || !spool_queue_restore_name(&spool->queue))) {
+    if (rc != 0 && spool != NULL &&
+            (records_in_file(f) > 0 || !spool_queue_restore_name(&spool->queue))) {
         f->kept_path = spool->queue.file;
     }
     return rc;
@@ -413,11 +414,6 @@ static void end_file(struct send_input *f, uint8_t *room)
     close_file(f);
 }
 
-static int reject_if_failed(struct send_input *f, int rc)
-{
-    return rc == 0 ? 0 : reject_file(f, rc);
-}
-
 static int read_rows(struct send_input *f, struct error *err)
 {
     struct input *in = &f->rows.input;
@@ -427,7 +423,7 @@ static int read_rows(struct send_input *f, struct error *err)
 
     assert(f->withheld_bytes == 0);
     if (rc < 0) {
-        return reject_file(f, rc);
+        return rc;
     }
     (void)text_examine(&f->text, bytes_of(room, size), rc == INPUT_FILE_END);
     if (rc == INPUT_FILE_END) {
@@ -442,7 +438,7 @@ static int read_rows(struct send_input *f, struct error *err)
 
 int send_input_read(struct send_input *f, struct error *err)
 {
-    return f->is_inspecting ? reject_if_failed(f, inspect_file(f, err)) : read_rows(f, err);
+    return reject_file(f, f->is_inspecting ? inspect_file(f, err) : read_rows(f, err));
 }
 
 /* --- sending --- */
@@ -710,7 +706,7 @@ int send_input_send(struct send_input *f, struct error *err)
     bool sends_one = sends_one_record(f);
     uint64_t sent_before = f->records;
     int status = ROWS_RECORD;
-    int rc = f->is_idle ? next_input(f, err) : reject_if_failed(f, check_content(f, err));
+    int rc = f->is_idle ? next_input(f, err) : reject_file(f, check_content(f, err));
 
     if (rc != 0 || f->needs_input || f->is_idle) {
         return rc;

@@ -153,7 +153,6 @@ static void send_files(struct send *s)
 static void finish_giving_up(struct send *s)
 {
     uint64_t records = s->files.records;
-    size_t used = strlen(s->failure.text);
     char acked[FORMAT_TEXT_BYTES] = "an unknown number";
     char sent[FORMAT_TEXT_BYTES];
 
@@ -162,8 +161,8 @@ static void finish_giving_up(struct send *s)
         (void)format_count(s->acked, acked);
     }
     if (records > 0) {
-        (void)snprintf(s->failure.text + used, sizeof(s->failure.text) - used,
-                "; %s of the %s records sent were confirmed", acked, format_count(records, sent));
+        error_append(&s->failure, "; %s of the %s records sent were confirmed", acked,
+                format_count(records, sent));
     }
 }
 
@@ -174,10 +173,9 @@ static void show_missing_sink(struct send *s, const char *text)
     const struct send_input_options *files = &s->options->files;
     struct error sentence;
 
-    if (!source_lacks_sink(s->source)) {
-        (void)error_set(&sentence, 0, "%s", text);
-    } else {
-        (void)error_set(&sentence, 0, "%s; start one%s with: weft recv %s%s", text,
+    (void)error_set(&sentence, 0, "%s", text);
+    if (source_lacks_sink(s->source)) {
+        error_append(&sentence, "; start one%s with: weft recv %s%s",
                 files->to == 0 ? "" : " there", files->stage,
                 files->name == NULL ? "" : " --commit-to DIR");
     }
@@ -208,7 +206,7 @@ static void on_start(struct send *s, const char *sinks)
     }
 }
 
-static bool is_list_of_sinks(const char *json)
+static void on_report(struct send *s, const char *json)
 {
     struct json_object *rows = json_parse(bytes_text(json));
     bool is_valid = rows != NULL;
@@ -217,12 +215,7 @@ static bool is_list_of_sinks(const char *json)
         is_valid &= json_text(json_item(rows, i), "node").size > 0;
     }
     json_close(rows);
-    return is_valid;
-}
-
-static void on_report(struct send *s, const char *json)
-{
-    if (is_list_of_sinks(json)) {
+    if (is_valid) {
         free(s->summary);
         s->summary = xmalloc_check(strdup(json));
     } else if (s->failure.text[0] == '\0') {
@@ -286,16 +279,15 @@ static int on_source_event(void *context, const struct weft_event *event)
  * message reports the records that are known to be committed. */
 static void end_failed(struct send *s)
 {
-    const char *reason = weft_source_error(s->source);
     char count[FORMAT_TEXT_BYTES];
 
     s->state = ENDED;
-    if (s->is_confirmed || s->committed_records == 0) {
-        s->exit = error_set(&s->failure, CMD_EXIT_FAILURE, "%s", reason);
-        return;
+    s->exit = error_set(&s->failure, CMD_EXIT_FAILURE, "%s", weft_source_error(s->source));
+    if (!s->is_confirmed && s->committed_records > 0) {
+        error_append(&s->failure, " (at least %s %s committed)",
+                format_count(s->committed_records, count),
+                s->committed_records == 1 ? "was" : "were");
     }
-    s->exit = error_set(&s->failure, CMD_EXIT_FAILURE, "%s (at least %s %s committed)", reason,
-            format_count(s->committed_records, count), s->committed_records == 1 ? "was" : "were");
 }
 
 static void advance(struct send *s)
