@@ -3,11 +3,11 @@
  *   each program ──pipe──┐
  *   the command ───pipe──┴─► relay ──► standard output or standard error
  *
- * The relay is a process of its own, so a blocked output never blocks the command. It passes
- * what it reads to a merger (merger_posix.h), until the command closes its pipe. The relay
- * then writes all that it has received, and exits with 0 unless a write has failed. If background
- * processes still have a pipe open, a successor serves them. If the reader of the output goes away,
- * the relay exits with 0, and the programs get SIGPIPE as they would without it. */
+ * The relay is a process of its own, so a blocked output never blocks the command. It merges what
+ * it reads until the command closes its pipe. The relay then writes all that it has received, and
+ * exits with 0 unless a write has failed. If background processes still have a pipe open, a
+ * successor serves them. If the reader of the output goes away, the relay exits with 0, and the
+ * programs get SIGPIPE as they would without it. */
 #pragma once
 
 #include <sys/types.h>
