@@ -106,36 +106,29 @@ static bool spill_drain(
  * the process if they cannot write. */
 
 struct merger_feed {
+    int fd; /* This is -1 once the pipe has ended. */
     struct spill line; /* The incomplete line, unless it is being shown. */
     uint64_t show_ms; /* When that line is due. */
 };
 
 struct merger {
     int fd;
-    size_t write_bytes; /* A write of this size does not block after poll has reported room. */
-    struct merger_feed *feeds;
+    /* A write of this size does not block after poll has reported room. O_NONBLOCK cannot be used,
+     * because it would affect every process that shares the output. */
+    size_t write_bytes;
+    struct merger_feed feeds[RELAY_PIPES_MAX];
     size_t feeds_count;
+    size_t open_count;
+    int epoll_fd;
+    /* The relay's clock is read before it looks at the pipes, so that a wait for the output does
+     * not make a line due whose rest has arrived in the meantime. */
+    uint64_t polled_ms;
     struct merger_feed *owner; /* This is NULL while no incomplete line is being shown. */
     struct spill held;
     uint8_t *queue; /* A ring buffer. */
     size_t queue_start;
     size_t queue_size;
 };
-
-static void merger_init(struct merger *m, int fd, size_t feeds_count)
-{
-    struct stat file;
-    bool is_regular = fstat(fd, &file) == 0 && S_ISREG(file.st_mode);
-
-    /* O_NONBLOCK cannot be used, because it would affect every process that shares the output. */
-    *m = (struct merger){.fd = fd,
-            .write_bytes = is_regular ? MERGER_QUEUE_BYTES : PIPE_BUF,
-            .feeds = xcalloc(feeds_count, sizeof(*m->feeds)),
-            .feeds_count = feeds_count,
-            .queue = xmalloc(MERGER_QUEUE_BYTES)};
-}
-
-/* --- the queue --- */
 
 static void write_at_most(struct merger *m, size_t limit)
 {
@@ -153,12 +146,6 @@ static void write_at_most(struct merger *m, size_t limit)
     } else {
         _exit(cmd_fail(CMD_EXIT_FAILURE, "cannot write the output: %s", strerror(errno)));
     }
-}
-
-/* Writes a part of the queue. Call this when the queue is not empty and the output has room. */
-static void merger_write(struct merger *m)
-{
-    write_at_most(m, m->write_bytes);
 }
 
 static void write_all(struct merger *m)
@@ -183,8 +170,6 @@ static void enqueue(void *context, struct bytes data)
     memcpy(m->queue, data.data + first, data.size - first);
     m->queue_size += data.size;
 }
-
-/* --- lines --- */
 
 static void check_spill(struct merger *m, bool has_succeeded)
 {
@@ -253,15 +238,6 @@ static void merger_add(struct merger *m, size_t feed, struct bytes data, uint64_
     }
 }
 
-/* The feed has ended. An incomplete line that has not been shown waits for merger_finish. */
-static void merger_end(struct merger *m, size_t feed)
-{
-    m->feeds[feed].show_ms = DEADLINE_NEVER;
-    if (m->owner == &m->feeds[feed]) {
-        release_output(m);
-    }
-}
-
 /* Shows the oldest incomplete line if it is due. Returns the time until it is due, or else -1. */
 static int merger_show_due(struct merger *m, uint64_t now_ms)
 {
@@ -285,118 +261,109 @@ static int merger_show_due(struct merger *m, uint64_t now_ms)
     return -1;
 }
 
-/* Writes everything. Incomplete lines come last, so that they spoil no complete line. */
-static void merger_finish(struct merger *m)
+/* --- the relay's process --- */
+
+/* With EPOLLONESHOT, epoll lists the pipes in the order in which they have become readable. */
+static bool watch(const struct merger *m, size_t index, int operation)
 {
+    struct epoll_event event = {.events = EPOLLIN | EPOLLONESHOT, .data.u64 = index};
+
+    return epoll_ctl(m->epoll_fd, operation, m->feeds[index].fd, &event) == 0;
+}
+
+/* Reads once, and returns the number of bytes. */
+static int receive(struct merger *m, size_t index)
+{
+    uint8_t data[READ_BYTES];
+    ssize_t size = read(m->feeds[index].fd, data, sizeof(data));
+
+    if (size <= 0) {
+        descriptor_close(&m->feeds[index].fd);
+        m->open_count--;
+        m->feeds[index].show_ms = DEADLINE_NEVER; /* An incomplete line waits for `flush`. */
+        if (m->owner == &m->feeds[index]) {
+            release_output(m);
+        }
+        return 0;
+    }
+    (void)watch(m, index, EPOLL_CTL_MOD);
+    merger_add(m, index, bytes_of(data, (size_t)size), client_now_ms());
+    return (int)size;
+}
+
+static void receive_ready(struct merger *m)
+{
+    struct epoll_event events[RELAY_PIPES_MAX];
+    int count;
+
+    m->polled_ms = client_now_ms();
+    count = epoll_wait(m->epoll_fd, events, RELAY_PIPES_MAX, 0);
+    for (int i = 0; i < count; i++) {
+        (void)receive(m, (size_t)events[i].data.u64);
+    }
+}
+
+static void take_turn(struct merger *m)
+{
+    int timeout_ms = merger_show_due(m, m->polled_ms);
+    struct pollfd fds[] = {{m->epoll_fd, POLLIN, 0}, {m->queue_size > 0 ? m->fd : -1, POLLOUT, 0}};
+
+    (void)poll(fds, COUNT_OF(fds), timeout_ms);
+    if (fds[1].revents != 0) {
+        write_at_most(m, m->write_bytes);
+    }
+    receive_ready(m);
+}
+
+/* Writes what the pipes contain now, even if a background process keeps filling them. */
+static void flush(struct merger *m)
+{
+    for (size_t i = 0; i < m->feeds_count; i++) {
+        int unread = 0;
+
+        (void)ioctl(m->feeds[i].fd, FIONREAD, &unread);
+        while (unread > 0 && m->feeds[i].fd >= 0) {
+            unread -= receive(m, i);
+        }
+    }
     release_output(m);
+    /* Incomplete lines come last, so that they spoil no complete line. */
     for (size_t i = 0; i < m->feeds_count; i++) {
         check_spill(m, spill_drain(&m->feeds[i].line, enqueue, m));
     }
     write_all(m);
 }
 
-/* --- the relay's process --- */
-
-struct feeds {
-    int fds[RELAY_PIPES_MAX]; /* Each is -1 once its pipe has ended. */
-    size_t count;
-    size_t open_count;
-    int epoll_fd;
-    struct merger merger;
-    /* The relay's clock is read before it looks at the pipes, so that a wait for the output does
-     * not make a line due whose rest has arrived in the meantime. */
-    uint64_t polled_ms;
-};
-
-/* With EPOLLONESHOT, epoll lists the pipes in the order in which they have become readable. */
-static bool watch(const struct feeds *f, size_t index, int operation)
+static _Noreturn void run(struct merger *m)
 {
-    struct epoll_event event = {.events = EPOLLIN | EPOLLONESHOT, .data.u64 = index};
+    int kept[RELAY_PIPES_MAX + 2] = {m->fd, STDERR_FILENO};
+    struct stat file;
+    bool is_regular = fstat(m->fd, &file) == 0 && S_ISREG(file.st_mode);
 
-    return epoll_ctl(f->epoll_fd, operation, f->fds[index], &event) == 0;
-}
-
-/* Reads once, and returns the number of bytes. */
-static int receive(struct feeds *f, size_t index)
-{
-    uint8_t data[READ_BYTES];
-    ssize_t size = read(f->fds[index], data, sizeof(data));
-
-    if (size <= 0) {
-        descriptor_close(&f->fds[index]);
-        f->open_count--;
-        merger_end(&f->merger, index);
-        return 0;
+    for (size_t i = 0; i < m->feeds_count; i++) {
+        kept[i + 2] = m->feeds[i].fd;
     }
-    (void)watch(f, index, EPOLL_CTL_MOD);
-    merger_add(&f->merger, index, bytes_of(data, (size_t)size), client_now_ms());
-    return (int)size;
-}
-
-static void receive_ready(struct feeds *f)
-{
-    struct epoll_event events[RELAY_PIPES_MAX];
-    int count;
-
-    f->polled_ms = client_now_ms();
-    count = epoll_wait(f->epoll_fd, events, RELAY_PIPES_MAX, 0);
-    for (int i = 0; i < count; i++) {
-        (void)receive(f, (size_t)events[i].data.u64);
-    }
-}
-
-static void take_turn(struct feeds *f)
-{
-    struct merger *m = &f->merger;
-    int timeout_ms = merger_show_due(m, f->polled_ms);
-    struct pollfd fds[] = {{f->epoll_fd, POLLIN, 0}, {m->queue_size > 0 ? m->fd : -1, POLLOUT, 0}};
-
-    (void)poll(fds, COUNT_OF(fds), timeout_ms);
-    if (fds[1].revents != 0) {
-        merger_write(m);
-    }
-    receive_ready(f);
-}
-
-/* Writes what the pipes contain now, even if a background process keeps filling them. */
-static void flush(struct feeds *f)
-{
-    for (size_t i = 0; i < f->count; i++) {
-        int unread = 0;
-
-        (void)ioctl(f->fds[i], FIONREAD, &unread);
-        while (unread > 0 && f->fds[i] >= 0) {
-            unread -= receive(f, i);
-        }
-    }
-    merger_finish(&f->merger);
-}
-
-static _Noreturn void run(struct feeds *f, int out_fd)
-{
-    int kept[RELAY_PIPES_MAX + 2] = {out_fd, STDERR_FILENO};
-
-    memcpy(kept + 2, f->fds, sizeof(f->fds));
-    children_close_files(kept, f->count + 2);
-    merger_init(&f->merger, out_fd, f->count);
-    f->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-    for (; f->open_count < f->count; f->open_count++) {
-        if (f->epoll_fd < 0 || !watch(f, f->open_count, EPOLL_CTL_ADD)) {
+    children_close_files(kept, m->feeds_count + 2);
+    m->write_bytes = is_regular ? MERGER_QUEUE_BYTES : PIPE_BUF;
+    m->queue = xmalloc(MERGER_QUEUE_BYTES);
+    m->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    for (; m->open_count < m->feeds_count; m->open_count++) {
+        if (m->epoll_fd < 0 || !watch(m, m->open_count, EPOLL_CTL_ADD)) {
             _exit(cmd_fail(CMD_EXIT_FAILURE, "cannot relay the output: %s", strerror(errno)));
         }
     }
-    while (f->fds[f->count - 1] >= 0) {
-        take_turn(f);
+    while (m->feeds[m->feeds_count - 1].fd >= 0) {
+        take_turn(m);
     }
-    flush(f);
-    receive_ready(f);
-    if (f->open_count > 0 && fork() > 0) {
+    flush(m);
+    receive_ready(m);
+    if (m->open_count > 0 && fork() > 0) {
         _exit(CMD_EXIT_DONE);
     }
-    while (f->open_count > 0) {
-        take_turn(f);
+    while (m->open_count > 0) {
+        take_turn(m);
     }
-    flush(f);
+    flush(m);
     _exit(CMD_EXIT_DONE);
 }
 
@@ -404,23 +371,23 @@ static _Noreturn void run(struct feeds *f, int out_fd)
 
 bool relay_open(struct relay *r, int out_fd, size_t programs_count)
 {
-    struct feeds feeds = {.count = 0};
+    struct merger merger = {.fd = out_fd};
     pid_t pid = -1;
     int ends[2];
 
     *r = (struct relay){0};
     while (r->pipes_count <= programs_count && pipe2(ends, O_CLOEXEC) == 0) {
-        feeds.fds[feeds.count++] = ends[0];
+        merger.feeds[merger.feeds_count++].fd = ends[0];
         r->pipes[r->pipes_count++] = ends[1];
     }
     if (r->pipes_count > programs_count) {
         pid = fork();
     }
     if (pid == 0) {
-        run(&feeds, out_fd);
+        run(&merger);
     }
-    for (size_t i = 0; i < feeds.count; i++) {
-        descriptor_close(&feeds.fds[i]);
+    for (size_t i = 0; i < merger.feeds_count; i++) {
+        descriptor_close(&merger.feeds[i].fd);
     }
     r->pid = pid > 0 ? pid : 0;
     return pid > 0;
