@@ -47,9 +47,6 @@ struct dev {
     struct {
         pid_t pid;
         bool is_child;
-        /* For a child, whether waitpid has returned it, and with which status. */
-        bool has_exited;
-        int status;
     } nodes[CLI_DEV_NODES_MAX + 1];
 };
 
@@ -79,8 +76,6 @@ static void set_pid(struct dev *d, unsigned node, pid_t pid, bool is_child)
 
     d->nodes[node].pid = pid;
     d->nodes[node].is_child = is_child;
-    d->nodes[node].has_exited = false;
-    d->nodes[node].status = 0;
     (void)unlink(dev_cluster_file(&d->cluster, node, ".pid", path));
     if (pid == 0) {
         return;
@@ -145,8 +140,47 @@ static int start_node(struct dev *d, unsigned node, struct error *err)
     return 0;
 }
 
-/* Reaps all children that have exited, including adopted orphans. */
-static void reap_children(struct dev *d)
+static unsigned count_running(const struct dev *d)
+{
+    unsigned running = 0;
+
+    for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
+        running += d->nodes[node].pid != 0;
+    }
+    return running;
+}
+
+static const char *describe_exit(int status)
+{
+    if (WIFSIGNALED(status)) {
+        return WTERMSIG(status) == SIGKILL ? "was killed" : "has crashed";
+    }
+    return WEXITSTATUS(status) == 0 ? "has stopped" : "has failed";
+}
+
+static void note_exit(struct dev *d, unsigned node, int status, FILE *out)
+{
+    unsigned majority = d->cluster.nodes_count / 2 + 1;
+    char word[WORD_BYTES];
+
+    set_pid(d, node, 0, false);
+    if (out == NULL) {
+        return;
+    }
+    (void)fprintf(out, "%sNode %u %s. To start it again: weft run -c %s\n",
+            terminal_line_prefix(fileno(out)), node, describe_exit(status),
+            quoted_file(d, node, ".ini", word));
+    if (count_running(d) < majority && d->cluster.nodes_count > 1) {
+        (void)fprintf(out,
+                "Checkpoints need %u of the %u nodes. Commits may be waiting too, which weft "
+                "health shows.\n",
+                majority, d->cluster.nodes_count);
+    }
+}
+
+/* Reaps all children that have exited, including adopted orphans, and forgets the nodes that have
+ * exited. Reports those nodes on `out`, unless that is NULL. */
+static void reap(struct dev *d, FILE *out)
 {
     int status;
     pid_t pid;
@@ -155,30 +189,16 @@ static void reap_children(struct dev *d)
         programs_note_exit(&d->programs, pid, status);
         for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
             if (d->nodes[node].pid == pid) {
-                d->nodes[node].has_exited = true;
-                d->nodes[node].status = status;
+                note_exit(d, node, status, out);
             }
         }
     }
-}
-
-/* Returns how a running node has exited, or NULL if it is still running. */
-static const char *reap(struct dev *d, unsigned node)
-{
-    pid_t pid = d->nodes[node].pid;
-    int status;
-
-    reap_children(d);
-    if (pid == 0 || (d->nodes[node].is_child ? !d->nodes[node].has_exited
-                                             : dev_cluster_pid(&d->cluster, node) == pid)) {
-        return NULL;
+    for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
+        pid = d->nodes[node].pid;
+        if (pid != 0 && !d->nodes[node].is_child && dev_cluster_pid(&d->cluster, node) != pid) {
+            note_exit(d, node, 0, out);
+        }
     }
-    status = d->nodes[node].status;
-    set_pid(d, node, 0, false);
-    if (WIFSIGNALED(status)) {
-        return WTERMSIG(status) == SIGKILL ? "was killed" : "has crashed";
-    }
-    return WEXITSTATUS(status) == 0 ? "has stopped" : "has failed";
 }
 
 /* Returns true if the user has just started this node again. */
@@ -251,8 +271,9 @@ static int start_cluster(struct dev *d, struct error *err)
         }
     }
     while ((number = wait_for_stop_signal(d)) == 0) {
+        reap(d, NULL);
         for (unsigned node = 1; node <= count; node++) {
-            if (reap(d, node) != NULL) {
+            if (d->nodes[node].pid == 0) {
                 return explain_failed_start(d, node, err);
             }
         }
@@ -328,41 +349,12 @@ static void print_summary(const struct dev *d)
     (void)fflush(stdout);
 }
 
-static unsigned count_running(const struct dev *d)
-{
-    unsigned running = 0;
-
-    for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
-        running += d->nodes[node].pid != 0;
-    }
-    return running;
-}
-
-static void report_exit(const struct dev *d, unsigned node, const char *how, FILE *out)
-{
-    unsigned majority = d->cluster.nodes_count / 2 + 1;
-    char word[WORD_BYTES];
-
-    (void)fprintf(out, "%sNode %u %s. To start it again: weft run -c %s\n",
-            terminal_line_prefix(fileno(out)), node, how, quoted_file(d, node, ".ini", word));
-    if (count_running(d) < majority && d->cluster.nodes_count > 1) {
-        (void)fprintf(out,
-                "Checkpoints need %u of the %u nodes. Commits may be waiting too, which weft "
-                "health shows.\n",
-                majority, d->cluster.nodes_count);
-    }
-}
-
 /* --- running and stopping --- */
 
 static void watch_nodes(struct dev *d, FILE *out)
 {
+    reap(d, out);
     for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
-        const char *how = reap(d, node);
-
-        if (how != NULL) {
-            report_exit(d, node, how, out);
-        }
         if (adopt(d, node)) {
             (void)fprintf(
                     out, "%sNode %u is running again.\n", terminal_line_prefix(fileno(out)), node);
@@ -395,8 +387,8 @@ static int run_programs(struct dev *d)
 
 static void signal_nodes(struct dev *d, int number)
 {
+    reap(d, NULL);
     for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
-        (void)reap(d, node);
         (void)adopt(d, node);
         if (d->nodes[node].pid != 0) {
             bool is_shielded = number == SIGTERM && d->has_program && d->nodes[node].is_child;
@@ -418,9 +410,7 @@ static bool wait_for_nodes(struct dev *d)
         if (d->programs.policy.requests.count > earlier || client_now_ms() >= deadline_ms) {
             return false;
         }
-        for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
-            (void)reap(d, node);
-        }
+        reap(d, NULL);
     }
     return true;
 }
