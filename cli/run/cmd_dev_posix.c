@@ -70,20 +70,16 @@ static int wait_for_stop_signal(struct dev *d)
 /* A stale pid file could make the user kill an unrelated process, so it is removed. */
 static void set_pid(struct dev *d, unsigned node, pid_t pid, bool is_child)
 {
+    char text[sizeof("-2147483648\n")];
     char path[DEV_PATH_BYTES];
-    FILE *file;
-    bool is_written;
+    struct error err;
 
     d->nodes[node].pid = pid;
     d->nodes[node].is_child = is_child;
     (void)unlink(dev_cluster_file(&d->cluster, node, ".pid", path));
-    if (pid == 0) {
-        return;
-    }
-    file = fopen(path, "we");
-    is_written = file != NULL && fprintf(file, "%ld\n", (long)pid) > 0;
-    if (file == NULL || fclose(file) != 0 || !is_written) {
-        cmd_notice("cannot write \"%s\": %s", path, strerror(errno));
+    (void)snprintf(text, sizeof(text), "%d\n", (int)pid);
+    if (pid != 0 && dev_cluster_write(path, text, 0666, &err) != 0) {
+        cmd_notice("%s", err.text);
     }
 }
 

@@ -163,25 +163,20 @@ static void write_replay(const struct sim *sim, uint64_t seed, char text[COMMAND
 {
     static const enum cli_flag_id flags[] = {CLI_CONFIG, CLI_ONLY, CLI_UNTIL};
     const struct cli *cli = sim->cli;
-    FILE *out = fmemopen(text, COMMAND_BYTES, "w");
     char word[COMMAND_BYTES];
 
-    text[0] = '\0';
-    if (out == NULL) {
-        return;
-    }
-    (void)fprintf(out, "weft sim %s --seed %" PRIu64 " --runs 1",
+    (void)snprintf(text, COMMAND_BYTES, "weft sim %s --seed %" PRIu64 " --runs 1",
             format_shell_word(cli->arguments[0], word, sizeof(word)), seed);
     for (size_t i = 0; i < cli->sets_count; i++) {
-        (void)fprintf(out, " --set %s", format_shell_word(cli->sets[i], word, sizeof(word)));
+        format_append(text, COMMAND_BYTES, " --set %s",
+                format_shell_word(cli->sets[i], word, sizeof(word)));
     }
     for (size_t i = 0; i < COUNT_OF(flags); i++) {
         if (cli->flag[flags[i]].given) {
-            (void)fprintf(out, " --%s %s", cli_flags[flags[i]].name,
+            format_append(text, COMMAND_BYTES, " --%s %s", cli_flags[flags[i]].name,
                     format_shell_word(cli->flag[flags[i]].text, word, sizeof(word)));
         }
     }
-    (void)fclose(out);
 }
 
 /* Reports a worker that died. If it violated an invariant, it has already printed which one. */
@@ -241,11 +236,10 @@ int cmd_sim(const struct cli *cli)
 {
     static int (*const steps[])(struct sim *) = {apply_flags, start_workers, read_results, print};
     struct sim *sim = xcalloc(1, sizeof(*sim));
-    struct conf_report report;
+    struct conf_report report = {0};
     int code = CMD_EXIT_DONE;
 
     sim->cli = cli;
-    report = (struct conf_report){0};
     load(sim, &report);
     if (report.mistakes > 0) {
         (void)fputs(conf_report_text(&report), stderr);

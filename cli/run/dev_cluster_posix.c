@@ -13,6 +13,7 @@
 
 #include "base/files/descriptor_posix.h"
 #include "base/keyring.h"
+#include "base/text/format.h"
 #include "base/trust_posix.h"
 #include "base/xmalloc.h"
 #include "cli/common/ask.h"
@@ -70,6 +71,23 @@ pid_t dev_cluster_pid(const struct dev_cluster *c, unsigned node)
     is_held = fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
     (void)close(fd);
     return is_held && lock.l_pid > 0 ? lock.l_pid : 0;
+}
+
+int dev_cluster_write(const char *path, const char *text, mode_t mode, struct error *err)
+{
+    char temporary[DEV_PATH_BYTES + sizeof(".new")];
+    int fd;
+
+    (void)snprintf(temporary, sizeof(temporary), "%s.new", path);
+    (void)unlink(temporary);
+    fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+    if (fd < 0 || dprintf(fd, "%s", text) < 0) {
+        descriptor_close(&fd);
+    }
+    if (fd < 0 || close(fd) != 0 || rename(temporary, path) != 0) {
+        return error_set_system(err, ERR_IO, errno, "cannot write \"%s\"", path);
+    }
+    return 0;
 }
 
 /* --- ports --- */
@@ -275,17 +293,13 @@ static int check_not_running(const struct dev_cluster *c, unsigned node, struct 
 
 static int write_secret(const struct dev_cluster *c, const char *name, struct error *err)
 {
-    char secret[KEYRING_KEY_TEXT_BYTES];
-    int code = 0;
-    int fd;
+    char secret[KEYRING_KEY_TEXT_BYTES + 1];
+    char path[DEV_PATH_BYTES];
+    int code;
 
     (void)keyring_generate(secret);
-    (void)unlinkat(c->dir_fd, name, 0);
-    fd = openat(c->dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0 || dprintf(fd, "%s\n", secret) < 0) {
-        code = error_set_system(err, ERR_IO, errno, "cannot write \"%s/%s\"", c->dir, name);
-    }
-    descriptor_close(&fd);
+    (void)snprintf(path, sizeof(path), "%s/%s", c->dir, name);
+    code = dev_cluster_write(path, strcat(secret, "\n"), 0600, err);
     keyring_wipe(secret, sizeof(secret));
     return code;
 }
@@ -307,33 +321,6 @@ static int write_secrets(struct dev_cluster *c, struct error *err)
 }
 
 /* --- settings --- */
-
-static void print_settings(const struct dev_cluster *c, unsigned node, const char *data_dir,
-        const char *socket, FILE *out)
-{
-    (void)fprintf(out,
-            "# weft dev writes this file each time it starts, so changes are lost.\n\n"
-            "[node]\nid = %u\nname = node%u\ndata_dir = %s\nsocket = %s\n\n"
-            "[cluster]\nname = %s\nnew = yes\n",
-            node, node, data_dir, socket, c->name);
-    for (unsigned seed = 1; seed <= c->nodes_count; seed++) {
-        (void)fprintf(out, "seed = 127.0.0.1:%u\n", port_of(c, seed, GOSSIP_PORT));
-    }
-    (void)fprintf(out,
-            "\n[gossip]\nbind = 127.0.0.1:%u\n\n"
-            "[shuffle]\nbind = 127.0.0.1:%u\n\n"
-            "[checkpoint]\nexpect = %u\n\n"
-            "[admin]\nbind = 127.0.0.1:%u\n\n"
-            "[log]\nformat = text\n",
-            port_of(c, node, GOSSIP_PORT), port_of(c, node, SHUFFLE_PORT), c->nodes_count,
-            port_of(c, node, CONSOLE_PORT));
-    if (c->has_key) {
-        (void)fprintf(out, "\n[security]\nkey_file = %s/dev.key\n", c->absolute_dir);
-    }
-    if (c->has_token) {
-        (void)fprintf(out, "\n[admin]\ntoken_file = %s/dev.token\n", c->absolute_dir);
-    }
-}
 
 /* An INI file cannot hold every path, so parse the text as the node will. */
 static int check_paths(
@@ -362,38 +349,41 @@ static int check_paths(
     return code;
 }
 
-/* Replaces the file atomically, so that a concurrent command never reads partial settings. */
-static int replace_settings(
-        const struct dev_cluster *c, unsigned node, const char *text, struct error *err)
-{
-    char temporary[DEV_PATH_BYTES];
-    char path[DEV_PATH_BYTES];
-    FILE *file = fopen(dev_cluster_file(c, node, ".ini.new", temporary), "we");
-    bool is_written = file != NULL && fputs(text, file) >= 0;
-
-    (void)dev_cluster_file(c, node, ".ini", path);
-    if (file == NULL || fclose(file) != 0 || !is_written || rename(temporary, path) != 0) {
-        return error_set(err, ERR_IO, "cannot write \"%s\": %s", path, strerror(errno));
-    }
-    return 0;
-}
-
 static int write_settings(const struct dev_cluster *c, unsigned node, struct error *err)
 {
     char text[SETTINGS_BYTES] = "";
     char data_dir[DEV_PATH_BYTES];
     char socket[DEV_PATH_BYTES];
-    FILE *out = fmemopen(text, sizeof(text), "w");
-    int code;
+    char path[DEV_PATH_BYTES];
 
-    if (out == NULL) {
-        return error_set(err, ERR_FULL, "out of memory");
-    }
     (void)snprintf(data_dir, sizeof(data_dir), "%s/%u", c->absolute_dir, node);
-    print_settings(c, node, data_dir, dev_cluster_socket(c, node, socket), out);
-    (void)fclose(out);
-    code = check_paths(text, data_dir, socket, err);
-    return code == 0 ? replace_settings(c, node, text, err) : code;
+    format_append(text, sizeof(text),
+            "# weft dev writes this file each time it starts, so changes are lost.\n\n"
+            "[node]\nid = %u\nname = node%u\ndata_dir = %s\nsocket = %s\n\n"
+            "[cluster]\nname = %s\nnew = yes\n",
+            node, node, data_dir, dev_cluster_socket(c, node, socket), c->name);
+    for (unsigned seed = 1; seed <= c->nodes_count; seed++) {
+        format_append(text, sizeof(text), "seed = 127.0.0.1:%u\n", port_of(c, seed, GOSSIP_PORT));
+    }
+    format_append(text, sizeof(text),
+            "\n[gossip]\nbind = 127.0.0.1:%u\n\n"
+            "[shuffle]\nbind = 127.0.0.1:%u\n\n"
+            "[checkpoint]\nexpect = %u\n\n"
+            "[admin]\nbind = 127.0.0.1:%u\n\n"
+            "[log]\nformat = text\n",
+            port_of(c, node, GOSSIP_PORT), port_of(c, node, SHUFFLE_PORT), c->nodes_count,
+            port_of(c, node, CONSOLE_PORT));
+    if (c->has_key) {
+        format_append(text, sizeof(text), "\n[security]\nkey_file = %s/dev.key\n", c->absolute_dir);
+    }
+    if (c->has_token) {
+        format_append(
+                text, sizeof(text), "\n[admin]\ntoken_file = %s/dev.token\n", c->absolute_dir);
+    }
+    if (check_paths(text, data_dir, socket, err) != 0) {
+        return ERR_INVALID;
+    }
+    return dev_cluster_write(dev_cluster_file(c, node, ".ini", path), text, 0666, err);
 }
 
 /* --- life cycle --- */

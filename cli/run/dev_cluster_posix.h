@@ -54,6 +54,9 @@ const char *dev_cluster_file(const struct dev_cluster *c, unsigned node, const c
 const char *dev_cluster_socket(
         const struct dev_cluster *c, unsigned node, char path[static DEV_PATH_BYTES]);
 
+/* Replaces a file atomically, so that a concurrent command never reads a part of it. */
+int dev_cluster_write(const char *path, const char *text, mode_t mode, struct error *err);
+
 unsigned dev_cluster_console_port(const struct dev_cluster *c, unsigned node);
 
 /* Returns the process that runs this node, whoever started it, or 0 if there is none. */
