@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <grp.h>
+#include <libgen.h>
 #include <netdb.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -101,24 +102,14 @@ static void check_group(struct settings *s)
 /* The node creates the data directory but not its parents, so the parent must exist. */
 static void check_data_dir(struct settings *s)
 {
-    char dir[CONF_DIR_BYTES];
-    char *slash;
-    struct stat st;
+    char copy[CONF_DIR_BYTES];
+    const char *parent = dirname(strcpy(copy, s->conf.node.data_dir));
 
-    (void)snprintf(dir, sizeof(dir), "%s", s->conf.node.data_dir);
-    if (dir[0] == '\0' || stat(dir, &st) == 0 || errno != ENOENT) {
-        return;
-    }
-    slash = strrchr(dir, '/');
-    if (slash == NULL || slash == dir) {
-        return;
-    }
-    *slash = '\0';
-    if (stat(dir, &st) != 0 && errno == ENOENT) {
+    if (access(parent, F_OK) != 0 && errno == ENOENT) {
         conf_report_setting(&s->report, &s->conf, conf_find("node", "data_dir"), 0,
                 "\"%s\" cannot be created, because its parent directory \"%s\" "
                 "does not exist; create the parent first",
-                s->conf.node.data_dir, dir);
+                s->conf.node.data_dir, parent);
     }
 }
 

@@ -48,6 +48,7 @@ SETTINGS = (
     ("[gossip]\nintervall = 1s\n", "the nearest is gossip.interval", "[gossip]\ninterval = 1s\n"),
     ("[gossip]\ninterval = 1\n", "as in 1s", "[gossip]\ninterval = 1s\n"),
     ("[node]\ndata_dir = {dir}/a/b\n", "create the parent first", "[node]\ndata_dir = {dir}/b\n"),
+    ("[node]\ndata_dir = {dir}/a/c/\n", '/a" does not exist', "[node]\ndata_dir = {dir}/c/\n"),
     ("[node]\ndata_dir = /dev/null\n", "Not a directory", "[node]\ndata_dir = {dir}\n"),
     ("[shuffle]\nbind = 127.0.0.1:7743\n", "give each a different port",
      "[shuffle]\nbind = 127.0.0.1:7743\n[admin]\nbind = 127.0.0.1:7744\n"),
