@@ -30,8 +30,6 @@ enum {
     QUOTED_BYTES = 4096, /* Room for one error message or path, quoted as JSON. */
 };
 
-extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
-
 /* --- secrets --- */
 
 /* Returns true for a systemd credential. The service gets its own copy of such a file, so its
@@ -177,25 +175,6 @@ static void check_seeds_resolve(struct settings *s)
     }
 }
 
-static void warn_of_memory_limit(const struct conf *conf)
-{
-    char text[CONF_WARNING_BYTES];
-
-    if (conf_memory_warning(
-                conf, cgroup_memory_limit("", false), cgroup_memory_limit("", true), text)) {
-        cmd_notice("warning: %s", text);
-    }
-}
-
-static void warn_of_overrides(const struct conf *conf)
-{
-    char text[CONF_OVERRIDE_BYTES];
-
-    for (size_t i = 0; i < conf->overrides_count; i++) {
-        cmd_notice("warning: %s", conf_override_text(conf, i, text));
-    }
-}
-
 /* --- the command --- */
 
 static void print_string(struct bytes text)
@@ -231,6 +210,8 @@ static void print_check_json(const struct settings *s)
 int cmd_check_config(const struct cli *cli)
 {
     bool is_shown = cli->flag[CLI_SHOW].given;
+    char override[CONF_OVERRIDE_BYTES];
+    char warning[CONF_WARNING_BYTES];
     struct settings *s;
     bool is_valid;
 
@@ -239,13 +220,18 @@ int cmd_check_config(const struct cli *cli)
     }
     s = settings_open(cli, cli->arguments_count > 0 ? cli->arguments[0] : NULL);
     conf_env_warn(environ, stderr);
-    warn_of_overrides(&s->conf);
+    for (size_t i = 0; i < s->conf.overrides_count; i++) {
+        cmd_notice("warning: %s", conf_override_text(&s->conf, i, override));
+    }
     conf_check(&s->conf, &s->report);
     check_machine(s);
     if (cli->flag[CLI_RESOLVE].given) {
         check_seeds_resolve(s);
     }
-    warn_of_memory_limit(&s->conf);
+    if (conf_memory_warning(
+                &s->conf, cgroup_memory_limit("", false), cgroup_memory_limit("", true), warning)) {
+        cmd_notice("warning: %s", warning);
+    }
     is_valid = s->report.mistakes == 0;
     if (cli_is_json(cli)) {
         print_check_json(s);

@@ -37,8 +37,6 @@ enum {
     WORD_BYTES = 1024, /* Room for a path that is quoted for the shell. */
 };
 
-extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
-
 struct dev {
     struct dev_cluster cluster;
     struct programs programs;

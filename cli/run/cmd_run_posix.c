@@ -18,8 +18,6 @@
 #include "node/daemon/daemon_uv.h"
 #include "node/daemon/notify_posix.h"
 
-extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
-
 struct supervised {
     struct programs programs;
     pid_t node; /* This is 0 once the node has exited. */

@@ -15,7 +15,6 @@
 #include "base/keyring.h"
 #include "base/text/format.h"
 #include "base/trust_posix.h"
-#include "base/xmalloc.h"
 #include "cli/common/ask.h"
 
 enum {
@@ -187,27 +186,25 @@ static int read_earlier_settings(struct dev_cluster *c, unsigned node, struct er
 {
     struct conf_report report = {0};
     char path[DEV_PATH_BYTES];
-    struct conf *conf;
+    struct conf conf;
     int code = 0;
 
     if (access(dev_cluster_file(c, node, ".ini", path), F_OK) != 0) {
         return 0;
     }
-    conf = xmalloc(sizeof(*conf));
-    conf_init(conf);
-    conf_read_file(conf, path, &report);
-    if (strncmp(conf->cluster.name, name_prefix, strlen(name_prefix)) != 0 ||
-            conf->checkpoint.expect < node || conf->checkpoint.expect > CLI_DEV_NODES_MAX) {
+    conf_init(&conf);
+    conf_read_file(&conf, path, &report);
+    if (strncmp(conf.cluster.name, name_prefix, strlen(name_prefix)) != 0 ||
+            conf.checkpoint.expect < node || conf.checkpoint.expect > CLI_DEV_NODES_MAX) {
         code = error_set(err, ERR_INVALID,
                 "\"%s\" was not written by weft dev, or has been changed; choose another directory "
                 "with --dir",
                 path);
     } else {
-        memcpy(c->name, conf->cluster.name, sizeof(c->name));
-        c->nodes_count = (unsigned)conf->checkpoint.expect;
+        memcpy(c->name, conf.cluster.name, sizeof(c->name));
+        c->nodes_count = (unsigned)conf.checkpoint.expect;
     }
     conf_report_close(&report);
-    free(conf);
     return code;
 }
 
@@ -326,26 +323,25 @@ static int write_secrets(struct dev_cluster *c, struct error *err)
 static int check_paths(
         const char *text, const char *data_dir, const char *socket, struct error *err)
 {
-    struct conf *conf = xmalloc(sizeof(*conf));
+    struct conf conf;
     struct conf_report report = {0};
     int code = 0;
 
-    conf_init(conf);
-    conf_read_text(conf, bytes_text(text), &report);
-    if (strcmp(conf->node.data_dir, data_dir) != 0) {
+    conf_init(&conf);
+    conf_read_text(&conf, bytes_text(text), &report);
+    if (strcmp(conf.node.data_dir, data_dir) != 0) {
         code = error_set(err, ERR_INVALID,
                 "choose another directory with --dir: the path of a data directory is limited to "
                 "%d bytes and cannot contain \" #\", \" ;\" or control characters, but it would be "
                 "\"%s\"",
                 CONF_DIR_BYTES - 1, data_dir);
-    } else if (strcmp(conf->node.socket, socket) != 0) {
+    } else if (strcmp(conf.node.socket, socket) != 0) {
         code = error_set(err, ERR_INVALID,
                 "choose another socket with -S: its path is limited to %d bytes and cannot contain "
                 "\" #\", \" ;\" or control characters, but it would be \"%s\"",
                 CONF_SOCKET_BYTES - 1, socket);
     }
     conf_report_close(&report);
-    free(conf);
     return code;
 }
 

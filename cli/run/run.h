@@ -3,6 +3,8 @@
 
 #include "cli/common/ask.h"
 
+extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
+
 int cmd_dev(const struct cli *cli);
 int cmd_run(const struct cli *cli);
 int cmd_check_config(const struct cli *cli);
