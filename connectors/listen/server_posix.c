@@ -1,9 +1,20 @@
+#define _GNU_SOURCE /* POLLRDHUP */
 #include "connectors/listen/server_posix.h"
 
+#include <netinet/in.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
+#include <sys/socket.h>
+
+/* The struct tcp_info of glibc lacks the byte counters, and musl lacks the kernel's headers. */
+#ifdef __GLIBC__
+#include <linux/tcp.h>
+#else
+#include <netinet/tcp.h>
+#endif
 
 #include "base/http/access_posix.h"
 #include "base/macros.h"
@@ -11,7 +22,6 @@
 #include "base/xmalloc.h"
 #include "connectors/common/cmd.h"
 #include "connectors/formats/decompress.h"
-#include "connectors/listen/socket_posix.h"
 
 /* A connection, with its current request.
  *
@@ -43,6 +53,17 @@ static bool has_request(const struct server_client *c)
 {
     return c->state == CLIENT_READING || c->state == CLIENT_SUBMITTED ||
            c->state == CLIENT_ANSWERING;
+}
+
+/* libmicrohttpd reports a request only when its header is complete, so the kernel is asked how many
+ * bytes have arrived. Returns 0 if the kernel does not count them. */
+static uint64_t received_bytes(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t size = sizeof(info);
+
+    (void)getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size);
+    return info.tcpi_bytes_received;
 }
 
 /* --- answers --- */
@@ -99,7 +120,7 @@ static enum MHD_Result respond(struct server_client *c)
 {
     const struct server *s = c->server;
 
-    c->answered_bytes = socket_received_bytes(c->http.fd);
+    c->answered_bytes = received_bytes(c->http.fd);
     c->state = CLIENT_ANSWERING;
     c->http.is_last_request = s->is_stopping || s->http.connections_count >= SERVER_CONNECTIONS_MAX;
     c->http.deadline_ms = s->http.now_ms + s->timeout_ms;
@@ -390,12 +411,15 @@ static bool is_sending(const struct server_client *c)
     return c->state == CLIENT_HEADER || c->state == CLIENT_READING;
 }
 
-/* A client that has closed only its sending side still reads the answer that is queued. */
+/* A closed connection and a closed sending side look the same. A client that has closed only its
+ * sending side still reads the answer that is queued. */
 static uint64_t patience_ms(const struct http_connection *http)
 {
     const struct server_client *c = (const struct server_client *)http;
+    /* libmicrohttpd does not watch a suspended connection. */
+    struct pollfd hangup = {.fd = http->fd, .events = POLLRDHUP};
 
-    if (c->state != CLIENT_ANSWERING && socket_has_hung_up(http->fd)) {
+    if (c->state != CLIENT_ANSWERING && poll(&hangup, 1, 0) == 1) {
         return 0;
     }
     return c->state == CLIENT_SUBMITTED ? UINT64_MAX : SERVER_SILENT_MS;
@@ -436,7 +460,7 @@ static void find_incomplete_headers(struct server *s, uint64_t now_ms)
         struct server_client *c = (struct server_client *)http;
 
         if (c->state == CLIENT_IDLE && !http->is_closing &&
-                socket_received_bytes(http->fd) > c->answered_bytes) {
+                received_bytes(http->fd) > c->answered_bytes) {
             c->state = CLIENT_HEADER;
             http->deadline_ms = now_ms + s->timeout_ms;
         }
