@@ -1,5 +1,6 @@
 #include "connectors/listen/body.h"
 
+#include "base/macros.h"
 #include "base/text/json_walk.h"
 #include "clients/c/sources_sinks/separators.h"
 #include "connectors/formats/json_error.h"
@@ -167,20 +168,22 @@ int body_next(struct body_reader *r, struct body_record *record, struct error *e
     return error_prefix(err, ERR_INVALID, "the body ");
 }
 
-static int check_records(const struct rows_options *options, const struct body *body,
-        size_t *longest_bytes, struct error *err)
+static int check_records(const struct rows_options *options, struct body *body, struct error *err)
 {
+    /* A record with the listener's own separator is invalid, so only the other one can split it. */
+    bool may_split = body->size > 0 && contains(bytes_of(body->data, body->size),
+                                               options->ends_with_nul ? '\n' : '\0');
     struct body_reader r;
     struct body_record record;
     bool is_empty = true;
     int rc;
 
-    *longest_bytes = 0;
     body_reader_init(&r, options, body);
     while ((rc = body_next(&r, &record, err)) == 1) {
         is_empty = false;
-        if (record.data.size > *longest_bytes) {
-            *longest_bytes = record.data.size;
+        body->longest_bytes = MAX(body->longest_bytes, record.data.size);
+        if (may_split) {
+            body->splitting |= separators_splitting(record.data, SHUFFLE_GRANT_SEPARATORS);
         }
     }
     body_reader_close(&r);
@@ -203,13 +206,12 @@ static bool must_be_text(const struct rows_options *options, const struct body *
     return !options->ends_with_nul && (body->has_lines || options->keys.kind != RECORD_KEY_LINE);
 }
 
-int body_check(const struct rows_options *options, const struct body *body, size_t *longest_bytes,
-        struct error *err)
+int body_check(const struct rows_options *options, struct body *body, struct error *err)
 {
     if (must_be_text(options, body) && check_format(options, body, err) != 0) {
         return ERR_INVALID;
     }
-    if (check_records(options, body, longest_bytes, err) != 0) {
+    if (check_records(options, body, err) != 0) {
         /* If the body has a foreign format, that is the better explanation. */
         (void)check_format(options, body, err);
         return ERR_INVALID;
@@ -223,22 +225,4 @@ bool body_has_binary_lines(const struct rows_options *options, const struct body
 
     return body->has_lines && must_be_text(options, body) &&
            text_examine(&text, bytes_of(body->data, body->size), true) == TEXT_IS_BINARY;
-}
-
-uint32_t body_splitting_separators(const struct rows_options *options, const struct body *body)
-{
-    struct body_reader r;
-    struct body_record record;
-    uint32_t splitting = 0;
-
-    /* body_check has rejected the listener's own separator. */
-    if (!contains(bytes_of(body->data, body->size), options->ends_with_nul ? '\n' : '\0')) {
-        return 0;
-    }
-    body_reader_init(&r, options, body);
-    while (body_next(&r, &record, NULL) == 1) {
-        splitting |= separators_splitting(record.data, SHUFFLE_GRANT_SEPARATORS);
-    }
-    body_reader_close(&r);
-    return splitting;
 }

@@ -25,6 +25,10 @@ struct body {
     /* If `key` is given, it is the key of every record. */
     bool has_key;
     struct bytes key;
+
+    /* body_check sets these two. */
+    size_t longest_bytes; /* The size of the longest record. */
+    uint32_t splitting; /* The flags of SHUFFLE_GRANT_SEPARATORS that would split a record. */
 };
 
 struct body_reader {
@@ -48,13 +52,8 @@ void body_reader_close(struct body_reader *r);
 /* Returns 1 for a record, 0 after the last one, and ERR_INVALID for an invalid record. */
 int body_next(struct body_reader *r, struct body_record *record, struct error *err);
 
-/* Validates all records, and sets `longest_bytes` to the size of the longest. Returns ERR_INVALID
- * if one is invalid, or if there is none. */
-int body_check(const struct rows_options *options, const struct body *body, size_t *longest_bytes,
-        struct error *err);
+/* Validates all records. Returns ERR_INVALID if one is invalid, or if there is none. */
+int body_check(const struct rows_options *options, struct body *body, struct error *err);
 
 /* Returns true if the body consists of lines that are not text (connectors/formats/text.h). */
 bool body_has_binary_lines(const struct rows_options *options, const struct body *body);
-
-/* Returns the flags of SHUFFLE_GRANT_SEPARATORS that would split a record of a valid body. */
-uint32_t body_splitting_separators(const struct rows_options *options, const struct body *body);

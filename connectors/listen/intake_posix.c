@@ -190,7 +190,7 @@ static bool send_requests(struct intake *in)
     struct error err;
 
     for (struct intake_request *r = in->requests; r != NULL; r = next) {
-        uint32_t splitting = r->splitting & source_separators(in->source);
+        uint32_t splitting = r->body.splitting & source_separators(in->source);
 
         next = r->next;
         if (splitting != 0 && r->end == 0) {
@@ -198,7 +198,7 @@ static bool send_requests(struct intake *in)
                     separators_explain(splitting));
             continue;
         }
-        if (r->longest_bytes > max_bytes) {
+        if (r->body.longest_bytes > max_bytes) {
             (void)error_set(&err, 0, "a record is longer than the %s bytes that the sinks accept",
                     format_count(max_bytes, count));
             settle(in, r, INTAKE_TOO_LONG, err.text);
@@ -241,7 +241,6 @@ static uint64_t hurry_late_requests(struct intake *in, uint64_t now_ms)
 
 void intake_submit(struct intake *in, struct intake_request *request)
 {
-    request->splitting = body_splitting_separators(&in->options->files.rows, &request->body);
     LIST_APPEND(intake_request, &in->requests, request, next);
 }
 

@@ -21,16 +21,14 @@ enum intake_outcome {
     INTAKE_UNKNOWN, /* Any of the records may be committed, now or later. */
 };
 
-/* The owner sets the first five fields. The body must have passed body_check. */
+/* The owner sets the first four fields. The body must have passed body_check. */
 struct intake_request {
     void *owner;
     struct body body;
-    size_t longest_bytes;
     uint64_t hurry_ms; /* From this time on, the request does not await the commit interval. */
     uint64_t deadline_ms;
 
     struct intake_request *next;
-    uint32_t splitting; /* The separators that would split one of its records. */
     uint64_t records; /* The number of its records that were passed to the source. */
     uint64_t end; /* The source's count after its last record, or 0 until that was passed. */
 };

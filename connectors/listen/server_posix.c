@@ -355,7 +355,7 @@ static void submit(struct server_client *c)
     if (send_input_are_decompressed(input) &&
             decompress_detect(bytes_of(r->body.data, r->body.size), true) != COMPRESSION_NONE) {
         refuse_compressed(c);
-    } else if (body_check(&input->rows, &r->body, &r->longest_bytes, &err) != 0) {
+    } else if (body_check(&input->rows, &r->body, &err) != 0) {
         refuse(c, MHD_HTTP_BAD_REQUEST, "%s", err.text);
     } else if (!input->accepts_binary && body_has_binary_lines(&input->rows, &r->body)) {
         refuse(c, MHD_HTTP_BAD_REQUEST, "%s",

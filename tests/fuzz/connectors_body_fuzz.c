@@ -71,7 +71,6 @@ static void try_body(struct bytes input)
     struct rows_options options = {.is_raw = false};
     struct body body = {.key = bytes_text("given")};
     struct error err;
-    size_t longest_bytes;
     uint64_t first;
 
     if (input.size == 0) {
@@ -84,7 +83,7 @@ static void try_body(struct bytes input)
     body.data = fuzz_copy(bytes_skip(input, 1));
     body.size = input.size - 1;
     first = read_all(&options, &body);
-    if (body_check(&options, &body, &longest_bytes, &err) == 0) {
+    if (body_check(&options, &body, &err) == 0) {
         assert(first != 0);
     } else {
         assert(first == 0 || has_foreign_format(&options, &body));

@@ -26,11 +26,10 @@ static void expect_bytes(const struct rows_options *options, struct body form, s
     struct body_reader reader;
     struct body_record record;
     struct error err;
-    size_t longest_bytes;
 
     form.data = memcpy(data, text.data, text.size);
     form.size = text.size;
-    if (body_check(options, &form, &longest_bytes, &err) != 0) {
+    if (body_check(options, &form, &err) != 0) {
         assert_string_equal(err.text, expected);
         return;
     }
@@ -38,7 +37,7 @@ static void expect_bytes(const struct rows_options *options, struct body form, s
     while (body_next(&reader, &record, NULL) == 1) {
         size_t used = strlen(found);
 
-        assert_true(record.data.size <= longest_bytes);
+        assert_true(record.data.size <= form.longest_bytes);
         (void)snprintf(found + used, sizeof(found) - used, "%.*s=%.*s;", (int)record.key.size,
                 (const char *)record.key.data, (int)record.data.size,
                 (const char *)record.data.data);
