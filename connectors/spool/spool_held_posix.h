@@ -11,7 +11,7 @@
 #pragma once
 
 #include "connectors/spool/spool_format.h"
-#include "connectors/spool/spool_report_posix.h"
+#include "connectors/spool/spool_listing_posix.h"
 
 /* Renames a committed file to the name of a held file. Returns the code of the rename. */
 int spool_held_add(struct directory *d, const struct spool_file *file);

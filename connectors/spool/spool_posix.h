@@ -18,8 +18,8 @@
 
 #include <stdatomic.h>
 
+#include "connectors/spool/spool_listing_posix.h"
 #include "connectors/spool/spool_queue.h"
-#include "connectors/spool/spool_report_posix.h"
 
 /* Decides when the directory is listed again. A zeroed schedule is due at once. Times are
  * monotonic. */
