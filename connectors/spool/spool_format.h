@@ -1,7 +1,7 @@
 /* The stored format of a spool directory: the files that `weft send --from` keeps in it.
  *
  *   .sent-RECORDS-SERIAL-NAME   a taken file, which is being sent
- *   .held-…                     a committed file that may still be open (spool_held_posix.h)
+ *   .held-…                     a committed file that may still be open (spool_posix.c)
  *   .kept-RECORDS-SERIAL-NAME   a file that was modified after it was taken
  *   .source                     the source's name, unless the command line gives it
  *   .source.sending-RECORDS     the marker, an empty file that identifies the oldest open file

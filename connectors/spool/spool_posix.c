@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/file.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "api/client_posix.h"
@@ -16,7 +17,6 @@
 #include "base/keyring.h"
 #include "base/macros.h"
 #include "base/text/format.h"
-#include "connectors/spool/spool_held_posix.h"
 
 enum {
     DIRECTORY_MODE = 0777,
@@ -29,6 +29,8 @@ enum {
     /* Bounds the cost of a large directory that changes all the time. */
     CHANGED_ENTRIES_PER_MS = 50,
     HELD_FILE_MS = 10, /* Each held file adds this to the pause between two checks of them. */
+    HOLD_S = 24 * 60 * 60,
+    FORMER_NAME_BYTES = 186, /* So much of the former name always fits into a held file's name. */
 };
 
 static const char LOCK_FILE[] = SPOOL_SOURCE_FILE ".lock";
@@ -38,6 +40,89 @@ static int fail(struct spool *s, const char *action, const char *name, struct er
 {
     (void)directory_posix_error(&s->directory);
     return directory_fail(&s->directory, action, name, err);
+}
+
+/* --- delayed deletion ---
+ *
+ * A file whose writers cannot be detected only seems complete (spool_listing_posix.h), and its
+ * upload may have stalled. When its records are committed, it is therefore *held* for a day, and
+ * checked from time to time:
+ *
+ *   .sent-… ──commit──► .held-SECONDS-SIZE-MODIFIED_NS-NAME ──┬──► removed after a day
+ *                                                             └──► .kept-…, if it has changed
+ *
+ * SECONDS is the Unix time of the commit. SIZE and MODIFIED_NS describe the file as it was sent, so
+ * a later command can continue the checks. */
+
+/* Renames a committed file to the name of a held file. Returns the code of the rename. */
+static int hold(struct directory *d, const struct spool_file *file)
+{
+    char name[DIRECTORY_NAME_BYTES];
+    uint64_t now_s = (uint64_t)time(NULL);
+    int rc;
+
+    do {
+        (void)snprintf(name, sizeof(name),
+                SPOOL_HELD_PREFIX "%" PRIu64 "-%" PRIu64 "-%" PRIu64 "-%.*s", now_s++,
+                file->status.size, file->status.modified_ns, FORMER_NAME_BYTES,
+                spool_format_former_name(file));
+        rc = d->ops->rename_exclusive(d, file->name, name);
+    } while (rc == DIRECTORY_EXISTS);
+    return rc;
+}
+
+/* Reports a held file that has changed, and removes one whose day is over. A file that cannot be
+ * renamed or removed stays for the next check. */
+static void check_held_file(struct spool *s, const char *name)
+{
+    struct directory *d = &s->directory;
+    const char *numbers = name + strlen(SPOOL_HELD_PREFIX);
+    struct bytes rest = bytes_text(numbers);
+    char kept[DIRECTORY_NAME_BYTES];
+    struct file_status sent = {0};
+    struct file_status status;
+    uint64_t held_s;
+    int rc;
+
+    if (!bytes_to_u64(bytes_cut(&rest, '-'), &held_s) ||
+            !bytes_to_u64(bytes_cut(&rest, '-'), &sent.size) ||
+            !bytes_to_u64(bytes_cut(&rest, '-'), &sent.modified_ns)) {
+        return;
+    }
+    rc = d->ops->stat(d, name, &status);
+    if (rc == 0 && !directory_is_unmodified(sent, status)) {
+        (void)snprintf(kept, sizeof(kept), ".kept-%s", numbers);
+        rc = d->ops->rename_exclusive(d, name, kept);
+        spool_report_line(&s->report, true,
+                "%s/%.*s was modified after it was sent, and only its first %" PRIu64
+                " bytes are committed; it is kept as %s/%s",
+                d->path, (int)rest.size, (const char *)rest.data, sent.size, d->path,
+                rc == 0 ? kept : name);
+        s->queue.kept++;
+        return;
+    }
+    /* A link whose target is gone cannot be examined, and is removed too. */
+    if ((rc == 0 || rc == ERR_NOT_FOUND) && (uint64_t)time(NULL) >= held_s + HOLD_S) {
+        (void)d->ops->remove(d, name);
+    }
+}
+
+static void check_held(struct spool *s)
+{
+    DIR *list = descriptor_list(s->fd);
+    const struct dirent *entry;
+    uint64_t pause_ms = IDLE_PAUSE_MS + s->listing.count;
+
+    while (list != NULL && (entry = readdir(list)) != NULL) {
+        if (bytes_starts_with(bytes_text(entry->d_name), bytes_text(SPOOL_HELD_PREFIX))) {
+            pause_ms += HELD_FILE_MS;
+            check_held_file(s, entry->d_name);
+        }
+    }
+    if (list != NULL) {
+        (void)closedir(list);
+    }
+    s->held_due_ms = client_now_ms() + pause_ms;
 }
 
 /* --- the hooks of the queue --- */
@@ -101,7 +186,7 @@ static int dispose(void *context, const struct spool_file *file)
     if (s->is_pipe_output || spool_listing_is_closed(s->fd, file->name)) {
         return s->directory.ops->remove(&s->directory, file->name);
     }
-    return spool_held_add(&s->directory, file);
+    return hold(&s->directory, file);
 }
 
 /* --- life cycle --- */
@@ -491,13 +576,6 @@ static int refresh_and_take(struct spool *s, struct error *err)
 }
 
 /* --- sending --- */
-
-static void check_held(struct spool *s)
-{
-    size_t count = spool_held_check(&s->directory, &s->report, &s->queue.kept);
-
-    s->held_due_ms = client_now_ms() + IDLE_PAUSE_MS + s->listing.count + count * HELD_FILE_MS;
-}
 
 int spool_next(struct spool *s, int *fd, struct error *err)
 {

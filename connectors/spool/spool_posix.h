@@ -7,7 +7,7 @@
  * names. A producer should write a file under a hidden or temporary name and then rename it. As a
  * safeguard, a file that is still being written is passed over until it is complete, and a file
  * that changes after it was taken is renamed to .kept-… instead of being removed. A file whose
- * writers cannot be detected is removed only after a day (spool_held_posix.h).
+ * writers cannot be detected is removed only after a day.
  *
  * If the path stops leading to the open directory, that directory is listed one last time. A
  * follower then moves to the directory at the path, but only after every taken file is committed,
