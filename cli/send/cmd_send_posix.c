@@ -284,8 +284,8 @@ static int send_from_spool(const struct cli *cli, struct send_options options)
     if (spool.was_created && options.shows_progress) {
         cmd_notice("created the directory %s, which did not exist", spool.path);
     }
-    spool.include = cli->flag[CLI_INCLUDE].text;
-    spool.terminator = options.files.rows.ends_with_nul ? '\0' : '\n';
+    spool.listing.include = cli->flag[CLI_INCLUDE].text;
+    spool.listing.terminator = options.files.rows.ends_with_nul ? '\0' : '\n';
     atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
     options.files.spool = &spool;
     options.files.name = spool.source;

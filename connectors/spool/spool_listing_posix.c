@@ -53,7 +53,9 @@ static void free_entries(struct spool_entry *entries, size_t count)
 void spool_listing_clear(struct spool_listing *l)
 {
     free_entries(l->entries, l->count);
-    *l = (struct spool_listing){0};
+    l->entries = NULL;
+    l->count = 0;
+    l->listed_ms = 0;
 }
 
 /* --- selecting files by name --- */

@@ -64,7 +64,7 @@ struct spool_entry {
 };
 
 struct spool_listing {
-    /* The caller sets these four before each refresh. */
+    /* The caller sets these four. */
     const char *include; /* A shell pattern that selects files, or NULL for all files. */
     uint8_t terminator; /* The byte that ends a record. */
     bool is_trusted; /* every file is known to be complete */

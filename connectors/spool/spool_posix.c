@@ -303,6 +303,7 @@ int spool_begin(struct spool *s, uint64_t committed, uint64_t *skip, struct erro
                 s->lock_failure.text);
     }
     s->queue.is_pipe_output = s->is_pipe_output;
+    s->listing.is_trusted = s->is_pipe_output;
     return spool_queue_recover(&s->queue, s->source, committed, skip, err);
 }
 
@@ -468,13 +469,6 @@ static int move_to_new_directory(struct spool *s, struct error *err)
     return rc == ERR_INVALID ? error_set(err, rc, "%s", reason.text) : 0;
 }
 
-static bool is_open_directory(const struct spool *s, const struct stat *found)
-{
-    struct stat own;
-
-    return fstat(s->fd, &own) == 0 && own.st_dev == found->st_dev && own.st_ino == found->st_ino;
-}
-
 /* Checks what the path leads to. Returns 1 if it is time to list the open directory, else 0. */
 static int check_path(struct spool *s, bool is_followed, struct error *err)
 {
@@ -482,7 +476,7 @@ static int check_path(struct spool *s, bool is_followed, struct error *err)
     bool exists = stat(s->path, &found) == 0;
     int rc;
 
-    if (exists && is_open_directory(s, &found)) {
+    if (exists && descriptor_has_name(s->fd, AT_FDCWD, s->path, 0)) {
         s->is_detached = false;
         return is_listing_due(&s->schedule, directory_posix_status(&found), client_now_ms());
     }
@@ -532,9 +526,6 @@ static int refresh(struct spool *s, bool is_followed, struct error *err)
     struct spool_listing *l = &s->listing;
 
     spool_report_listing(&s->report, l, s->path);
-    l->include = s->include;
-    l->terminator = s->terminator;
-    l->is_trusted = s->is_pipe_output;
     l->is_followed = is_followed;
     spool_queue_cancel_plan(&s->queue);
     if (!spool_listing_refresh(l, s->fd)) {

@@ -42,9 +42,7 @@ struct spool {
     bool was_created; /* spool_open created the directory */
     struct error lock_failure; /* why the directory is not locked, or "" */
 
-    /* The owner sets these after spool_open. */
-    const char *include; /* A shell pattern that selects files, or NULL for all files. */
-    uint8_t terminator; /* The byte that ends a record. */
+    /* The owner sets these after spool_open, and also `include` and `terminator` of `listing`. */
     /* A pipe writes the files, so they are complete and announced by spool_wake. */
     bool is_pipe_output;
     struct spool_report report;
