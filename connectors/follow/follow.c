@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/macros.h"
-#include "connectors/follow/follow_join.h"
 #include "connectors/follow/follow_watch.h"
 
 enum {
@@ -463,10 +462,28 @@ static int handle_lost_records(struct follow *f, struct error *err)
     return FOLLOW_AGAIN;
 }
 
+/* Decides whether the next file continues the line that the current file leaves unfinished.
+ *
+ * A program such as supervisord rotates between two blocks of output, and so cuts lines in two. A
+ * writer that crashes leaves an unfinished line too, but then the next file begins with a new line.
+ * JSON shows which of the two has happened. For other lines, the user has to say it. */
+static bool is_join_due(const struct follow *f)
+{
+    /* After a gap, the two parts may belong to different lines. */
+    if (f->leaving.next.loss.text[0] != '\0' || f->log.rows->lines_to_skip > 0) {
+        return false;
+    }
+    if (f->log.rows->keys.kind != RECORD_KEY_JSON) {
+        return f->options.joins_lines;
+    }
+    return input_unread(&f->rows->input).size > 0 &&
+           follow_file_continues_object(&f->log, &f->leaving.next.file, &f->rows->input);
+}
+
 /* Joins or ends the file's unfinished last line. In JSON, a fragment is reported as a bad line. */
 static int leave_inside_line(struct follow *f)
 {
-    bool joins = follow_join_is_due(f);
+    bool joins = is_join_due(f);
 
     if (follow_file_has_same_head(&f->log, &f->leaving.next.file, NULL) != 1) {
         keep_reading(f); /* The next file has been truncated since it was found. */

@@ -11,7 +11,7 @@
  *   - The position of the next file is stored before any of that file's records is sent.
  *
  * The records to skip therefore always begin in the file of the position. If the next file continues
- * an unfinished line (follow_join.h), its first position is stored right after the joined record.
+ * an unfinished line, its first position is stored right after the joined record.
  *
  * After a rotation by renaming, the program may still write to the old file. The follower leaves
  * it only when a later file contains a record, and the old file has been quiet for FOLLOW_QUIET_MS

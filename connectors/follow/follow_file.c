@@ -1,9 +1,13 @@
 #include "connectors/follow/follow_file.h"
 
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/macros.h"
+#include "base/text/json_walk.h"
 #include "base/xmalloc.h"
 
 enum {
@@ -153,4 +157,83 @@ int follow_file_has_same_head(
     int rc = read_head(log, &now, err);
 
     return rc != 0 ? rc : now.head == file->head && now.begin == file->begin;
+}
+
+/* --- lines that a rotation has cut --- */
+
+static bool is_object(struct bytes text)
+{
+    text = bytes_skip(text, bytes_has_bom(text) ? BYTES_BOM_SIZE : 0);
+    return json_walk_check_object(text).fault == JSON_WALK_VALID;
+}
+
+/* The two parts must form one object. If the line does not end in the next file either, it is
+ * enough that neither part is an object by itself. */
+bool follow_file_continues_object(
+        const struct follow_log *log, const struct follow_file *next, const struct input *in)
+{
+    struct bytes rest = input_unread(in);
+    uint8_t *line = memcpy(xmalloc(rest.size + 1), rest.data, rest.size);
+    const uint8_t *end = NULL;
+    size_t size = rest.size;
+    bool continues;
+
+    for (size_t got = 1; end == NULL && got > 0 && size <= in->line_max; size += got) {
+        line = xrealloc(line, size + FOLLOW_BANNER_BYTES);
+        if (log->files->read(next->handle, next->begin + size - rest.size, line + size,
+                    FOLLOW_BANNER_BYTES, &got, NULL) != 0) {
+            break;
+        }
+        end = memchr(line + size, in->terminator, got);
+    }
+    continues = end != NULL ? is_object(bytes_of(line, (size_t)(end - line)))
+                            : !is_object(rest) &&
+                                      !is_object(bytes_of(line + rest.size, size - rest.size));
+    free(line);
+    return continues;
+}
+
+/* --- the history --- */
+
+void follow_history_add(struct follow_history *h, struct follow_fingerprint file)
+{
+    if (h->files == NULL) {
+        h->files = xcalloc(FOLLOW_HISTORY_MAX, sizeof(file));
+    } else if (h->count == FOLLOW_HISTORY_MAX) {
+        free(h->files[0].memory);
+        array_remove(h->files, &h->count, 0, 1, sizeof(*h->files));
+    }
+    file.memory = memcpy(xmalloc(file.start.size + 1), file.start.data, file.start.size);
+    file.start.data = file.memory;
+    h->files[h->count++] = file;
+}
+
+void follow_history_presume(struct follow_history *h, const struct follow_log *log,
+        const struct follow_file *file, uint64_t size)
+{
+    uint8_t memory[FOLLOW_BANNER_BYTES];
+    struct follow_window window;
+    struct follow_fingerprint print = {.start = follow_file_start(log, file, memory),
+            .end = {.head = file->head, .offset = size > 0 ? size : file->stat.size},
+            .inode = file->stat.inode,
+            .is_presumed = true};
+
+    if (size == 0 && file->stat.is_compressed) {
+        print.end.offset = file->begin + print.start.size;
+        print.is_partial = print.start.size == sizeof(memory);
+    }
+    if (follow_file_read_window(log, file, print.end.offset, &window, NULL) == 1) {
+        print.start.size = (size_t)MIN(print.start.size, print.end.offset - file->begin);
+        print.end.window = follow_window_hash(&window);
+        follow_history_add(h, print);
+    }
+}
+
+void follow_history_close(struct follow_history *h)
+{
+    for (size_t i = 0; i < h->count; i++) {
+        free(h->files[i].memory);
+    }
+    free(h->files);
+    *h = (struct follow_history){.count = 0};
 }

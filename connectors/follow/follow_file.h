@@ -8,6 +8,7 @@ enum {
     FOLLOW_HEAD_BYTES_MAX = 1 << 20, /* A longer first record is identified by this much of it. */
     /* Different files of a log are assumed to differ within this many bytes. */
     FOLLOW_BANNER_BYTES = 4096,
+    FOLLOW_HISTORY_MAX = 1024,
 };
 
 /* How the files of a log are read. */
@@ -50,3 +51,34 @@ int follow_file_contains(const struct follow_log *log, const struct follow_file 
 /* Returns 1 if the file still has the head with which it was opened, 0 if not, or an error. */
 int follow_file_has_same_head(
         const struct follow_log *log, const struct follow_file *file, struct error *err);
+
+/* True if the file `next` continues the JSON object that is the unread rest of `in`. */
+bool follow_file_continues_object(
+        const struct follow_log *log, const struct follow_file *next, const struct input *in);
+
+struct follow_fingerprint {
+    struct bytes start; /* Up to FOLLOW_BANNER_BYTES from the beginning of the content. */
+    struct follow_place end; /* If `is_partial` is set, this is only the end of `start`. */
+    uint64_t inode;
+    bool is_partial;
+    bool is_presumed; /* Only its place in a listing shows that the file was passed. */
+    uint8_t *memory; /* The history's own copy of `start`. */
+};
+
+/* Fingerprints of the files that a follower has passed, by which it recognizes their copies.
+ *
+ * The history is not stored. A follower that starts rebuilds it from the older files that still
+ * exist. When it is full, the oldest fingerprint is dropped. A zeroed struct is empty. */
+struct follow_history {
+    struct follow_fingerprint *files;
+    size_t count;
+};
+
+/* Copies the fingerprint and its `start`. */
+void follow_history_add(struct follow_history *h, struct follow_fingerprint file);
+
+/* Adds a file that this command has not read, as far as `size`, or all of it if that is 0. */
+void follow_history_presume(struct follow_history *h, const struct follow_log *log,
+        const struct follow_file *file, uint64_t size);
+
+void follow_history_close(struct follow_history *h);

@@ -5,7 +5,6 @@
  * it for a while. Every message says what the user can do. */
 #pragma once
 
-#include "connectors/follow/follow_history.h"
 #include "connectors/follow/follow_listing.h"
 
 /* What is known about the file that the follower has read. */
