@@ -4,7 +4,7 @@
  * the buffer, so its only copy is the one into its frame. A line ends with a line feed,
  * or with another byte, which is not part of the record. Empty lines count, and so does
  * a last line without an end. A CSV record is a line with optional line feeds in quoted
- * fields (connectors/formats/csv_end.h). Raw records have LaminarDB's format:
+ * fields (connectors/formats/csv.h). Raw records have LaminarDB's format:
  *
  *   vnode u32 LE, length u32 LE, bytes
  *
@@ -20,7 +20,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "connectors/formats/csv_end.h"
+#include "connectors/formats/csv.h"
 
 enum {
     INPUT_READ_BYTES = 128 << 10, /* minimum room for a read */

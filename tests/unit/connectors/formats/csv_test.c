@@ -1,6 +1,6 @@
 /* CSV text as RFC 4180 and spreadsheets have it. */
 #include "base/macros.h"
-#include "connectors/formats/csv_end.h"
+#include "connectors/formats/csv.h"
 #include "tests/cmocka.h"
 
 enum {

@@ -3,7 +3,6 @@
 
 #include "base/macros.h"
 #include "base/text/json_walk.h"
-#include "connectors/formats/csv_end.h"
 #include "tests/cmocka.h"
 
 enum {
