@@ -82,33 +82,6 @@ static void fail_corrupt(struct decompress *d, const char *reason)
             decompress_name(d->compression), reason);
 }
 
-static void fail_truncated(struct decompress *d, size_t unconsumed)
-{
-    char size[FORMAT_TEXT_BYTES];
-
-    d->failure = error_set(&d->error, ERR_INVALID,
-            "is truncated: its %s data ends unexpectedly after %s bytes; check that it was written "
-            "or copied completely",
-            decompress_name(d->compression), format_count(d->offset + unconsumed, size));
-}
-
-static void fail_unmarked_end(struct decompress *d)
-{
-    d->failure = error_set(&d->error, ERR_INVALID,
-            "is truncated: it lacks the end-of-file block that bgzip writes; check that it was "
-            "written or copied completely, and if so, decompress it first with gzip -dc");
-}
-
-static void fail_trailing(struct decompress *d)
-{
-    char size[FORMAT_TEXT_BYTES];
-
-    d->failure = error_set(&d->error, ERR_INVALID,
-            "has trailing data that is not in %s format after its first %s bytes; remove that "
-            "data, or send it as a separate file",
-            decompress_name(d->compression), format_count(d->offset, size));
-}
-
 static void fail_zstd(struct decompress *d, size_t result)
 {
     ZSTD_ErrorCode code = ZSTD_getErrorCode(result);
@@ -232,6 +205,7 @@ static void step_zstd(struct decompress *d, struct bytes *input, struct writer *
 /* Skips padding and enters the next frame. Returns false if more input is needed first. */
 static bool step_between_frames(struct decompress *d, struct bytes *input)
 {
+    char size[FORMAT_TEXT_BYTES];
     enum compression next;
 
     while (input->size > 0 && input->data[0] == 0) {
@@ -244,7 +218,10 @@ static bool step_between_frames(struct decompress *d, struct bytes *input)
             begin_member(d->gzip);
         }
     } else if (next != COMPRESSION_UNDECIDED) {
-        fail_trailing(d);
+        d->failure = error_set(&d->error, ERR_INVALID,
+                "has trailing data that is not in %s format after its first %s bytes; remove that "
+                "data, or send it as a separate file",
+                decompress_name(d->compression), format_count(d->offset, size));
     }
     return next != COMPRESSION_UNDECIDED;
 }
@@ -266,6 +243,23 @@ static bool step(struct decompress *d, struct bytes *input, struct writer *outpu
     return true;
 }
 
+/* Fails if the file must not end here. */
+static void check_end(struct decompress *d, size_t unconsumed)
+{
+    char size[FORMAT_TEXT_BYTES];
+
+    if (d->is_in_frame || unconsumed > 0) {
+        d->failure = error_set(&d->error, ERR_INVALID,
+                "is truncated: its %s data ends unexpectedly after %s bytes; check that it was "
+                "written or copied completely",
+                decompress_name(d->compression), format_count(d->offset + unconsumed, size));
+    } else if (d->needs_end_mark) {
+        d->failure = error_set(&d->error, ERR_INVALID,
+                "is truncated: it lacks the end-of-file block that bgzip writes; check that it was "
+                "written or copied completely, and if so, decompress it first with gzip -dc");
+    }
+}
+
 int decompress_run(struct decompress *d, struct bytes *input, bool is_last, struct writer *output,
         struct error *err)
 {
@@ -279,10 +273,8 @@ int decompress_run(struct decompress *d, struct bytes *input, bool is_last, stru
     if (needs_input && !is_last) {
         return DECOMPRESS_NEEDS_INPUT;
     }
-    if (needs_input && (d->is_in_frame || input->size > 0)) {
-        fail_truncated(d, input->size);
-    } else if (needs_input && d->needs_end_mark) {
-        fail_unmarked_end(d);
+    if (needs_input) {
+        check_end(d, input->size);
     }
     if (output->size > size_before) {
         return DECOMPRESS_AGAIN;

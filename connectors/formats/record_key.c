@@ -6,12 +6,7 @@
 #include "base/array.h"
 #include "base/macros.h"
 #include "base/text/json_walk.h"
-#include "base/xmalloc.h"
 #include "connectors/formats/input.h"
-
-enum {
-    FIRST_BYTES = 4096,
-};
 
 /* --- fields --- */
 
@@ -49,12 +44,6 @@ void record_key_init(struct record_key_finder *k, const struct record_key_option
     }
 }
 
-static void reserve_key(struct record_key_finder *k, size_t record_bytes)
-{
-    k->scratch_capacity = record_bytes < FIRST_BYTES ? FIRST_BYTES : 2 * record_bytes;
-    k->scratch = xrealloc(k->scratch, k->scratch_capacity);
-}
-
 void record_key_close(struct record_key_finder *k)
 {
     csv_header_close(&k->header);
@@ -85,35 +74,30 @@ bool record_key_is_substring(const struct record_key_options *options)
  * a list. */
 static int find_columns(struct record_key_finder *k, struct error *err)
 {
-    const struct csv_header *header = &k->header;
     struct bytes list = bytes_text(k->options.name);
     uint64_t number;
-    int rc = csv_header_find(header, list, &number, err);
 
-    if (rc == 0) {
+    if (csv_header_find(&k->header, list, &number, err) == 0) {
         add_field(k, number);
         return 0;
     }
     do {
-        rc = csv_header_find(header, take_part(&list), &number, err);
-        if (rc == 0) {
-            add_field(k, number);
+        if (csv_header_find(&k->header, take_part(&list), &number, err) != 0) {
+            return ERR_INVALID;
         }
-    } while (rc == 0 && list.size > 0);
-    return rc;
+        add_field(k, number);
+    } while (list.size > 0);
+    return 0;
 }
 
-static int take_first_header(struct record_key_finder *k, struct error *err)
+static int check_last_column(const struct record_key_finder *k, struct error *err)
 {
-    k->columns = k->header.count;
-    if (k->options.name != NULL) {
-        return find_columns(k, err);
+    if (k->last <= k->columns) {
+        return 0;
     }
-    return k->last <= k->columns
-                   ? 0
-                   : error_set(err, ERR_INVALID,
-                             "has only %llu columns in its header, so there is no column %llu",
-                             (unsigned long long)k->columns, (unsigned long long)k->last);
+    return error_set(err, ERR_INVALID,
+            "has only %llu columns in its header, so there is no column %llu",
+            (unsigned long long)k->columns, (unsigned long long)k->last);
 }
 
 int record_key_take_header(
@@ -130,7 +114,8 @@ int record_key_take_header(
     *is_first = k->header.names == NULL;
     if (*is_first) {
         k->header = header;
-        return take_first_header(k, err);
+        k->columns = header.count;
+        return k->options.name != NULL ? find_columns(k, err) : check_last_column(k, err);
     }
     is_same = csv_header_equals(&header, &k->header);
     csv_header_close(&header);
@@ -260,8 +245,7 @@ static void append_key_part(struct record_key_finder *k, struct bytes text)
     struct writer *w = &k->joined;
 
     if (w->capacity - w->size <= text.size) {
-        w->capacity = 2 * (w->size + text.size) + FIRST_BYTES;
-        w->data = xrealloc(w->data, w->capacity);
+        w->data = array_reserve(w->data, &w->capacity, w->size + text.size + 1, 1);
     }
     writer_put(w, text);
     writer_u8(w, RECORD_KEY_SEPARATOR);
@@ -388,8 +372,8 @@ static enum record_key_status find_json(
 enum record_key_status record_key_find(
         struct record_key_finder *k, struct bytes record, uint64_t fields, struct bytes *key)
 {
-    if (record.size > k->scratch_capacity || k->scratch == NULL) {
-        reserve_key(k, record.size);
+    if (record.size >= k->scratch_capacity) {
+        k->scratch = array_reserve(k->scratch, &k->scratch_capacity, record.size + 1, 1);
     }
     switch (k->options.kind) {
     case RECORD_KEY_LINE:

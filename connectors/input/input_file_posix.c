@@ -87,13 +87,6 @@ static int read_once(struct input_file *f, struct writer *w, struct error *err)
     return 0;
 }
 
-static int read_uncompressed(struct input_file *f, struct writer *output, struct error *err)
-{
-    int rc = read_once(f, output, err);
-
-    return rc == 0 && f->is_at_end ? INPUT_FILE_END : rc;
-}
-
 static int refill(struct input_file *f, struct error *err)
 {
     struct writer w = writer_of(f->buffer, BUFFER_BYTES);
@@ -154,7 +147,9 @@ static int read_undecided(struct input_file *f, struct writer *output, struct er
 static int read_into(struct input_file *f, struct writer *output, struct error *err)
 {
     if (f->compression == COMPRESSION_NONE) {
-        return read_uncompressed(f, output, err);
+        int rc = read_once(f, output, err);
+
+        return rc == 0 && f->is_at_end ? INPUT_FILE_END : rc;
     }
     return f->compression == COMPRESSION_UNDECIDED ? read_undecided(f, output, err)
                                                    : read_compressed(f, output, err);
