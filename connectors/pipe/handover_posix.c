@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "api/fields.h"
 #include "base/macros.h"
@@ -34,10 +35,11 @@ static bool add_outputs(struct outputs *found, const char *path)
     }
     while ((entry = readdir(listing)) != NULL) {
         struct bytes name = fence_strip_token(entry->d_name);
-        uint64_t epoch;
+        const char *digits = entry->d_name + name.size - MIN(name.size, PIPE_EPOCH_DIGITS);
 
-        if (name.size >= PIPE_EPOCH_DIGITS &&
-                bytes_to_u64(bytes_skip(name, name.size - PIPE_EPOCH_DIGITS), &epoch)) {
+        if (strspn(digits, "0123456789") == PIPE_EPOCH_DIGITS) {
+            uint64_t epoch = strtoull(digits, NULL, 10);
+
             found->oldest = MIN(found->oldest, epoch);
             found->newest = MAX(found->newest, epoch);
         }
