@@ -5,11 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/fields.h"
 #include "base/macros.h"
 #include "base/text/read_json.h"
 #include "clients/c/exactly_once/files/batch_files_posix.h"
-#include "clients/c/stream_posix.h"
+#include "connectors/common/cmd.h"
 
 enum {
     ANSWER_MS = 3000, /* A node collects the reports of the other nodes for up to two seconds. */
@@ -96,25 +95,16 @@ static struct json_object *find_lagging(
 }
 
 /* Returns the node's description of the stage, which the caller closes, or NULL. */
-static struct json_object *ask_for_reports(const struct handover *h, uint64_t *own_node)
+static struct json_object *ask_for_reports(const struct pipe_options *options, uint64_t *own_node)
 {
     const struct request request = {
-            .command = REQUEST_PIPELINE, .stage = bytes_text(h->dir->options->stage)};
-    uint64_t deadline_ms = client_now_ms() + ANSWER_MS;
-    struct json_object *document = NULL;
-    struct client_answer answer;
-    struct client client;
+            .command = REQUEST_PIPELINE, .stage = bytes_text(options->stage)};
+    struct json_object *outcome = cmd_query(
+            options->send.socket, &(struct request){.command = REQUEST_OUTCOME}, ANSWER_MS);
+    bool is_known = bytes_to_u64(json_text(outcome, "node"), own_node);
 
-    if (stream_connect(&client, h->dir->options->send.socket, NULL) != 0) {
-        return NULL;
-    }
-    if (stream_ask(&client, &(struct request){.command = REQUEST_OUTCOME}, deadline_ms, &answer) &&
-            fields_digits(answer.json, "node", own_node) &&
-            stream_ask(&client, &request, deadline_ms, &answer)) {
-        document = json_parse(answer.json);
-    }
-    client_close(&client);
-    return document;
+    json_close(outcome);
+    return is_known ? cmd_query(options->send.socket, &request, ANSWER_MS) : NULL;
 }
 
 bool handover_is_complete(const struct handover *h, struct error *why)
@@ -131,7 +121,7 @@ bool handover_is_complete(const struct handover *h, struct error *why)
             input.files == 0) {
         return true;
     }
-    document = ask_for_reports(h, &node);
+    document = ask_for_reports(h->dir->options, &node);
     if (document == NULL) {
         (void)error_set(why, 0, "waiting for the node to report the other pipes of %s",
                 h->dir->options->stage);
