@@ -60,17 +60,24 @@ enum {
     SERVER_LINGER_MS = 30000,
     /* An incomplete header is noticed within this time, and its timeout begins then. */
     SERVER_SWEEP_MS = 250,
+    /* This leaves time for the node's explanation of a stall, which comes after ten seconds. */
+    DEFAULT_TIMEOUT_MS = 15000,
+    /* How long waiting clients are left in the backlog after there was no room for one. */
+    ACCEPT_PAUSE_MS = 10,
 };
 
 struct server {
-    /* The owner sets these four fields, and `intake.options`, before server_init. */
     char token[CONF_TOKEN_BYTES]; /* If it is empty, `trust` decides. */
     struct trust trust;
     uint64_t timeout_ms;
-    bool is_stopping; /* Once the owner has set this, new requests are refused. */
+    bool is_stopping; /* A signal has arrived, so new requests are refused. */
+    int http_fd; /* It becomes readable when server_advance has work. */
+    int listen_fd; /* This and `stop_fd` are -1 after the first signal. */
+    int stop_fd;
+    uint64_t accept_ms; /* No connection is accepted before this time. */
 
     struct intake intake;
-    struct http_server http; /* The owner adds the connections, and evicts some to make room. */
+    struct http_server http;
     size_t requests_count; /* The requests that have begun, and whose answers are not sent yet. */
     size_t shared_bytes;
     uint64_t sweep_ms; /* When to look for incomplete headers, or UINT64_MAX. */
@@ -579,98 +586,69 @@ static uint64_t server_advance(struct server *s, uint64_t now_ms)
     return MIN(MIN(intake_ms, http_ms), MIN(s->sweep_ms, refusals_deadline_ms(&s->refusals)));
 }
 
-static int server_init(struct server *s, struct error *err)
-{
-    s->intake.on_outcome = on_outcome;
-    s->http = (struct http_server){.handlers = &handlers, .owner = s};
-    return http_start(&s->http, err);
-}
-
-static void server_close(struct server *s)
-{
-    assert(s->requests_count == 0);
-    log_refusals(s, s->refusals.next_line_ms);
-    http_stop(&s->http);
-}
-
-enum {
-    /* This leaves time for the node's explanation of a stall, which comes after ten seconds. */
-    DEFAULT_TIMEOUT_MS = 15000,
-    /* How long waiting clients are left in the backlog after there was no room for one. */
-    ACCEPT_PAUSE_MS = 10,
-};
-
-struct listener {
-    struct server server;
-    int server_fd;
-    int listen_fd; /* This and `stop_fd` are -1 after the first signal. */
-    int stop_fd;
-    uint64_t accept_ms; /* No connection is accepted before this time. */
-};
-
-static void accept_client(struct listener *l, uint64_t now_ms)
+static void accept_client(struct server *s, uint64_t now_ms)
 {
     struct sockaddr_storage from;
     socklen_t size = sizeof(from);
-    bool is_full = l->server.http.connections_count >= SERVER_CONNECTIONS_MAX;
-    int fd = is_full ? -1 : accept(l->listen_fd, (struct sockaddr *)&from, &size);
+    bool is_full = s->http.connections_count >= SERVER_CONNECTIONS_MAX;
+    int fd = is_full ? -1 : accept(s->listen_fd, (struct sockaddr *)&from, &size);
 
     if (fd >= 0) {
-        http_add(&l->server.http, now_ms, fd, (struct sockaddr *)&from);
+        http_add(&s->http, now_ms, fd, (struct sockaddr *)&from);
     } else if (is_full || (errno != EAGAIN && errno != ECONNABORTED)) {
         /* There is no free connection, descriptor or memory. */
-        http_evict(&l->server.http, now_ms);
-        l->accept_ms = now_ms + ACCEPT_PAUSE_MS;
+        http_evict(&s->http, now_ms);
+        s->accept_ms = now_ms + ACCEPT_PAUSE_MS;
     }
 }
 
 /* Stops accepting requests. A second signal ends the process at once. */
-static void begin_stop(struct listener *l)
+static void begin_stop(struct server *s)
 {
     struct signalfd_siginfo signal;
 
-    (void)!read(l->stop_fd, &signal, sizeof(signal));
+    (void)!read(s->stop_fd, &signal, sizeof(signal));
     cmd_await_second_signal();
-    descriptor_close(&l->listen_fd);
-    l->stop_fd = -1;
-    l->server.is_stopping = true;
+    descriptor_close(&s->listen_fd);
+    s->stop_fd = -1;
+    s->is_stopping = true;
 }
 
-static void wait_and_accept(struct listener *l, uint64_t now_ms, uint64_t deadline_ms)
+static void wait_and_accept(struct server *s, uint64_t now_ms, uint64_t deadline_ms)
 {
-    struct weft_poll source = weft_source_poll(l->server.intake.source);
-    bool is_paused = now_ms < l->accept_ms;
+    struct weft_poll source = weft_source_poll(s->intake.source);
+    bool is_paused = now_ms < s->accept_ms;
     struct pollfd fds[] = {
-            {l->stop_fd, POLLIN, 0},
-            {is_paused ? -1 : l->listen_fd, POLLIN, 0},
-            {l->server_fd, POLLIN, 0},
+            {s->stop_fd, POLLIN, 0},
+            {is_paused ? -1 : s->listen_fd, POLLIN, 0},
+            {s->http_fd, POLLIN, 0},
             {source.fd, source.events, 0},
     };
 
-    if (is_paused && l->accept_ms < deadline_ms) {
-        deadline_ms = l->accept_ms;
+    if (is_paused && s->accept_ms < deadline_ms) {
+        deadline_ms = s->accept_ms;
     }
     if (poll(fds, COUNT_OF(fds), client_remaining_ms(deadline_ms)) <= 0) {
         return;
     }
     if (fds[0].revents != 0) {
-        begin_stop(l);
+        begin_stop(s);
     } else if (fds[1].revents != 0) {
-        accept_client(l, client_now_ms());
+        accept_client(s, client_now_ms());
     }
 }
 
 /* Serves requests until a signal has arrived and all of them are answered. */
-static void serve(struct listener *l)
+static void serve(struct server *s)
 {
     for (;;) {
         uint64_t now_ms = client_now_ms();
-        uint64_t deadline_ms = server_advance(&l->server, now_ms);
+        uint64_t deadline_ms = server_advance(s, now_ms);
 
-        if (l->server.is_stopping && l->server.requests_count == 0) {
+        if (s->is_stopping && s->requests_count == 0) {
             return;
         }
-        wait_and_accept(l, now_ms, deadline_ms);
+        wait_and_accept(s, now_ms, deadline_ms);
     }
 }
 
@@ -688,7 +666,7 @@ static bool parse_address(const char *text, struct addr *at)
 
 /* Reads the token, and opens the listening socket. Returns an exit code. */
 static int open_socket(
-        struct listener *l, const char *address, const char *token_file, struct addr *bound)
+        struct server *s, const char *address, const char *token_file, struct addr *bound)
 {
     struct addr at;
     struct error err;
@@ -704,35 +682,37 @@ static int open_socket(
                 "127.0.0.1",
                 address);
     }
-    if (token_file == NULL && !l->server.trust.knows_tcp) {
+    if (token_file == NULL && !s->trust.knows_tcp) {
         return cmd_fail(CMD_EXIT_FAILURE,
                 "this system does not tell which user sends a request, so any user could send "
                 "records to %s; add --token-file FILE",
                 address);
     }
-    if (token_file != NULL && key_file_read_token(token_file, l->server.token, &err) != 0) {
+    if (token_file != NULL && key_file_read_token(token_file, s->token, &err) != 0) {
         return cmd_fail(CMD_EXIT_FAILURE, "--token-file: \"%s\" %s", token_file, err.text);
     }
-    l->listen_fd = addr_posix_listen(&at, bound, &err);
-    return l->listen_fd < 0 ? cmd_fail(CMD_EXIT_FAILURE, "%s", err.text) : CMD_EXIT_DONE;
+    s->listen_fd = addr_posix_listen(&at, bound, &err);
+    return s->listen_fd < 0 ? cmd_fail(CMD_EXIT_FAILURE, "%s", err.text) : CMD_EXIT_DONE;
 }
 
-static int run(struct listener *l, const struct addr *bound)
+static int run(struct server *s, const struct addr *bound)
 {
     char address[ADDR_TEXT_BYTES];
     struct error err;
 
-    l->server_fd = server_init(&l->server, &err);
-    if (l->server_fd < 0) {
+    s->http_fd = http_start(&s->http, &err);
+    if (s->http_fd < 0) {
         return cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     }
-    l->stop_fd = cmd_catch_signals();
-    if (l->server.intake.options->shows_progress) {
+    s->stop_fd = cmd_catch_signals();
+    if (s->intake.options->shows_progress) {
         cmd_notice("listening on http://%s", addr_format(bound, address));
     }
-    serve(l);
-    server_close(&l->server);
-    if (intake_close(&l->server.intake, &err) != 0) {
+    serve(s);
+    assert(s->requests_count == 0);
+    log_refusals(s, s->refusals.next_line_ms);
+    http_stop(&s->http);
+    if (intake_close(&s->intake, &err) != 0) {
         return cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     }
     return CMD_EXIT_DONE;
@@ -741,17 +721,18 @@ static int run(struct listener *l, const struct addr *bound)
 int listen_run(const struct send_options *options, const char *address, const char *token_file,
         uint64_t timeout_ms)
 {
-    struct listener l = {.server = {.intake.options = options,
-                                 .timeout_ms = timeout_ms != 0 ? timeout_ms : DEFAULT_TIMEOUT_MS}};
+    struct server s = {.timeout_ms = timeout_ms != 0 ? timeout_ms : DEFAULT_TIMEOUT_MS,
+            .intake = {.options = options, .on_outcome = on_outcome},
+            .http = {.handlers = &handlers, .owner = &s}};
     struct addr bound;
     int code;
 
-    trust_init(&l.server.trust, options->socket);
-    code = open_socket(&l, address, token_file, &bound);
+    trust_init(&s.trust, options->socket);
+    code = open_socket(&s, address, token_file, &bound);
     if (code == CMD_EXIT_DONE) {
-        code = run(&l, &bound);
+        code = run(&s, &bound);
     }
-    trust_close(&l.server.trust);
-    keyring_wipe(l.server.token, sizeof(l.server.token));
+    trust_close(&s.trust);
+    keyring_wipe(s.token, sizeof(s.token));
     return code;
 }
