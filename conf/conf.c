@@ -13,6 +13,7 @@
 
 enum {
     LINE_BYTES = 2048, /* The longest error message. Longer ones are truncated. */
+    ORIGIN_BYTES = CONF_FILE_BYTES + 32,
     FRAME_MARGIN_BYTES = 16 << 20, /* The memory budget must exceed max_frame by this much. */
     OVERHEAD_MIB = 256, /* The manual advises twice the memory budget plus this much memory. */
 };
@@ -54,18 +55,19 @@ const char *conf_report_text(const struct conf_report *report)
     return report->text != NULL ? report->text : "";
 }
 
-const char *conf_origin_text(const struct conf *conf, const struct conf_setting *setting,
-        struct conf_origin origin, char text[static CONF_ORIGIN_BYTES])
+/* Formats an origin as `default`, `FILE:LINE`, `env WEFT_…` or `flag`, and returns `text`. */
+static const char *origin_text(const struct conf *conf, const struct conf_setting *setting,
+        struct conf_origin origin, char text[static ORIGIN_BYTES])
 {
     char name[CONF_VARIABLE_BYTES];
 
     if (origin.source == CONF_FILE) {
-        (void)snprintf(text, CONF_ORIGIN_BYTES, "%s:%u", conf->file, origin.line);
+        (void)snprintf(text, ORIGIN_BYTES, "%s:%u", conf->file, origin.line);
     } else if (origin.source == CONF_ENV || origin.source == CONF_ENV_FILE) {
-        (void)snprintf(text, CONF_ORIGIN_BYTES, "env %s%s", conf_variable(setting, name),
+        (void)snprintf(text, ORIGIN_BYTES, "env %s%s", conf_variable(setting, name),
                 origin.source == CONF_ENV ? "" : "_FILE");
     } else {
-        (void)snprintf(text, CONF_ORIGIN_BYTES, origin.source == CONF_FLAG ? "flag" : "default");
+        (void)snprintf(text, ORIGIN_BYTES, origin.source == CONF_FLAG ? "flag" : "default");
     }
     return text;
 }
@@ -74,7 +76,7 @@ void conf_report_setting(struct conf_report *report, const struct conf *conf,
         const struct conf_setting *setting, unsigned line, const char *format, ...)
 {
     struct conf_origin origin = conf->origins[setting - conf_table];
-    char place[CONF_ORIGIN_BYTES];
+    char place[ORIGIN_BYTES];
     char sentence[LINE_BYTES];
     va_list args;
 
@@ -82,7 +84,7 @@ void conf_report_setting(struct conf_report *report, const struct conf *conf,
     (void)vsnprintf(sentence, sizeof(sentence), format, args);
     va_end(args);
     origin.line = line != 0 ? line : origin.line;
-    conf_report_add(report, "%s: %s.%s: %s", conf_origin_text(conf, setting, origin, place),
+    conf_report_add(report, "%s: %s.%s: %s", origin_text(conf, setting, origin, place),
             setting->section, setting->key, sentence);
 }
 
@@ -420,7 +422,7 @@ void conf_show(const struct conf *conf, FILE *out)
         struct conf_origin origin = conf->origins[i];
         const struct conf_list *list = conf_value_list(conf, setting);
         size_t count = list != NULL ? list->count : 1;
-        char place[CONF_ORIGIN_BYTES];
+        char place[ORIGIN_BYTES];
         char value[CONF_VALUE_BYTES] = "";
 
         if (i == 0 || strcmp(setting->section, conf_table[i - 1].section) != 0) {
@@ -433,7 +435,7 @@ void conf_show(const struct conf *conf, FILE *out)
             if (count > 0 && list != NULL) {
                 origin.line = list->items[item].line;
             }
-            (void)fprintf(out, "# %s\n%s =%s%s\n", conf_origin_text(conf, setting, origin, place),
+            (void)fprintf(out, "# %s\n%s =%s%s\n", origin_text(conf, setting, origin, place),
                     setting->key, value[0] != '\0' ? " " : "", value);
         }
     }

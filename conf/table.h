@@ -88,14 +88,6 @@ bool conf_resembles_variable(const char *name);
 void conf_assign(struct conf *conf, const struct conf_setting *setting, struct bytes text,
         struct conf_origin origin, struct conf_report *report);
 
-enum {
-    CONF_ORIGIN_BYTES = CONF_FILE_BYTES + 32,
-};
-
-/* Formats an origin as `default`, `FILE:LINE`, `env WEFT_…` or `flag`, and returns `text`. */
-const char *conf_origin_text(const struct conf *conf, const struct conf_setting *setting,
-        struct conf_origin origin, char text[static CONF_ORIGIN_BYTES]);
-
 /* Reports an error in a setting. If `line` is 0, the error is attributed to the setting's
  * origin. */
 void conf_report_setting(struct conf_report *report, const struct conf *conf,

@@ -21,7 +21,6 @@
 #include "conf/key_file_posix.h"
 #include "conf/table.h"
 #include "node/daemon/cgroup_posix.h"
-#include "node/daemon/process_uv.h"
 
 /* Where systemd finds the credentials of the installed service. */
 #define CHECK_CREDENTIALS "/etc/credstore"

@@ -670,7 +670,7 @@ static int handle_bad_line(struct follow *f, int rc, struct error *err)
     bool is_new = f->state != FOLLOW_PRIMING && f->skip == 0;
     const struct error bad = *err;
 
-    if (!rows_can_skip_error(f->rows)) {
+    if (f->rows->error == ROWS_BAD_HEADER) {
         return rc;
     }
     if (is_new && !f->options.skips_bad) {

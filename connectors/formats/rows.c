@@ -55,11 +55,6 @@ void rows_jump(struct rows *r, uint64_t lines)
     r->input.count = lines;
 }
 
-bool rows_can_skip_error(const struct rows *r)
-{
-    return r->error != ROWS_BAD_HEADER;
-}
-
 void rows_skip_error(struct rows *r)
 {
     if (r->error == ROWS_BAD_KEY) {

@@ -110,10 +110,9 @@ static inline void rows_check_key(struct rows *r, struct bytes key)
 /* Returns enum rows_status, or ERR_INVALID with a sentence. */
 int rows_next(struct rows *r, struct row *row, struct error *err);
 
-/* After an error of rows_next, these leave out the bad record, unless it is a header. If the end of
+/* After an error of rows_next other than ROWS_BAD_HEADER, leaves out the bad record. If the end of
  * a CSV record cannot be found, only its first line is left out, because the cause is usually a
  * stray quote, and the following lines are records. */
-bool rows_can_skip_error(const struct rows *r);
 void rows_skip_error(struct rows *r);
 
 /* Fails if none of the `records` read from all files contained the key, which means that the

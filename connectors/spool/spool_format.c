@@ -16,7 +16,6 @@ enum {
 };
 
 static const char MARKER_PREFIX[] = SPOOL_SOURCE_FILE ".sending-";
-static const char PLAN_FILE[] = SPOOL_SOURCE_FILE ".plan";
 static const char NEW_SOURCE_FILE[] = SPOOL_SOURCE_FILE ".new";
 
 /* --- names --- */
@@ -107,9 +106,9 @@ bool spool_format_store_plan(
                             "%" PRIu64 " %" PRIu64 " %" PRIu64 " %s", serial + i,
                             files[i].status.size, files[i].status.modified_ns, files[i].name);
     }
-    rc = d->ops->write(d, PLAN_FILE, bytes_of(plan, size));
+    rc = d->ops->write(d, SPOOL_PLAN_FILE, bytes_of(plan, size));
     free(plan);
-    return rc == 0 && d->ops->sync(d, PLAN_FILE) == 0 && d->ops->sync(d, ".") == 0;
+    return rc == 0 && d->ops->sync(d, SPOOL_PLAN_FILE) == 0 && d->ops->sync(d, ".") == 0;
 }
 
 /* Stores the name in `entry` if the entry has this serial number and its file is unchanged. */
@@ -139,7 +138,7 @@ bool spool_format_find_planned(
     struct bytes plan = {.data = memory};
     bool is_found = false;
 
-    if (d->ops->read(d, PLAN_FILE, memory, PLAN_BYTES, &plan.size) == 0) {
+    if (d->ops->read(d, SPOOL_PLAN_FILE, memory, PLAN_BYTES, &plan.size) == 0) {
         /* A torn plan may end inside an entry. */
         while (!is_found && memchr(plan.data, '\0', plan.size) != NULL) {
             is_found = match_entry(d, bytes_cut(&plan, '\0'), serial, name);
@@ -147,11 +146,6 @@ bool spool_format_find_planned(
     }
     free(memory);
     return is_found;
-}
-
-bool spool_format_remove_plan(struct directory *d)
-{
-    return d->ops->remove(d, PLAN_FILE) == 0;
 }
 
 /* --- the source's name --- */

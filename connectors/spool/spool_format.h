@@ -21,6 +21,7 @@
 
 /* The names of the marker, the plan and the lock file also begin with the name of this file. */
 #define SPOOL_SOURCE_FILE ".source"
+#define SPOOL_PLAN_FILE SPOOL_SOURCE_FILE ".plan"
 #define SPOOL_TAKEN_PREFIX ".sent-"
 #define SPOOL_HELD_PREFIX ".held-"
 
@@ -78,9 +79,6 @@ bool spool_format_store_plan(
  * no longer in the directory unchanged. */
 bool spool_format_find_planned(
         struct directory *d, uint64_t serial, char name[static DIRECTORY_NAME_BYTES]);
-
-/* Returns true if there was a plan. The removal is not synced. */
-bool spool_format_remove_plan(struct directory *d);
 
 /* --- the source's name --- */
 

@@ -171,7 +171,7 @@ void spool_queue_cancel_plan(struct spool_queue *q)
 static void drop_plan(struct spool_queue *q)
 {
     spool_queue_cancel_plan(q);
-    q->needs_sync = spool_format_remove_plan(q->directory) || q->needs_sync;
+    q->needs_sync = q->directory->ops->remove(q->directory, SPOOL_PLAN_FILE) == 0 || q->needs_sync;
 }
 
 /* A plan is no longer than the current streak, so plans that keep being cancelled waste only
