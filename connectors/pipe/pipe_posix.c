@@ -1,5 +1,6 @@
 #include "connectors/pipe/pipe_posix.h"
 
+#include <inttypes.h>
 #include <poll.h>
 #include <pthread.h>
 #include <string.h>
@@ -7,7 +8,9 @@
 #include <unistd.h>
 
 #include "api/client_posix.h"
+#include "api/fields.h"
 #include "base/files/descriptor_posix.h"
+#include "base/hash.h"
 #include "clients/c/batches/batches_posix.h"
 #include "clients/c/sources_sinks/source_posix.h"
 #include "connectors/common/cmd.h"
@@ -15,7 +18,6 @@
 #include "connectors/common/standby_posix.h"
 #include "connectors/pipe/dead_letters_posix.h"
 #include "connectors/pipe/handover_posix.h"
-#include "connectors/pipe/outdated_posix.h"
 #include "connectors/pipe/pipe_directory_posix.h"
 #include "connectors/pipe/runner_posix.h"
 #include "shuffle/wire/passed_position.h"
@@ -23,6 +25,7 @@
 enum {
     FENCE_MS = 1000, /* How often an idle pipe checks that the directory is still its own. */
     ANSWER_MS = 1000, /* How long a standby waits for its node before it reports that. */
+    FINAL_ANSWER_MS = 30000, /* The node of the final check has only just sent a frame. */
     DRAIN_MS = 20, /* The pause between two checks for output that is not committed yet. */
     HANDOVER_MS = 250, /* The pause between two checks of the other pipes. */
     NOTICE_MS = 3000, /* A wait for the other pipes is reported once it has taken this long. */
@@ -95,6 +98,72 @@ static void report_exit(struct pipe *p, const char *refusal)
     }
     status_reporter_stop(reporter, refusal == NULL);
     status_reporter_close(&own, false);
+}
+
+/* --- outdated copies of a partition's directory ---
+ *
+ * The partition check refuses a copy that lacks the partition's last commit. A copy can have that
+ * commit, however, and still contain input or output that the original has passed on since. The
+ * pipe therefore tells the cluster the input epoch of each output that it sends
+ * (shuffle/wire/passed_position.h). A directory is outdated if it would send the output of that
+ * epoch or an earlier epoch again.
+ *
+ * The pipe checks this before it claims the partition, so that a copy receives no records, and for
+ * as long as it waits for the grant. The cluster's answer is final only once the pipe's source has
+ * its name, because until then the original may commit more. That can take long, so the program
+ * already runs. */
+
+/* Asks the node, and returns ERR_DENIED if the directory is outdated, because it would send the
+ * epoch `unsent` again. Returns CLIENT_TIMED_OUT if the node has not answered by `deadline_ms`, and
+ * ERR_IO if the connection has failed. */
+static int check_outdated(const struct pipe_directory *d, struct client *client,
+        uint64_t deadline_ms, uint64_t unsent, struct error *err)
+{
+    struct commit_partition own = d->options->partition;
+    struct client_answer answer;
+    uint64_t partitions;
+    uint64_t passed;
+    int rc;
+
+    /* A hash below the number of partitions is the index of its own partition. */
+    client_call(client, &(struct request){.command = REQUEST_OWNER,
+                                .stage = bytes_text(d->unsent.stage),
+                                .hash = own.index});
+    rc = client_wait_answer(client, deadline_ms, &answer, err);
+    if (rc != 0) {
+        return error_set(err, rc == CLIENT_TIMED_OUT ? rc : ERR_IO, "the node is not responding");
+    }
+    if (!bytes_to_u64(fields_find(answer.json, "partitions"), &partitions) ||
+            partitions != own.count || !fields_digits(answer.json, "passed_epoch", &passed)) {
+        passed = 0; /* The cluster has no record of this partition. */
+    }
+    if (unsent > passed) {
+        return 0;
+    }
+    return error_set(err, ERR_DENIED,
+            "%.150s is an outdated copy: it would pass on epoch %" PRIu64
+            " again, but partition %" PRIu32 "/%" PRIu32 " has already passed on epoch %" PRIu64
+            "; use the current directory, or accept duplicates with: weft forget partition %s "
+            "%" PRIu32,
+            d->path, unsent, own.index, own.count, passed, d->unsent.stage, own.index);
+}
+
+/* The final check. `committed` is the number of records under the source's name. */
+static int check_finally(struct pipe_directory *d, uint64_t committed, struct error *err)
+{
+    uint64_t unsent = unsent_first(&d->unsent, committed > 0);
+    struct client client;
+    int rc;
+
+    if (unsent == UNSENT_NONE) {
+        return 0;
+    }
+    if (client_connect(&client, d->options->send.socket, err) != 0) {
+        return ERR_IO;
+    }
+    rc = check_outdated(d, &client, client_now_ms() + FINAL_ANSWER_MS, unsent, err);
+    client_close(&client);
+    return rc == 0 ? unsent_mark_checked(&d->unsent, err) : ERR_DENIED;
 }
 
 /* --- the thread --- */
@@ -249,7 +318,8 @@ static int connect_node(struct pipe *p, struct client *client)
 /* Returns true if the directory is accepted or `code` has been set, and false to try again. */
 static bool try_partition(struct pipe *p, struct client *client, struct error *reason, int *code)
 {
-    int rc = outdated_check(&p->dir, client, client_now_ms() + ANSWER_MS, reason);
+    int rc = check_outdated(&p->dir, client, client_now_ms() + ANSWER_MS,
+            unsent_first(&p->dir.unsent, true), reason);
 
     if (rc == ERR_DENIED) {
         report_exit(p, reason->text);
@@ -330,19 +400,26 @@ static int on_named(void *context, uint64_t committed, struct error *err)
     if (rc != 0 || !has_partition(p)) {
         return rc;
     }
-    rc = outdated_check_finally(&p->dir, committed, err);
+    rc = check_finally(&p->dir, committed, err);
     if (rc == ERR_DENIED) {
         report_exit(p, err->text);
     }
     return rc;
 }
 
+/* Tells the cluster that the records of the spool's file at `path` follow. The flush puts the
+ * position ahead of the records, so no cut can commit them without it. */
 static void on_send(void *context, struct weft_source *source, const char *path)
 {
     const struct pipe *p = context;
+    const struct shuffle_passed passed = {.stage_hash = hash_xxh3(bytes_text(p->options->stage)),
+            .partition = p->options->partition.index,
+            .epoch = unsent_taken_epoch(strrchr(path, '/') + 1)};
+    uint8_t memory[SHUFFLE_PASSED_BYTES];
 
-    if (has_partition(p)) {
-        outdated_announce(&p->dir, source, path);
+    if (has_partition(p) && passed.epoch != UNSENT_NONE) {
+        source_put_position(source, shuffle_passed_encode(&passed, memory));
+        (void)weft_source_flush(source);
     }
 }
 

@@ -1,4 +1,4 @@
-/* The oldest epochs that a pipe's directory has yet to pass on, by which outdated_posix.h detects
+/* The oldest epochs that a pipe's directory has yet to pass on, by which pipe_posix.c detects
  * an old copy of the directory.
  *
  * A run may combine old batches with new ones before the final check of the directory. The empty
