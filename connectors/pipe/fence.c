@@ -83,24 +83,17 @@ static int guarded_remove(struct directory *d, const char *name)
     return rc == 0 ? f->directory.ops->remove(d, name) : rc == ERR_DENIED ? ERR_NOT_FOUND : rc;
 }
 
-static const char *scratch_name(const struct fence *f, char name[static FENCE_NAME_BYTES])
-{
-    (void)snprintf(name, FENCE_NAME_BYTES, SCRATCH "-%s", f->token);
-    return name;
-}
-
 /* This replaces an existing file, which makes no difference for the empty markers of a pipe. */
 static int guarded_create(struct directory *d, const char *name)
 {
     const struct fence *f = fence_of(d);
-    char scratch[FENCE_NAME_BYTES];
-    int rc = f->directory.ops->create(d, scratch_name(f, scratch));
+    int rc = f->directory.ops->create(d, f->scratch);
 
-    rc = rc == 0 ? guarded_rename(d, scratch, name) : rc;
+    rc = rc == 0 ? guarded_rename(d, f->scratch, name) : rc;
     if (rc != 0) {
         struct directory keeps_error = *d;
 
-        (void)f->directory.ops->remove(&keeps_error, scratch);
+        (void)f->directory.ops->remove(&keeps_error, f->scratch);
     }
     return rc;
 }
@@ -217,7 +210,6 @@ static int replace_marker(struct fence *f, struct error *err)
 
 int fence_raise(struct fence *f, uint64_t token, struct error *err)
 {
-    char scratch[FENCE_NAME_BYTES];
     int rc;
 
     f->guarded = *f->directory.ops;
@@ -227,8 +219,9 @@ int fence_raise(struct fence *f, uint64_t token, struct error *err)
     (void)snprintf(f->token, sizeof(f->token), "%016" PRIx64, token);
     (void)snprintf(f->owner, sizeof(f->owner), OWNER "-%s", f->token);
     (void)snprintf(f->output, sizeof(f->output), OUTPUT "-%s", f->token);
+    (void)snprintf(f->scratch, sizeof(f->scratch), SCRATCH "-%s", f->token);
     rc = replace_marker(f, err);
     rc = rc == 0 ? fence_claim(f, ".", is_unfinished, err) : rc;
-    (void)f->directory.ops->remove(&f->directory, scratch_name(f, scratch));
+    (void)f->directory.ops->remove(&f->directory, f->scratch);
     return rc;
 }

@@ -33,6 +33,7 @@ struct fence {
     char token[FENCE_TOKEN_DIGITS + 1];
     char owner[FENCE_NAME_BYTES];
     char output[FENCE_NAME_BYTES]; /* The file that a run writes, output-TOKEN. */
+    char scratch[FENCE_NAME_BYTES]; /* The name under which a file is created, .new-TOKEN. */
 };
 
 /* Takes the directory over. If an earlier pipe has left an unfinished output, that file is then

@@ -5,15 +5,14 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <stdbool.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/array.h"
+#include "base/byte_queue.h"
 #include "base/files/descriptor_posix.h"
-#include "base/macros.h"
+#include "base/xmalloc.h"
 #include "connectors/common/cmd.h"
 #include "connectors/common/executable_posix.h"
 
@@ -34,10 +33,7 @@ struct run {
     int stdin_fd; /* The pipe to the program's standard input, or -1 once it is closed. */
     int unread_fd; /* the program's end of that pipe, which shows what it has not read */
     int stdout_fd; /* The pipe from the program's standard output, or -1 once it is closed. */
-    char *input; /* the bytes from `start` to `end` have yet to be written */
-    size_t start;
-    size_t end;
-    size_t capacity;
+    struct byte_queue input; /* The bytes that have yet to be written. */
     uint64_t written_bytes; /* input written to the program so far */
     size_t pending_bytes; /* output not yet written back (base/files/descriptor_posix.h) */
     bool is_input_buffered; /* the last record has been buffered */
@@ -81,11 +77,11 @@ static int start_program(struct run *r, struct error *err)
 static void add_record(struct run *r, const struct weft_record *record)
 {
     size_t size = record->size + 1;
+    uint8_t *to = xmalloc_check(byte_queue_reserve(&r->input, size));
 
-    r->input = array_reserve(r->input, &r->capacity, MAX(r->end + size, BUFFER_BYTES), 1);
-    memcpy(r->input + r->end, record->data, record->size);
-    r->input[r->end + record->size] = r->filter->options->terminator;
-    r->end += size;
+    memcpy(to, record->data, record->size);
+    to[record->size] = (uint8_t)r->filter->options->terminator;
+    r->input.end += size;
     r->outcome.bytes += size;
 }
 
@@ -104,9 +100,9 @@ static int fill(struct run *r, struct error *err)
     struct weft_record record;
     int rc = WEFT_OK;
 
-    r->start = 0;
-    r->end = 0;
-    while (r->end < BUFFER_BYTES / 2 &&
+    r->input.start = 0;
+    r->input.end = 0;
+    while (r->input.end < BUFFER_BYTES / 2 &&
             (rc = weft_batches_record(r->filter->batches, &record)) == WEFT_OK) {
         add_record(r, &record);
         r->outcome.records++;
@@ -120,7 +116,7 @@ static int fill(struct run *r, struct error *err)
  * input, the pipe just stays full. */
 static int feed(struct run *r, struct error *err)
 {
-    struct bytes rest = bytes_skip(bytes_of(r->input, r->end), r->start);
+    struct bytes rest = byte_queue_peek(&r->input);
     ssize_t written = write(r->stdin_fd, rest.data, rest.size);
 
     if (written < 0) {
@@ -129,9 +125,9 @@ static int feed(struct run *r, struct error *err)
                        : error_set(err, ERR_IO, "cannot write the input of %s: %s",
                                  r->filter->options->command[0], strerror(errno));
     }
-    r->start += (size_t)written;
+    r->input.start += (size_t)written;
     r->written_bytes += (size_t)written;
-    if (r->start < r->end) {
+    if (byte_queue_size(&r->input) > 0) {
         return 0;
     }
     if (r->is_input_buffered) {
@@ -156,7 +152,7 @@ static int measure_input(struct run *r, struct error *err)
 }
 
 /* Returns false and sets errno if a write fails. */
-static bool write_all(int fd, const char *data, size_t size)
+static bool write_all(int fd, const uint8_t *data, size_t size)
 {
     ssize_t written = 0;
 
@@ -173,7 +169,7 @@ int filter_copy_input(const struct filter *filter, struct error *err)
 
     add_header(&r);
     while (rc == FILTER_DONE) {
-        if (!write_all(filter->out_fd, r.input, r.end)) {
+        if (!write_all(filter->out_fd, r.input.data, r.input.end)) {
             rc = error_set_system(
                     err, filter_result_of(errno), errno, "cannot write a copy of the input");
         } else if (r.is_input_buffered) {
@@ -182,7 +178,7 @@ int filter_copy_input(const struct filter *filter, struct error *err)
             rc = fill(&r, err);
         }
     }
-    free(r.input);
+    byte_queue_close(&r.input);
     return rc;
 }
 
@@ -196,7 +192,7 @@ int filter_result_of(int reason)
 /* Replaces splice on file systems that lack it, and returns what splice would. */
 static ssize_t copy_output(const struct run *r)
 {
-    char output[COPY_BYTES];
+    uint8_t output[COPY_BYTES];
     ssize_t size = read(r->stdout_fd, output, sizeof(output));
 
     return size <= 0 || write_all(r->filter->out_fd, output, (size_t)size) ? size : -1;
@@ -309,6 +305,6 @@ int filter_run(const struct filter *filter, struct filter_outcome *outcome, stru
     descriptor_close(&r.stdin_fd);
     descriptor_close(&r.unread_fd);
     descriptor_close(&r.stdout_fd);
-    free(r.input);
+    byte_queue_close(&r.input);
     return rc;
 }
