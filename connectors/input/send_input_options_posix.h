@@ -1,9 +1,12 @@
 /* Which files `weft send` reads, and how. */
 #pragma once
 
+#include <string.h>
+
 #include "clients/c/weft.h"
 #include "connectors/formats/rows.h"
 #include "connectors/spool/spool_posix.h"
+#include "shuffle/wire/wire.h"
 
 /* The calls through which a pipe supervises the sending of its output. The first two return 0, or
  * an error that ends the command. */
@@ -39,21 +42,41 @@ struct send_input_options {
     const struct send_input_hooks *hooks; /* NULL unless the spool holds the output of a pipe */
 };
 
-bool send_input_is_stdin(const char *path);
+static inline bool send_input_is_stdin(const char *path)
+{
+    return strcmp(path, "-") == 0;
+}
 
 /* Returns the name by which messages refer to a file. */
-const char *send_input_shown_name(const char *path);
+static inline const char *send_input_shown_name(const char *path)
+{
+    return send_input_is_stdin(path) ? "standard input" : path;
+}
 
 /* Returns the format in which the records are sent to the node. */
-enum weft_format send_input_format(const struct send_input_options *options);
+static inline enum weft_format send_input_format(const struct send_input_options *options)
+{
+    const struct rows_options *rows = &options->rows;
 
-bool send_input_are_decompressed(const struct send_input_options *options);
+    return rows->is_raw                           ? WEFT_LAMINAR
+           : record_key_is_whole(&rows->keys)     ? WEFT_WHOLE
+           : record_key_is_substring(&rows->keys) ? WEFT_KEYED
+                                                  : WEFT_HASHED;
+}
+
+static inline bool send_input_are_decompressed(const struct send_input_options *options)
+{
+    return !options->rows.is_raw && !options->rows.ends_with_nul && !options->rows.is_unchecked;
+}
 
 /* True if the content of each file is examined for binary data and foreign formats. */
-bool send_input_are_checked(const struct send_input_options *options);
-
-/* True if one of the files, or standard input, is a terminal. */
-bool send_input_include_terminal(const struct send_input_options *options);
+static inline bool send_input_are_checked(const struct send_input_options *options)
+{
+    return send_input_are_decompressed(options) && !options->accepts_binary;
+}
 
 /* Returns the flag of SHUFFLE_GRANT_SEPARATORS for the byte at which the input is split. */
-uint32_t send_input_separator(const struct send_input_options *options);
+static inline uint32_t send_input_separator(const struct send_input_options *options)
+{
+    return options->rows.ends_with_nul ? SHUFFLE_GRANT_NULS : SHUFFLE_GRANT_LINES;
+}

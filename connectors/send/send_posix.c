@@ -1,10 +1,12 @@
 #include "connectors/send/send_posix.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "api/client_posix.h"
@@ -636,6 +638,34 @@ static void send_followed_file(struct send *s)
     }
 }
 
+static bool is_terminal(const char *path)
+{
+    struct stat st;
+    int fd;
+    bool is_tty;
+
+    if (send_input_is_stdin(path)) {
+        return isatty(STDIN_FILENO) != 0;
+    }
+    if (stat(path, &st) != 0 || !S_ISCHR(st.st_mode)) {
+        return false;
+    }
+    fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    is_tty = isatty(fd) != 0;
+    (void)close(fd);
+    return is_tty;
+}
+
+static bool has_terminal(const struct send_input_options *options)
+{
+    for (size_t i = 0; i < options->paths_count; i++) {
+        if (is_terminal(options->paths[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void send_set_node(struct weft_source *source, const struct send_options *options)
 {
     if (options->files.to != 0 && !options->files.rows.is_raw) {
@@ -654,8 +684,7 @@ int send_run(int fd, const struct send_options *options)
     send_input_init(&s.files, &options->files);
     s.files.print = print_input_message;
     s.files.context = &s;
-    progress_init(
-            &s.progress, options->shows_progress, send_input_include_terminal(&options->files));
+    progress_init(&s.progress, options->shows_progress, has_terminal(&options->files));
     progress_watch_node(&s.progress, options->socket);
     if (options->files.spool != NULL && !options->files.spool->is_pipe_output) {
         options->files.spool->report =
