@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/random.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/keyring.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
@@ -63,10 +63,7 @@ static int choose_seed(struct sim *sim)
     if (flag->given) {
         s->seed = flag->number;
     } else if (s->lines[SCENARIO_SEED] == 0) {
-        if (getrandom(&s->seed, sizeof(s->seed), 0) != (ssize_t)sizeof(s->seed)) {
-            return cmd_fail(CMD_EXIT_FAILURE,
-                    "cannot get a random seed from the system; specify one with --seed N");
-        }
+        keyring_random(&s->seed, sizeof(s->seed));
         s->seed %= SEED_MAX;
     }
     if (s->seed > UINT64_MAX - s->runs) {
@@ -148,10 +145,7 @@ static int start_workers(struct sim *sim)
     long processors = sysconf(_SC_NPROCESSORS_ONLN);
     int code = CMD_EXIT_DONE;
 
-    sim->workers_count = processors < WORKERS_MAX ? (size_t)processors : (size_t)WORKERS_MAX;
-    if (sim->workers_count > sim->scenario.runs) {
-        sim->workers_count = (size_t)sim->scenario.runs;
-    }
+    sim->workers_count = (size_t)MIN((uint64_t)MIN(processors, WORKERS_MAX), sim->scenario.runs);
     for (size_t i = 0; code == CMD_EXIT_DONE && i < sim->workers_count; i++) {
         code = start_worker(sim, i);
     }
