@@ -15,7 +15,6 @@
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/text/format.h"
-#include "base/xmalloc.h"
 #include "connectors/common/cmd.h"
 #include "connectors/pipe/dead_letters_posix.h"
 #include "shuffle/wire/record.h"
@@ -58,8 +57,8 @@ static const char *program_of(const struct runner *r)
  *
  * Once an output is complete its input is gone, so a line that the sender refuses can only make the
  * run fail before that. The sender takes the CSV columns from its first file, and requires them of
- * all later files. This check therefore remembers the row that has defined the columns, and parses
- * it before each output. */
+ * all later files. The runner's parser therefore keeps the columns of the first output that will be
+ * sent, and forgets those of any other. */
 
 /* Returns the file's next row as rows_next does, but ROWS_MORE only at the end of the file.
  * `offset` is the number of bytes that have been read, or -1 after the end. */
@@ -84,66 +83,38 @@ static int next_row(struct rows *rows, int fd, off_t *offset, struct row *row, s
     return rc;
 }
 
-/* Parses the row that has defined the columns, if there is one, as a file of its own. */
-static void define_columns(const struct runner *r, struct rows *rows)
-{
-    struct bytes rest = bytes_of(r->columns, r->columns_bytes);
-    struct row row;
-
-    rows_begin(rows, "an earlier output");
-    while (rest.size > 0) {
-        size_t size;
-        uint8_t *to = input_room(&rows->input, &size);
-
-        size = MIN(size, rest.size);
-        memcpy(to, rest.data, size);
-        rows_filled(rows, size);
-        rest = bytes_skip(rest, size);
-        (void)rows_next(rows, &row, NULL);
-    }
-}
-
 /* Returns FILTER_DONE, FILTER_FAILED if the sender would refuse the output, or ERR_IO. */
-static int check_output(const struct runner *r, struct error *err)
+static int check_output(struct runner *r, struct error *err)
 {
+    bool had_columns = r->rows.keys.columns != 0;
     char name[ROWS_NAME_BYTES];
-    struct rows rows;
     struct row row;
     off_t offset = 0;
     int rc;
 
     (void)snprintf(name, sizeof(name), "the output of %.200s", program_of(r));
-    rows_init(&rows, &r->dir->options->send.files.rows, SHUFFLE_BODY_MAX);
-    define_columns(r, &rows);
-    rows_begin(&rows, name);
-    while ((rc = next_row(&rows, r->filter.out_fd, &offset, &row, err)) > ROWS_MORE) {
+    rows_begin(&r->rows, name);
+    while ((rc = next_row(&r->rows, r->filter.out_fd, &offset, &row, err)) > ROWS_MORE) {
     }
-    rows_close(&rows);
+    if (!had_columns) {
+        rows_forget_columns(&r->rows);
+    }
     return rc == ROWS_MORE ? FILTER_DONE : rc == ERR_IO ? ERR_IO : FILTER_FAILED;
 }
 
 /* Reports that the file will be sent, so that it defines the columns if none are known yet. */
-static void remember_columns(struct runner *r, int fd)
+static void remember_columns(struct rows *rows, int fd)
 {
-    struct error ignored;
-    struct rows rows;
     struct row row;
     off_t offset = 0;
 
-    if (r->columns != NULL || r->dir->options->send.files.rows.keys.kind != RECORD_KEY_CSV) {
-        return;
-    }
-    rows_init(&rows, &r->dir->options->send.files.rows, SHUFFLE_BODY_MAX);
-    rows_begin(&rows, "the output");
-    while (r->columns == NULL && next_row(&rows, fd, &offset, &row, &ignored) > ROWS_MORE) {
-        if (rows.keys.columns != 0) {
-            r->columns_bytes = row.record.body.size + 1;
-            r->columns = xmalloc(r->columns_bytes);
-            memcpy(r->columns, row.record.body.data, row.record.body.size);
-            r->columns[row.record.body.size] = rows.input.terminator;
+    rows_begin(rows, "the output");
+    while (rows->input.kind == INPUT_CSV && rows->keys.columns == 0) {
+        if (next_row(rows, fd, &offset, &row, NULL) <= ROWS_MORE) {
+            rows_forget_columns(rows);
+            return;
         }
     }
-    rows_close(&rows);
 }
 
 static int is_output(const struct dirent *entry)
@@ -158,11 +129,12 @@ void runner_init(struct runner *r)
     struct dirent **entries = NULL;
     int count = scandir(r->dir->spool.path, &entries, is_output, alphasort);
 
+    rows_init(&r->rows, &r->dir->options->send.files.rows, SHUFFLE_BODY_MAX);
     for (int i = 0; i < count; i++) {
         int fd = openat(r->dir->spool.fd, entries[i]->d_name, O_RDONLY | O_CLOEXEC);
 
         if (fd >= 0) {
-            remember_columns(r, fd);
+            remember_columns(&r->rows, fd);
             (void)close(fd);
         }
         free(entries[i]);
@@ -172,8 +144,7 @@ void runner_init(struct runner *r)
 
 void runner_close(struct runner *r)
 {
-    free(r->columns);
-    r->columns = NULL;
+    rows_close(&r->rows);
 }
 
 /* --- the output file --- */
@@ -268,7 +239,7 @@ static int run_once(struct runner *r, struct error *err)
     }
     rc = sync_output(r, rc, err);
     if (rc == FILTER_DONE) {
-        remember_columns(r, r->filter.out_fd);
+        remember_columns(&r->rows, r->filter.out_fd);
     }
     (void)close(r->filter.out_fd);
     if (rc == FILTER_DONE) {

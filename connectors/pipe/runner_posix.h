@@ -21,9 +21,7 @@ struct runner {
     struct status_reporter *reporter; /* Tells the node what the program is doing. */
     int signal_fd; /* a signalfd, which only the main thread reads */
     struct filter_outcome outcome; /* the outcome of the latest run */
-    /* The row that has defined the output's columns, or NULL. It is the header if there is one. */
-    uint8_t *columns;
-    size_t columns_bytes;
+    struct rows rows; /* Parses the output, and knows its columns once they are defined. */
 };
 
 /* Takes the columns from the output that is waiting in the spool, if there is any. */
