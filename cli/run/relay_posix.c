@@ -27,74 +27,6 @@ enum {
     MERGER_QUEUE_BYTES = 16 << 20,
 };
 
-/* --- spilling to a file --- */
-
-/* A queue of bytes of any size, which is filled and then emptied as a whole. What exceeds
- * SPILL_MEMORY_BYTES is kept in an unlinked file in $TMPDIR or /tmp. A zeroed struct is empty. */
-struct spill {
-    uint8_t *memory;
-    uint64_t size;
-    FILE *file; /* The bytes after those in `memory`, or NULL. */
-};
-
-/* tmpfile() would ignore TMPDIR. */
-static FILE *open_temporary(void)
-{
-    const char *directory = getenv("TMPDIR");
-    char path[PATH_MAX];
-    int fd;
-
-    (void)snprintf(path, sizeof(path), "%s/weft-XXXXXX",
-            directory != NULL && *directory != '\0' ? directory : "/tmp");
-    fd = mkstemp(path);
-    if (fd < 0) {
-        return NULL;
-    }
-    (void)unlink(path);
-    return fdopen(fd, "w+");
-}
-
-/* This function and spill_drain return false and set errno if the file cannot be used. */
-static bool spill_add(struct spill *s, struct bytes data)
-{
-    size_t used = (size_t)MIN(s->size, SPILL_MEMORY_BYTES);
-    size_t fitting = MIN(data.size, SPILL_MEMORY_BYTES - used);
-
-    if (s->memory == NULL) {
-        s->memory = xmalloc(SPILL_MEMORY_BYTES);
-    }
-    memcpy(s->memory + used, data.data, fitting);
-    s->size += data.size;
-    if (fitting == data.size) {
-        return true;
-    }
-    if (s->file == NULL) {
-        s->file = open_temporary();
-    }
-    return s->file != NULL && fwrite(data.data + fitting, data.size - fitting, 1, s->file) == 1;
-}
-
-/* Passes the content to `take` in pieces, and empties the queue. */
-static bool spill_drain(
-        struct spill *s, void (*take)(void *context, struct bytes piece), void *context)
-{
-    size_t size = (size_t)MIN(s->size, SPILL_MEMORY_BYTES);
-
-    if (s->file != NULL && fseek(s->file, 0, SEEK_SET) != 0) {
-        return false;
-    }
-    while (size > 0) {
-        take(context, bytes_of(s->memory, size));
-        s->size -= size;
-        size = s->file != NULL ? fread(s->memory, 1, SPILL_MEMORY_BYTES, s->file) : 0;
-    }
-    if (s->file != NULL) {
-        (void)fclose(s->file);
-        s->file = NULL;
-    }
-    return s->size == 0;
-}
-
 /* --- merging ---
  *
  *   a feed ──► its incomplete line ──► complete lines ──┬──────────┬──► queue ──► output
@@ -104,6 +36,14 @@ static bool spill_drain(
  * MERGER_SHOW_MS. Its feed then owns the output, and the lines of all others are held until that
  * line ends. Only a full queue makes these functions wait for the reader of the output. They exit
  * the process if they cannot write. */
+
+/* A queue of bytes of any size, which is filled and then emptied as a whole. What exceeds
+ * SPILL_MEMORY_BYTES is kept in an unlinked file in $TMPDIR or /tmp. A zeroed struct is empty. */
+struct spill {
+    uint8_t *memory;
+    uint64_t size;
+    FILE *file; /* The bytes after those in `memory`, or NULL. */
+};
 
 struct merger_feed {
     int fd; /* This is -1 once the pipe has ended. */
@@ -155,9 +95,8 @@ static void write_all(struct merger *m)
     }
 }
 
-static void enqueue(void *context, struct bytes data)
+static void enqueue(struct merger *m, struct bytes data)
 {
-    struct merger *m = context;
     size_t end;
     size_t first;
 
@@ -171,34 +110,90 @@ static void enqueue(void *context, struct bytes data)
     m->queue_size += data.size;
 }
 
-static void check_spill(struct merger *m, bool has_succeeded)
+static _Noreturn void fail_to_spill(struct merger *m)
 {
     int reason = errno;
 
-    if (!has_succeeded) {
-        write_all(m);
-        _exit(cmd_fail(CMD_EXIT_FAILURE,
-                "cannot keep the output in a temporary file until a line is complete: %s; set "
-                "TMPDIR, or pass --direct-output",
-                strerror(reason)));
+    write_all(m);
+    _exit(cmd_fail(CMD_EXIT_FAILURE,
+            "cannot keep the output in a temporary file until a line is complete: %s; set "
+            "TMPDIR, or pass --direct-output",
+            strerror(reason)));
+}
+
+/* tmpfile() would ignore TMPDIR. */
+static FILE *open_temporary(void)
+{
+    const char *directory = getenv("TMPDIR");
+    char path[PATH_MAX];
+    int fd;
+
+    (void)snprintf(path, sizeof(path), "%s/weft-XXXXXX",
+            directory != NULL && *directory != '\0' ? directory : "/tmp");
+    fd = mkstemp(path);
+    if (fd < 0) {
+        return NULL;
+    }
+    (void)unlink(path);
+    return fdopen(fd, "w+");
+}
+
+static void spill_add(struct merger *m, struct spill *s, struct bytes data)
+{
+    size_t used = (size_t)MIN(s->size, SPILL_MEMORY_BYTES);
+    size_t fitting = MIN(data.size, SPILL_MEMORY_BYTES - used);
+
+    if (s->memory == NULL) {
+        s->memory = xmalloc(SPILL_MEMORY_BYTES);
+    }
+    memcpy(s->memory + used, data.data, fitting);
+    s->size += data.size;
+    if (fitting == data.size) {
+        return;
+    }
+    if (s->file == NULL) {
+        s->file = open_temporary();
+    }
+    if (s->file == NULL || fwrite(data.data + fitting, data.size - fitting, 1, s->file) != 1) {
+        fail_to_spill(m);
     }
 }
 
-static void pass_on(void *context, struct bytes data)
+static void pass_on(struct merger *m, struct bytes data)
 {
-    struct merger *m = context;
-
     if (m->owner != NULL) {
-        check_spill(m, spill_add(&m->held, data));
+        spill_add(m, &m->held, data);
     } else {
         enqueue(m, data);
+    }
+}
+
+/* Passes the content on, and empties the spill. */
+static void spill_drain(struct merger *m, struct spill *s)
+{
+    size_t size = (size_t)MIN(s->size, SPILL_MEMORY_BYTES);
+
+    if (s->file != NULL && fseek(s->file, 0, SEEK_SET) != 0) {
+        fail_to_spill(m);
+    }
+    while (size > 0) {
+        pass_on(m, bytes_of(s->memory, size));
+        s->size -= size;
+        size = s->file != NULL ? fread(s->memory, 1, SPILL_MEMORY_BYTES, s->file) : 0;
+    }
+    if (s->size > 0) {
+        fail_to_spill(m);
+    }
+    if (s->file != NULL) {
+        (void)fclose(s->file);
+        s->file = NULL;
     }
 }
 
 static void release_output(struct merger *m)
 {
     m->owner = NULL;
-    check_spill(m, spill_drain(&m->held, enqueue, m));
+    spill_drain(m, &m->held);
 }
 
 /* Removes and returns the part of `data` that ends with `newline`. */
@@ -226,13 +221,13 @@ static void merger_add(struct merger *m, size_t feed, struct bytes data, uint64_
     }
     newline = memrchr(data.data, '\n', data.size);
     if (newline != NULL) {
-        check_spill(m, spill_drain(&in->line, pass_on, m));
+        spill_drain(m, &in->line);
         pass_on(m, cut_after(&data, newline));
     }
     if (in->line.size == 0) {
         in->show_ms = now_ms + MERGER_SHOW_MS;
     }
-    check_spill(m, spill_add(&in->line, data));
+    spill_add(m, &in->line, data);
     if (in->line.size >= SPILL_MEMORY_BYTES) {
         in->show_ms = MIN(in->show_ms, now_ms);
     }
@@ -256,7 +251,7 @@ static int merger_show_due(struct merger *m, uint64_t now_ms)
     if (now_ms < show_ms) {
         return (int)(show_ms - now_ms);
     }
-    check_spill(m, spill_drain(&oldest->line, enqueue, m));
+    spill_drain(m, &oldest->line);
     m->owner = oldest;
     return -1;
 }
@@ -329,7 +324,7 @@ static void flush(struct merger *m)
     release_output(m);
     /* Incomplete lines come last, so that they spoil no complete line. */
     for (size_t i = 0; i < m->feeds_count; i++) {
-        check_spill(m, spill_drain(&m->feeds[i].line, enqueue, m));
+        spill_drain(m, &m->feeds[i].line);
     }
     write_all(m);
 }
