@@ -1,11 +1,11 @@
 #include "connectors/formats/csv.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/edit_distance.h"
 #include "base/macros.h"
+#include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "connectors/formats/block.h"
 
@@ -221,18 +221,17 @@ static uint64_t count_columns(const struct csv_header *h, struct bytes name,
 static const char *format_columns(const struct csv_header *h, char text[static LIST_BYTES])
 {
     struct bytes names = bytes_of(h->names, h->size);
-    size_t used = 0;
 
     text[0] = '\0';
-    while (names.size > 0) {
+    for (const char *comma = ""; names.size > 0; comma = ", ") {
         struct bytes name = bytes_cut(&names, '\0');
 
-        if (used + name.size + sizeof(", \"\", …") > LIST_BYTES) {
-            (void)snprintf(text + used, LIST_BYTES - used, "%s…", used == 0 ? "" : ", ");
+        if (strlen(text) + name.size + sizeof(", \"\", …") > LIST_BYTES) {
+            format_append(text, LIST_BYTES, "%s…", comma);
             break;
         }
-        used += (size_t)snprintf(text + used, LIST_BYTES - used, "%s\"%.*s\"",
-                used == 0 ? "" : ", ", (int)name.size, (const char *)name.data);
+        format_append(
+                text, LIST_BYTES, "%s\"%.*s\"", comma, (int)name.size, (const char *)name.data);
     }
     return text;
 }
@@ -241,7 +240,6 @@ int csv_header_find(
         const struct csv_header *h, struct bytes name, uint64_t *number, struct error *err)
 {
     uint64_t found = count_columns(h, name, bytes_equal, number);
-    bool is_single_column = h->size == strlen((const char *)h->names) + 1;
     char names[LIST_BYTES];
 
     if (found == 0) {
@@ -254,8 +252,7 @@ int csv_header_find(
             found == 0 ? "no column" : "more than one column",
             (int)(name.size < 64 ? name.size : 64), (const char *)name.data,
             format_columns(h, names),
-            is_single_column ? "; if they are separated by another character, set --delimiter"
-                             : "");
+            h->count == 1 ? "; if they are separated by another character, set --delimiter" : "");
 }
 
 /* --- the end of a record, byte by byte --- */

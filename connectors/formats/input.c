@@ -7,18 +7,13 @@
 #include "base/xmalloc.h"
 #include "connectors/formats/block.h"
 
-static void grow(struct input *in, size_t capacity)
-{
-    in->data = xrealloc(in->data, capacity);
-    in->capacity = capacity;
-}
-
 void input_init(struct input *in, size_t line_max)
 {
     *in = (struct input){.line_max = line_max,
             .kind = line_max == 0 ? INPUT_RAW : INPUT_LINES,
-            .terminator = '\n'};
-    grow(in, INPUT_FIRST_BYTES);
+            .terminator = '\n',
+            .data = xmalloc(INPUT_FIRST_BYTES),
+            .capacity = INPUT_FIRST_BYTES};
 }
 
 void input_init_csv(struct input *in, size_t record_max, struct csv_format format)
@@ -43,7 +38,8 @@ uint8_t *input_room(struct input *in, size_t *size)
         in->start = 0;
     }
     if (in->capacity - in->end < INPUT_READ_BYTES) {
-        grow(in, 2 * in->capacity);
+        in->capacity *= 2;
+        in->data = xrealloc(in->data, in->capacity);
     }
     *size = in->capacity - in->end;
     return in->data + in->end;

@@ -214,12 +214,9 @@ struct input_file_preview input_file_peek(
     if ((is_stdin ? fstat(STDIN_FILENO, &st) : stat(path, &st)) != 0 || !S_ISREG(st.st_mode)) {
         return preview;
     }
-    fd = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0) {
-        return preview;
-    }
-    preview = peek_at(fd, decompresses, writer_of(to, capacity));
-    if (!is_stdin) {
+    fd = is_stdin ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd >= 0) {
+        preview = peek_at(fd, decompresses, writer_of(to, capacity));
         (void)close(fd);
     }
     return preview;
