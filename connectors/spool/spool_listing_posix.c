@@ -331,35 +331,29 @@ enum spool_leases spool_listing_leases(int fd)
                                      : SPOOL_LEASES_PARTIAL;
 }
 
-/* Returns 0 if a read lease is granted, EAGAIN if the file has a writer, or another errno. A
- * writer that arrives during the lease causes a signal; SIGURG is ignored by default. */
-static int try_lease(int fd)
+/* Tries to take a read lease. A writer that arrives during the lease causes a signal; SIGURG is
+ * ignored by default. */
+static enum spool_writers find_writers(int fd)
 {
+    enum spool_leases leases = spool_listing_leases(fd);
+
+    if (leases == SPOOL_LEASES_USELESS) {
+        return SPOOL_WRITERS_UNKNOWN;
+    }
     if (fcntl(fd, F_SETSIG, SIGURG) != 0 || fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
-        return errno;
+        return errno == EAGAIN ? SPOOL_HAS_WRITER : SPOOL_WRITERS_UNKNOWN;
     }
     (void)fcntl(fd, F_SETLEASE, F_UNLCK);
-    return 0;
+    return leases == SPOOL_LEASES_COMPLETE ? SPOOL_NO_WRITER : SPOOL_WRITERS_UNKNOWN;
 }
 
-bool spool_listing_has_writer(int directory, const char *name)
+enum spool_writers spool_listing_writers(int directory, const char *name)
 {
     int fd = openat(directory, name, OPEN_FLAGS);
-    bool has_writer =
-            fd >= 0 && try_lease(fd) == EAGAIN && spool_listing_leases(fd) != SPOOL_LEASES_USELESS;
+    enum spool_writers writers = fd < 0 ? SPOOL_WRITERS_UNKNOWN : find_writers(fd);
 
     descriptor_close(&fd);
-    return has_writer;
-}
-
-bool spool_listing_is_closed(int directory, const char *name)
-{
-    int fd = openat(directory, name, OPEN_FLAGS);
-    bool is_closed =
-            fd >= 0 && spool_listing_leases(fd) == SPOOL_LEASES_COMPLETE && try_lease(fd) == 0;
-
-    descriptor_close(&fd);
-    return is_closed;
+    return writers;
 }
 
 /* A compressed file is exempt, because its own format reveals a missing end. */
@@ -382,13 +376,12 @@ static bool is_stable_for(
 static enum spool_state check_complete(
         const struct spool_listing *l, const struct spool_entry *entry, int fd)
 {
-    enum spool_leases leases = spool_listing_leases(fd);
-    int lease = leases == SPOOL_LEASES_USELESS ? ENOTSUP : try_lease(fd);
+    enum spool_writers writers = find_writers(fd);
 
-    if (lease == EAGAIN) {
+    if (writers == SPOOL_HAS_WRITER) {
         return SPOOL_BEING_WRITTEN;
     }
-    if (lease == 0 && leases == SPOOL_LEASES_COMPLETE) {
+    if (writers == SPOOL_NO_WRITER) {
         return l->is_followed && entry->status.size == 0 && !is_stable_for(l, entry, CREATION_MS)
                        ? SPOOL_JUST_CREATED
                        : SPOOL_READY;

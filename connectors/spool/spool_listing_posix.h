@@ -87,11 +87,14 @@ int spool_listing_open(const struct spool_listing *l, int directory, struct spoo
 enum spool_leases spool_listing_leases_of(uint32_t type);
 enum spool_leases spool_listing_leases(int fd);
 
-/* True if a lease shows that a program has the file open for writing. */
-bool spool_listing_has_writer(int directory, const char *name);
+enum spool_writers {
+    SPOOL_HAS_WRITER,
+    SPOOL_NO_WRITER,
+    SPOOL_WRITERS_UNKNOWN,
+};
 
-/* True if a lease proves that no program has the file open for writing. */
-bool spool_listing_is_closed(int directory, const char *name);
+/* Finds out by a lease whether a program has the file open for writing. */
+enum spool_writers spool_listing_writers(int directory, const char *name);
 
 /* True if the file is sent soon, unless it changes. */
 bool spool_listing_is_settling(const struct spool_entry *entry);

@@ -145,7 +145,7 @@ static bool has_writer(void *context, const char *name)
 {
     const struct spool *s = context;
 
-    return spool_listing_has_writer(s->fd, name);
+    return spool_listing_writers(s->fd, name) == SPOOL_HAS_WRITER;
 }
 
 /* Also starts writing the files to disk together, so that syncing each of them is quick. */
@@ -183,7 +183,7 @@ static int dispose(void *context, const struct spool_file *file)
 {
     struct spool *s = context;
 
-    if (s->is_pipe_output || spool_listing_is_closed(s->fd, file->name)) {
+    if (s->is_pipe_output || spool_listing_writers(s->fd, file->name) == SPOOL_NO_WRITER) {
         return s->directory.ops->remove(&s->directory, file->name);
     }
     return hold(&s->directory, file);
