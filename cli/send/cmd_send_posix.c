@@ -285,7 +285,7 @@ static int send_from_spool(const struct cli *cli, struct send_options options)
         cmd_notice("created the directory %s, which did not exist", spool.path);
     }
     spool.listing.include = cli->flag[CLI_INCLUDE].text;
-    spool.listing.terminator = options.files.rows.ends_with_nul ? '\0' : '\n';
+    spool.listing.terminator = rows_terminator(&options.files.rows);
     atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
     options.files.spool = &spool;
     options.files.name = spool.source;
@@ -386,7 +386,6 @@ int cmd_pipe(const struct cli *cli)
             .failures_max = flag[CLI_MAX_FAILURES].number,
             .is_ok_exit = {[0] = true},
             .ok_exits = flag[CLI_OK_EXIT].text,
-            .terminator = flag[CLI_NULL].given ? '\0' : '\n',
             .timeout_ms = cli_timeout_ms(cli),
             .send = send_options_of(cli),
             .connect = connect_node,

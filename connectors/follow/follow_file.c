@@ -66,7 +66,7 @@ static void add_bytes(struct head *h, struct bytes next)
 static int read_head(const struct follow_log *log, struct follow_file *file, struct error *err)
 {
     struct head h = {.hash = xmalloc_check(hash_stream_open()),
-            .terminator = log->rows->ends_with_nul ? '\0' : '\n',
+            .terminator = rows_terminator(log->rows),
             .lines_to_skip = log->rows->lines_to_skip,
             .lines_wanted = record_key_has_header(&log->rows->keys) ? 2 : 1};
     uint8_t buffer[READ_BYTES];

@@ -21,9 +21,7 @@ void rows_init(struct rows *r, const struct rows_options *options, size_t record
     } else {
         input_init(&r->input, record_max);
     }
-    if (options->ends_with_nul) {
-        r->input.terminator = '\0';
-    }
+    r->input.terminator = rows_terminator(options);
     record_key_init(&r->keys, keys);
 }
 

@@ -27,6 +27,12 @@ struct rows_options {
     uint64_t lines_to_skip; /* lines to skip at the beginning of each file */
 };
 
+/* Returns the byte that ends a record. */
+static inline uint8_t rows_terminator(const struct rows_options *options)
+{
+    return options->ends_with_nul ? '\0' : '\n';
+}
+
 /* Counts rows that are sent although their keys may be wrong, so that the command can warn about
  * them. */
 struct rows_warning {

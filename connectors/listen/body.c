@@ -28,16 +28,11 @@ static bool contains(struct bytes text, uint8_t byte)
     return memchr(text.data, byte, text.size) != NULL;
 }
 
-static uint8_t separator(const struct body_reader *r)
-{
-    return r->options->ends_with_nul ? '\0' : '\n';
-}
-
 /* Consumes the next line, or the whole body, and returns it without its final separator. */
 static struct bytes split(struct body_reader *r)
 {
     struct bytes text = bytes_of(r->body->data + r->at, r->body->size - r->at);
-    uint8_t end = r->body->has_lines ? '\n' : separator(r);
+    uint8_t end = r->body->has_lines ? '\n' : rows_terminator(r->options);
     const uint8_t *found = r->body->has_lines ? memchr(text.data, end, text.size) : NULL;
 
     if (found != NULL) {
@@ -127,7 +122,7 @@ static int parse(struct body_reader *r, struct body_record *record, struct error
     if (kind == RECORD_KEY_JSON && flatten_json(r, record->data, err) != 0) {
         return ERR_INVALID;
     }
-    if (contains(record->data, separator(r))) {
+    if (contains(record->data, rows_terminator(r->options))) {
         return error_set(err, ERR_INVALID, "contains %s",
                 r->options->ends_with_nul ? "a NUL, which separates records"
                                           : "a line feed, which separates records; " LINES_HINT);

@@ -27,7 +27,7 @@ static uint64_t count_records(
 {
     int fd = openat(d->fd, file->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     uint64_t headers = is_csv ? 1 : 0;
-    char data[READ_BYTES];
+    uint8_t data[READ_BYTES];
     bool is_quoted = false;
     bool is_in_row = false;
     uint64_t rows = 0;

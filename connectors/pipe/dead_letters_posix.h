@@ -22,7 +22,7 @@
 struct dead_letters {
     int fd; /* The open directory DIR. */
     const char *stage; /* The stage of the pipe's input. */
-    char terminator; /* The byte that ends each record. */
+    uint8_t terminator; /* The byte that ends each record. */
     uint64_t listing_hash; /* Identifies the files that `records` was counted in. */
     uint64_t records;
 };

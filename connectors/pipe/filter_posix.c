@@ -80,7 +80,7 @@ static void add_record(struct run *r, const struct weft_record *record)
     uint8_t *to = xmalloc_check(byte_queue_reserve(&r->input, size));
 
     memcpy(to, record->data, record->size);
-    to[record->size] = (uint8_t)r->filter->options->terminator;
+    to[record->size] = rows_terminator(&r->filter->options->send.files.rows);
     r->input.end += size;
     r->outcome.bytes += size;
 }

@@ -17,7 +17,6 @@ struct pipe_options {
     uint64_t failures_max; /* Input is set aside after this many failed runs, unless this is 0. */
     bool is_ok_exit[256]; /* The exit codes of the program that mean success. */
     const char *ok_exits; /* The user's list of those codes, or NULL. */
-    char terminator; /* The byte that ends each record. */
     uint64_t timeout_ms; /* The limit of each wait for the directory or the node, or 0. */
     struct send_options send; /* How the output is sent. The pipe adds its spool. */
     /* Waits for the node and connects to it. Returns 0, or the exit code after a message. */

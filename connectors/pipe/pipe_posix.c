@@ -505,8 +505,9 @@ static int open_directory(struct pipe *p)
     code = pipe_directory_open(&p->dir, p->options, &standby);
     status_reporter_stop(&standby, false);
     status_reporter_close(&standby, false);
-    p->dead_letters = (struct dead_letters){
-            .fd = p->dir.fd, .stage = p->options->stage, .terminator = p->options->terminator};
+    p->dead_letters = (struct dead_letters){.fd = p->dir.fd,
+            .stage = p->options->stage,
+            .terminator = rows_terminator(&p->options->send.files.rows)};
     return code;
 }
 
