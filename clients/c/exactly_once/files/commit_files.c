@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/macros.h"
@@ -11,6 +12,7 @@
 
 enum {
     SINK_BYTES = 2 * 21 + 1, /* The size of NODE.NUMBER, including the NUL. */
+    NUMBERS_MAX = 4, /* The longest name has EPOCH, NODE, NUMBER and CUT_ID. */
 };
 
 /* Formats the part of a name that identifies the sink: NODE or NODE.NUMBER. */
@@ -51,77 +53,54 @@ static void set_stage(struct commit_file *file, struct bytes stage)
     file->stage[stage.size] = '\0';
 }
 
-/* Strips the leading zeros with which an epoch is padded in a name. */
-static struct bytes without_zeros(struct bytes digits)
+/* Reads up to NUMBERS_MAX numbers, each of which follows one separator, and returns their count. */
+static size_t read_numbers(const char *text, uint64_t numbers[static NUMBERS_MAX])
 {
-    while (digits.size > 1 && digits.data[0] == '0') {
-        digits = bytes_skip(digits, 1);
+    size_t count = 0;
+    char *end;
+
+    while (count < NUMBERS_MAX && text[0] != '\0' && text[1] >= '0' && text[1] <= '9') {
+        numbers[count++] = strtoull(text + 1, &end, 10);
+        text = end;
     }
-    return digits;
+    return count;
 }
 
-/* Reads the epoch that follows the stage in a name, and leaves the remainder in `rest`. */
-static bool parse_epoch(
-        struct commit_file *file, struct bytes stage, size_t skipped, struct bytes *rest)
+/* Parses the final or unfinished name at the beginning of `name`, and returns the remainder. The
+ * result is NULL unless this program would have written that name in exactly the same way, which
+ * also checks the stage, the separators and the range of each number. */
+static const char *parse_name(
+        struct commit_file *file, struct bytes stage, const char *name, bool is_final)
 {
-    *file = (struct commit_file){0};
-    set_stage(file, stage);
-    if (rest->size < skipped) {
-        return false;
-    }
-    *rest = bytes_skip(*rest, skipped);
-    return bytes_to_u64(without_zeros(bytes_cut(rest, '-')), &file->epoch);
-}
-
-/* The name must end with NODE.CUT_ID or NODE.NUMBER.CUT_ID. It is accepted only if this
- * program would have written it in exactly the same way. */
-bool commit_files_parse(struct commit_file *file, struct bytes stage, const char *name)
-{
-    struct bytes rest = bytes_text(name);
-    struct bytes worker;
+    size_t stage_end = is_final ? stage.size : 1 + stage.size;
+    uint64_t numbers[NUMBERS_MAX] = {0};
+    size_t count = strlen(name) < stage_end ? 0 : read_numbers(name + stage_end, numbers);
     char written[COMMIT_NAME_BYTES];
 
-    if (!parse_epoch(file, stage, stage.size + 2, &rest) ||
-            !bytes_to_u64(bytes_cut(&rest, '.'), &file->node)) {
-        return false;
+    *file = (struct commit_file){.epoch = numbers[0], .node = numbers[1]};
+    set_stage(file, stage);
+    if (count < 2) {
+        return NULL;
     }
-    worker = bytes_cut(&rest, '.');
-    if ((worker.size > 0 && !bytes_to_u64(worker, &file->worker)) ||
-            !bytes_to_u64(rest, &file->cut_id)) {
-        return false;
+    if (is_final) {
+        file->worker = numbers[2];
+        commit_files_final_name(file, written);
+    } else {
+        file->worker = count == NUMBERS_MAX ? numbers[2] : 0;
+        file->cut_id = numbers[count - 1];
+        commit_files_unfinished_name(file, written);
     }
-    commit_files_unfinished_name(file, written);
-    return file->worker != 1 && strcmp(written, name) == 0;
+    if (file->worker == 1 || strncmp(name, written, strlen(written)) != 0) {
+        return NULL;
+    }
+    return name + strlen(written);
 }
 
-/* The name must end with NODE or NODE.NUMBER. */
 bool commit_files_parse_final(struct commit_file *file, struct bytes stage, const char *name)
 {
-    struct bytes rest = bytes_text(name);
-    char written[COMMIT_NAME_BYTES];
-    struct bytes node;
+    const char *rest = parse_name(file, stage, name, true);
 
-    if (!parse_epoch(file, stage, stage.size + 1, &rest)) {
-        return false;
-    }
-    node = bytes_cut(&rest, '.');
-    if (node.size == 0 ? !bytes_to_u64(rest, &file->node)
-                       : !bytes_to_u64(node, &file->node) || !bytes_to_u64(rest, &file->worker)) {
-        return false;
-    }
-    commit_files_final_name(file, written);
-    return file->worker != 1 && strcmp(written, name) == 0;
-}
-
-/* Copies the first `size` bytes of a name. Returns false if no valid name is that long. */
-static bool copy_stem(const char *name, size_t size, char stem[static COMMIT_NAME_BYTES])
-{
-    if (size >= COMMIT_NAME_BYTES) {
-        return false;
-    }
-    memcpy(stem, name, size);
-    stem[size] = '\0';
-    return true;
+    return rest != NULL && *rest == '\0';
 }
 
 static bool begins_suffix(const char *text)
@@ -130,29 +109,24 @@ static bool begins_suffix(const char *text)
            ((text[1] >= 'a' && text[1] <= 'z') || (text[1] >= 'A' && text[1] <= 'Z'));
 }
 
-/* The search for the suffix starts after the stage, which may contain dots and letters. */
 bool commit_files_parse_output(struct commit_file *file, struct bytes stage, const char *name)
 {
-    char stem[COMMIT_NAME_BYTES];
-    size_t size = stage.size;
+    const char *rest = parse_name(file, stage, name, true);
 
-    if (strlen(name) < size) {
-        return false;
-    }
-    while (name[size] != '\0' && !begins_suffix(name + size)) {
-        size++;
-    }
-    return copy_stem(name, size, stem) && commit_files_parse_final(file, stage, stem);
+    return rest != NULL && (*rest == '\0' || begins_suffix(rest));
 }
 
 bool commit_files_parse_suffixed(
         struct commit_file *file, struct bytes stage, const char *name, const char *suffix)
 {
-    const char *dot = strrchr(name, '.');
-    char stem[COMMIT_NAME_BYTES];
+    const char *rest = parse_name(file, stage, name, false);
 
-    return dot != NULL && strcmp(dot, suffix) == 0 && copy_stem(name, (size_t)(dot - name), stem) &&
-           commit_files_parse(file, stage, stem);
+    return rest != NULL && strcmp(rest, suffix) == 0;
+}
+
+bool commit_files_parse(struct commit_file *file, struct bytes stage, const char *name)
+{
+    return commit_files_parse_suffixed(file, stage, name, "");
 }
 
 bool commit_files_parse_marker(struct commit_file *file, struct bytes stage, const char *name)
