@@ -84,16 +84,19 @@ void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored)
     (void)eventfd_write(s->resume_fd, 1);
 }
 
-/* Lowers `earliest` to the epoch of a marked segment. */
-static int note_unfinished(void *context, const char *name)
+/* Sets `earliest` to the lowest epoch of a marked segment. */
+static int find_unfinished(struct batch_sink *s)
 {
-    struct batch_sink *s = context;
+    struct listing list = sink_dir_list(&s->dir);
     struct commit_file file;
 
-    if (commit_files_parse(&file, s->dir.stage, name) && file.epoch != 0) {
-        s->files.files.earliest = MIN(s->files.files.earliest, file.epoch);
+    s->files.files.earliest = UINT64_MAX;
+    while (listing_next(&list)) {
+        if (commit_files_parse(&file, s->dir.stage, list.name) && file.epoch != 0) {
+            s->files.files.earliest = MIN(s->files.files.earliest, file.epoch);
+        }
     }
-    return 0;
+    return sink_dir_end_list(&s->dir, &list, 0, &s->error);
 }
 
 /* Removes the batches that were already processed, and finds the batches that are ready. */
@@ -117,8 +120,7 @@ static int remove_processed_batches(struct batch_sink *s)
     }
     if (rc == 0) {
         files->published = found.names_count == 0 ? 0 : found.names[found.names_count - 1].epoch;
-        files->earliest = UINT64_MAX;
-        rc = sink_dir_list(&s->dir, note_unfinished, s, &s->error);
+        rc = find_unfinished(s);
     }
     batch_files_close(&found);
     s->committer.lifecycle.settle.readable = s->after;

@@ -187,25 +187,24 @@ int committer_begin_run(struct committer *c, struct client *client, struct error
 
 /* --- the files of earlier runs --- */
 
-static int offer_file(void *settle, const char *name)
-{
-    settle_offer(settle, name);
-    return 0;
-}
-
 static int list_files(struct committer *c, struct error *err)
 {
-    int rc;
+    struct sink_dir *dir = c->earlier_files.dir;
+    struct listing list;
 
     commit_files_release(&c->earlier_files);
-    rc = sink_dir_follow(c->earlier_files.dir, err);
-    if (rc == 0) {
-        rc = sink_dir_list(c->earlier_files.dir, offer_file, &c->lifecycle.settle, err);
+    if (sink_dir_follow(dir, err) != 0) {
+        return ERR_IO;
     }
-    if (rc == 0) {
-        settle_listed(&c->lifecycle.settle);
+    list = sink_dir_list(dir);
+    while (listing_next(&list)) {
+        settle_offer(&c->lifecycle.settle, list.name);
     }
-    return rc;
+    if (sink_dir_end_list(dir, &list, 0, err) != 0) {
+        return ERR_IO;
+    }
+    settle_listed(&c->lifecycle.settle);
+    return 0;
 }
 
 static int lock_file(struct committer *c, struct error *err)

@@ -71,21 +71,25 @@ int job_list_update(struct job_list *list, struct bytes text, struct error *err)
     return 0;
 }
 
-static int is_run_marker(void *stage, const char *name)
+static bool may_have_run(const struct sink_dir *dir)
 {
+    struct listing list = sink_dir_list(dir);
     struct commit_file marker;
+    bool is_found = false;
 
-    return commit_files_parse_marker(&marker, *(struct bytes *)stage, name);
+    while (!is_found && listing_next(&list)) {
+        is_found = commit_files_parse_marker(&marker, dir->stage, list.name);
+    }
+    return sink_dir_end_list(dir, &list, is_found, NULL) != 0;
 }
 
 void job_list_forget(struct sink_dir *dir)
 {
     char text[SHUFFLE_JOB_NAMES_BYTES];
     struct writer w = writer_of(text, sizeof(text));
-    struct bytes stage = dir->stage;
     struct shuffle_job_names names;
 
-    if (sink_dir_list(dir, is_run_marker, &stage, NULL) != 0) {
+    if (may_have_run(dir)) {
         return;
     }
     read_remembered(dir, &names);

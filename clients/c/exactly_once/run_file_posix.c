@@ -20,39 +20,26 @@ void run_file_init(struct run_file *r, struct sink_dir *dir)
     sink_dir_track(dir, &r->marker);
 }
 
-struct marker_search {
-    struct run_file *run;
-    uint64_t node; /* 0 matches every node */
-    struct error *err;
-};
-
-/* Returns 1 if the entry is a wanted marker and is now locked. */
-static int lock_marker(void *context, const char *name)
-{
-    const struct marker_search *search = context;
-    struct run_file *r = search->run;
-    int rc;
-
-    if (!commit_files_parse_marker(&r->file, r->dir->stage, name) ||
-            (search->node != 0 && r->file.node != search->node)) {
-        return 0;
-    }
-    rc = sink_dir_lock(r->dir, &r->marker, name, search->err);
-    return rc < 0 ? rc : rc == SINK_LOCKED;
-}
-
-/* Resumes the run of a program that has exited, if there is one. */
+/* Resumes the run of a program that has exited, if there is one. A `node` of 0 matches all. */
 static int resume_run(struct run_file *r, uint64_t node, struct error *err)
 {
-    struct marker_search search = {r, node, err};
+    struct listing list;
     struct stat marker;
-    int rc = sink_dir_follow(r->dir, err);
+    int rc = SINK_GONE;
 
-    if (rc == 0) {
-        rc = sink_dir_list(r->dir, lock_marker, &search, err);
+    if (sink_dir_follow(r->dir, err) != 0) {
+        return ERR_IO;
     }
-    if (rc != 1) {
-        return rc;
+    list = sink_dir_list(r->dir);
+    while ((rc == SINK_GONE || rc == SINK_HELD) && listing_next(&list)) {
+        if (commit_files_parse_marker(&r->file, r->dir->stage, list.name) &&
+                (node == 0 || r->file.node == node)) {
+            rc = sink_dir_lock(r->dir, &r->marker, list.name, err);
+        }
+    }
+    rc = sink_dir_end_list(r->dir, &list, rc, err);
+    if (rc != SINK_LOCKED) {
+        return rc < 0 ? rc : 0;
     }
     if (fstat(r->marker.fd, &marker) != 0) {
         return sink_dir_fail_file(r->dir, "read", &r->marker, err);

@@ -13,6 +13,7 @@
 #include "base/array.h"
 #include "base/files/descriptor_posix.h"
 #include "clients/c/exactly_once/files/epoch_marker_posix.h"
+#include "clients/c/exactly_once/files/listing_posix.h"
 
 static int fail_batch_file(
         const struct batch_files *f, const char *action, const char *name, struct error *err)
@@ -82,37 +83,27 @@ static bool add_name(struct batch_files *f, struct batch_name name)
     return true;
 }
 
-/* Appends the files that follow `latest`, up to the epoch, in the order of the listing. */
-static int add_names(struct batch_files *f, DIR *list, struct batch_name latest, uint64_t epoch,
-        struct error *err)
+int batch_files_list_until(struct batch_files *f, uint64_t epoch, struct error *err)
 {
-    const struct dirent *entry;
+    size_t known = f->names_count;
+    struct batch_name latest = known > 0 ? f->names[known - 1] : (struct batch_name){0};
+    struct listing list = listing_open(f->fd);
     struct commit_file file;
+    int rc = 0;
 
-    while ((errno = 0, entry = readdir(list)) != NULL) {
-        if (commit_files_parse_final(&file, bytes_text(f->stage), entry->d_name)) {
+    while (rc == 0 && listing_next(&list)) {
+        if (commit_files_parse_final(&file, bytes_text(f->stage), list.name)) {
             struct batch_name found = {file.epoch, file.node};
 
             if (compare_batches(&found, &latest) > 0 && found.epoch <= epoch &&
                     !add_name(f, found)) {
-                return error_set(err, ERR_FULL, "%s", CLIENT_NO_MEMORY);
+                rc = error_set(err, ERR_FULL, "%s", CLIENT_NO_MEMORY);
             }
         }
     }
-    return errno == 0 ? 0 : fail_batch_file(f, "list", "", err);
-}
-
-int batch_files_list_until(struct batch_files *f, uint64_t epoch, struct error *err)
-{
-    size_t known = f->names_count;
-    DIR *list = descriptor_list(f->fd);
-    int rc;
-
-    if (list == NULL) {
-        return fail_batch_file(f, "list", "", err);
+    if (!listing_close(&list)) {
+        rc = fail_batch_file(f, "list", "", err);
     }
-    rc = add_names(f, list, known > 0 ? f->names[known - 1] : (struct batch_name){0}, epoch, err);
-    (void)closedir(list);
     if (rc != 0) {
         f->names_count = known;
     } else if (f->names_count > known) {
@@ -198,9 +189,7 @@ int batch_files_unlink(struct batch_files *f, uint64_t epoch, struct error *err)
     }
     /* Advance the marker before removing files, so that a crash cannot hide a removal. */
     last = file_of_batch(f, &f->names[count - 1]);
-    if (!epoch_marker_rename(f->fd, EPOCH_MARKER_REMOVED, &f->removed, &last)) {
-        epoch_marker_advance(f->fd, EPOCH_MARKER_REMOVED, &last);
-    }
+    epoch_marker_advance(f->fd, EPOCH_MARKER_REMOVED, &f->removed, &last);
     f->removed = last;
     f->needs_sync = true;
     for (size_t i = 0; i < count; i++) {

@@ -306,15 +306,15 @@ bool commit_files_is_earlier(const struct commit_file *a, const struct commit_fi
     return a->epoch != b->epoch ? a->epoch < b->epoch : commit_files_precedes(a, b);
 }
 
-static bool is_same(const struct commit_file *a, const struct commit_file *b)
+bool commit_files_equal(const struct commit_file *a, const struct commit_file *b)
 {
     return !commit_files_precedes(a, b) && !commit_files_precedes(b, a);
 }
 
 bool commit_files_owns(const struct commit_files *f, const struct commit_file *file)
 {
-    return (f->has_current && is_same(file, &f->current)) ||
-           (f->has_marked && is_same(file, &f->marked));
+    return (f->has_current && commit_files_equal(file, &f->current)) ||
+           (f->has_marked && commit_files_equal(file, &f->marked));
 }
 
 void commit_files_settle(

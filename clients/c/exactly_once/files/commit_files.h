@@ -165,6 +165,8 @@ bool commit_files_parse_suffixed(
 /* Parses the name of a run marker: an unfinished name followed by COMMIT_MARKER_SUFFIX. */
 bool commit_files_parse_marker(struct commit_file *file, struct bytes stage, const char *name);
 
+bool commit_files_equal(const struct commit_file *a, const struct commit_file *b);
+
 /* True if a pass visits `a` before `b`. */
 bool commit_files_precedes(const struct commit_file *a, const struct commit_file *b);
 

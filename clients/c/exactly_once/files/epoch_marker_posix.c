@@ -1,11 +1,11 @@
 #include "clients/c/exactly_once/files/epoch_marker_posix.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
+#include "clients/c/exactly_once/files/listing_posix.h"
 
 enum {
     FILE_MODE = 0666, /* before the umask is applied */
@@ -20,40 +20,19 @@ void epoch_marker_name(const struct commit_file *file, const char *suffix,
     (void)snprintf(name, EPOCH_MARKER_NAME_BYTES, "%s%s", stem, suffix);
 }
 
-/* Returns the name of the next marker in the listing. At its end, returns NULL with errno 0. */
-static const char *next_marker(
-        DIR *list, struct bytes stage, const char *suffix, struct commit_file *marker)
-{
-    const struct dirent *entry;
-
-    while ((errno = 0, entry = readdir(list)) != NULL) {
-        if (commit_files_parse_suffixed(marker, stage, entry->d_name, suffix)) {
-            return entry->d_name;
-        }
-    }
-    return NULL;
-}
-
 bool epoch_marker_read(int fd, struct bytes stage, const char *suffix, struct commit_file *marker)
 {
-    DIR *list = descriptor_list(fd);
+    struct listing list = listing_open(fd);
     struct commit_file found;
-    int reason;
 
     *marker = (struct commit_file){.epoch = 0};
-    if (list == NULL) {
-        /* Another process removes the subdirectory of an output directory if it is empty. */
-        return errno == ENOENT || errno == ESTALE;
-    }
-    while (next_marker(list, stage, suffix, &found) != NULL) {
-        if (found.epoch > marker->epoch) {
+    while (listing_next(&list)) {
+        if (commit_files_parse_suffixed(&found, stage, list.name, suffix) &&
+                found.epoch > marker->epoch) {
             *marker = found;
         }
     }
-    reason = errno;
-    (void)closedir(list);
-    errno = reason;
-    return reason == 0;
+    return listing_close(&list) || listing_was_removed(&list);
 }
 
 static void create_empty(int fd, const char *name)
@@ -66,37 +45,29 @@ static void create_empty(int fd, const char *name)
     }
 }
 
-void epoch_marker_advance(int fd, const char *suffix, const struct commit_file *file)
-{
-    char name[EPOCH_MARKER_NAME_BYTES];
-    DIR *list = descriptor_list(fd);
-    struct commit_file found;
-    bool is_recorded = false;
-    const char *old_name;
-
-    if (list == NULL) {
-        return;
-    }
-    epoch_marker_name(file, suffix, name);
-    while ((old_name = next_marker(list, bytes_text(file->stage), suffix, &found)) != NULL) {
-        is_recorded |= found.epoch >= file->epoch || renameat(fd, old_name, fd, name) == 0;
-    }
-    (void)closedir(list);
-    if (!is_recorded) {
-        create_empty(fd, name);
-    }
-}
-
-bool epoch_marker_rename(
+void epoch_marker_advance(
         int fd, const char *suffix, const struct commit_file *known, const struct commit_file *file)
 {
-    char old_name[EPOCH_MARKER_NAME_BYTES];
     char name[EPOCH_MARKER_NAME_BYTES];
+    char known_name[EPOCH_MARKER_NAME_BYTES];
+    struct commit_file found;
+    struct listing list;
+    bool is_recorded = false;
 
-    if (known->epoch == 0 || known->epoch >= file->epoch) {
-        return false;
-    }
-    epoch_marker_name(known, suffix, old_name);
     epoch_marker_name(file, suffix, name);
-    return renameat(fd, old_name, fd, name) == 0;
+    if (known != NULL && known->epoch != 0 && known->epoch < file->epoch) {
+        epoch_marker_name(known, suffix, known_name);
+        if (renameat(fd, known_name, fd, name) == 0) {
+            return;
+        }
+    }
+    list = listing_open(fd);
+    while (listing_next(&list)) {
+        if (commit_files_parse_suffixed(&found, bytes_text(file->stage), list.name, suffix)) {
+            is_recorded |= found.epoch >= file->epoch || renameat(fd, list.name, fd, name) == 0;
+        }
+    }
+    if (listing_close(&list) && !is_recorded) {
+        create_empty(fd, name);
+    }
 }

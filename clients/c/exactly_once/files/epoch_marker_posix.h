@@ -28,10 +28,8 @@ void epoch_marker_name(const struct commit_file *file, const char *suffix,
  * directory cannot be listed. */
 bool epoch_marker_read(int fd, struct bytes stage, const char *suffix, struct commit_file *marker);
 
-/* Advances the marker to `file`, unless it is already at that epoch or a later one. */
-void epoch_marker_advance(int fd, const char *suffix, const struct commit_file *file);
-
-/* Advances a marker that is probably at `known`, without listing the directory. Returns false if
- * the caller must use epoch_marker_advance. Other markers of the same kind are not merged. */
-bool epoch_marker_rename(int fd, const char *suffix, const struct commit_file *known,
+/* Advances the marker to `file`, unless it is already at that epoch or a later one. `known` is
+ * NULL, or where the marker probably is. If it is there, the directory is not listed, and other
+ * markers of the same kind are not merged. */
+void epoch_marker_advance(int fd, const char *suffix, const struct commit_file *known,
         const struct commit_file *file);

@@ -121,32 +121,15 @@ static void add_suffix(
     (void)snprintf(full_name, SINK_DIR_NAME_BYTES, "%s%s", name, is_output(dir) ? dir->suffix : "");
 }
 
-struct duplicate_search {
-    const struct sink_dir *dir;
-    const char *name; /* without a suffix */
-    struct error *err;
-};
-
-static int reject_duplicate(void *context, const char *name)
-{
-    const struct duplicate_search *search = context;
-    char bare_name[COMMIT_NAME_BYTES];
-    struct commit_file file;
-
-    if (!commit_files_parse_output(&file, search->dir->stage, name)) {
-        return 0;
-    }
-    commit_files_final_name(&file, bare_name);
-    return strcmp(bare_name, search->name) == 0 ? fail_exists(search->dir, name, search->err) : 0;
-}
-
 /* Only a listing finds a file with another suffix. New epochs are higher than all that were in
  * the directory, so ordinary commits need no listing. */
 int sink_dir_check_unused(const struct sink_dir *dir, const char *name, struct error *err)
 {
-    struct duplicate_search search = {dir, name, err};
     char full_name[SINK_DIR_NAME_BYTES];
-    struct commit_file file;
+    struct commit_file wanted;
+    struct commit_file found;
+    struct listing list;
+    int rc = 0;
 
     add_suffix(dir, name, full_name);
     if (faccessat(dir->fd, full_name, F_OK, AT_SYMLINK_NOFOLLOW) == 0) {
@@ -155,34 +138,37 @@ int sink_dir_check_unused(const struct sink_dir *dir, const char *name, struct e
     if (!is_missing(errno)) {
         return sink_dir_fail(dir, "create", full_name, err);
     }
-    return commit_files_parse_final(&file, dir->stage, name) && file.epoch <= dir->highest_epoch
-                   ? sink_dir_list_entries(dir, dir->fd, reject_duplicate, &search, err)
-                   : 0;
-}
-
-struct link_search {
-    const struct sink_dir *dir;
-    const struct sink_file *file;
-};
-
-static int find_link(void *context, const char *name)
-{
-    const struct link_search *search = context;
-    struct commit_file parsed;
-
-    return commit_files_parse_output(&parsed, search->dir->stage, name) &&
-           descriptor_has_name(search->file->fd, search->dir->fd, name, AT_SYMLINK_NOFOLLOW);
+    if (!commit_files_parse_final(&wanted, dir->stage, name) || wanted.epoch > dir->highest_epoch) {
+        return 0;
+    }
+    list = listing_open(dir->fd);
+    while (rc == 0 && listing_next(&list)) {
+        if (commit_files_parse_output(&found, dir->stage, list.name) &&
+                commit_files_equal(&found, &wanted)) {
+            rc = fail_exists(dir, list.name, err);
+        }
+    }
+    return sink_dir_end_list(dir, &list, rc, err);
 }
 
 /* On a file system without a journal, a power failure between the syncs of the two directories
  * leaves a published file with both of its names. */
 static bool is_published(const struct sink_dir *dir, const struct sink_file *file)
 {
-    struct link_search search = {dir, file};
+    struct commit_file parsed;
+    struct listing list;
     struct stat status;
+    bool is_found = false;
 
-    return fstat(file->fd, &status) == 0 && status.st_nlink > 1 &&
-           sink_dir_list_entries(dir, dir->fd, find_link, &search, NULL) == 1;
+    if (fstat(file->fd, &status) != 0 || status.st_nlink <= 1) {
+        return false;
+    }
+    list = listing_open(dir->fd);
+    while (!is_found && listing_next(&list)) {
+        is_found = commit_files_parse_output(&parsed, dir->stage, list.name) &&
+                   descriptor_has_name(file->fd, dir->fd, list.name, AT_SYMLINK_NOFOLLOW);
+    }
+    return listing_close(&list) && is_found;
 }
 
 int sink_dir_publish(
@@ -220,9 +206,9 @@ int sink_dir_publish(
 void sink_dir_note_latest(struct sink_dir *dir, const struct commit_file *file)
 {
     /* Only a private directory has one writer, and it may have too many batches to be listed. */
-    if (is_output(dir) || !epoch_marker_rename(dir->fd, EPOCH_MARKER_LATEST, &dir->latest, file)) {
-        epoch_marker_advance(work_directory(dir), EPOCH_MARKER_LATEST, file);
-    }
+    const struct commit_file *known = is_output(dir) ? NULL : &dir->latest;
+
+    epoch_marker_advance(work_directory(dir), EPOCH_MARKER_LATEST, known, file);
     if (file->epoch > dir->latest.epoch) {
         dir->latest = *file;
     }

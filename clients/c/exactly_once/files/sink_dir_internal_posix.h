@@ -48,10 +48,6 @@ static inline int sync_directory(int fd)
     return fsync(fd) != 0 && errno != EINVAL ? -1 : 0;
 }
 
-/* Works like sink_dir_list, but lists `fd`, which is the directory or its subdirectory. */
-int sink_dir_list_entries(const struct sink_dir *dir, int fd,
-        int (*visit)(void *context, const char *name), void *context, struct error *err);
-
 /* Opens the subdirectory again, and creates it if it is missing. */
 int sink_dir_open_hidden(struct sink_dir *dir, struct error *err);
 

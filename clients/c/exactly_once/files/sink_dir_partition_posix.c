@@ -57,7 +57,6 @@ static int create_marker(struct sink_dir *dir, struct error *err)
 /* --- what the directory has been used for --- */
 
 struct survey {
-    const struct sink_dir *dir;
     bool has_own_marker;
     struct commit_partition other; /* The partition of another marker, if there is one. */
     bool has_commits; /* This includes unfinished files that may have been committed. */
@@ -73,31 +72,33 @@ static bool shows_commit(struct bytes stage, const char *name)
            (commit_files_parse(&file, stage, name) && file.epoch != 0);
 }
 
-static int survey_entry(void *context, const char *name)
+static int survey_entries(
+        const struct sink_dir *dir, int fd, struct survey *survey, struct error *err)
 {
-    struct survey *survey = context;
-    const struct sink_dir *dir = survey->dir;
+    struct listing list = listing_open(fd);
     struct commit_partition found;
 
-    if (!parse_marker(dir, name, &found)) {
-        survey->has_commits |= shows_commit(dir->stage, name);
-    } else if (found.index == dir->partition.index && found.count == dir->partition.count) {
-        survey->has_own_marker = true;
-    } else {
-        survey->other = found;
+    while (listing_next(&list)) {
+        if (!parse_marker(dir, list.name, &found)) {
+            survey->has_commits |= shows_commit(dir->stage, list.name);
+        } else if (found.index == dir->partition.index && found.count == dir->partition.count) {
+            survey->has_own_marker = true;
+        } else {
+            survey->other = found;
+        }
     }
-    return 0;
+    return sink_dir_end_list(dir, &list, 0, err);
 }
 
 static int survey_directory(const struct sink_dir *dir, struct survey *survey, struct error *err)
 {
     struct commit_file hidden;
 
-    *survey = (struct survey){.dir = dir, .has_commits = sink_dir_read_attribute(dir, &hidden)};
-    if (is_output(dir) && sink_dir_list(dir, survey_entry, survey, err) != 0) {
+    *survey = (struct survey){.has_commits = sink_dir_read_attribute(dir, &hidden)};
+    if (is_output(dir) && survey_entries(dir, dir->hidden_fd, survey, err) != 0) {
         return ERR_IO;
     }
-    return sink_dir_list_entries(dir, dir->fd, survey_entry, survey, err);
+    return survey_entries(dir, dir->fd, survey, err);
 }
 
 int sink_dir_check_partition(const struct sink_dir *dir, struct error *err)
@@ -206,7 +207,7 @@ int sink_dir_restore_partition(struct sink_dir *dir, struct error *err)
         return ERR_IO;
     }
     if (dir->latest.epoch != 0) {
-        epoch_marker_advance(work_directory(dir), EPOCH_MARKER_LATEST, &dir->latest);
+        epoch_marker_advance(work_directory(dir), EPOCH_MARKER_LATEST, NULL, &dir->latest);
     }
     return sink_dir_sync(dir, err);
 }

@@ -47,31 +47,17 @@ int sink_dir_fail_file(const struct sink_dir *dir, const char *action, const str
 
 /* --- listing --- */
 
-int sink_dir_list_entries(const struct sink_dir *dir, int fd,
-        int (*visit)(void *context, const char *name), void *context, struct error *err)
+struct listing sink_dir_list(const struct sink_dir *dir)
 {
-    const char *name = fd == dir->fd ? "" : SINK_DIR_HIDDEN;
-    DIR *list = descriptor_list(fd);
-    const struct dirent *entry;
-    int rc = 0;
-
-    if (list == NULL) {
-        return is_output(dir) && is_missing(errno) ? 0 : sink_dir_fail(dir, "list", name, err);
-    }
-    while (rc == 0 && (errno = 0, entry = readdir(list)) != NULL) {
-        rc = visit(context, entry->d_name);
-    }
-    if (rc == 0 && errno != 0) {
-        rc = sink_dir_fail(dir, "list", name, err);
-    }
-    (void)closedir(list);
-    return rc;
+    return listing_open(work_directory(dir));
 }
 
-int sink_dir_list(const struct sink_dir *dir, int (*visit)(void *context, const char *name),
-        void *context, struct error *err)
+int sink_dir_end_list(const struct sink_dir *dir, struct listing *list, int rc, struct error *err)
 {
-    return sink_dir_list_entries(dir, work_directory(dir), visit, context, err);
+    if (listing_close(list) || (is_output(dir) && listing_was_removed(list))) {
+        return rc;
+    }
+    return sink_dir_fail(dir, "list", list->fd == dir->fd ? "" : SINK_DIR_HIDDEN, err);
 }
 
 const char *sink_dir_name_sources(const struct sink_dir *dir, char name[static SINK_DIR_NAME_BYTES])
@@ -210,31 +196,31 @@ static int migrate_file(struct sink_dir *dir, const char *name, struct error *er
     return 0;
 }
 
-struct opening {
-    struct sink_dir *dir;
-    struct error *err;
-};
-
-static int open_entry(void *context, const char *name)
+/* Finds the highest epoch, and migrates the unfinished files of an output directory. */
+static int read_entries(struct sink_dir *dir, struct error *err)
 {
-    const struct opening *opening = context;
-    struct sink_dir *dir = opening->dir;
+    struct listing list = listing_open(dir->fd);
     struct commit_file file;
-    bool is_committed;
+    int rc = 0;
 
-    if (!is_output(dir)) {
-        is_committed = commit_files_parse_final(&file, dir->stage, name) ||
-                       commit_files_parse_suffixed(&file, dir->stage, name, EPOCH_MARKER_REMOVED);
-    } else if (commit_files_parse(&file, dir->stage, name) ||
-               commit_files_parse_marker(&file, dir->stage, name)) {
-        return migrate_file(dir, name, opening->err);
-    } else {
-        is_committed = commit_files_parse_output(&file, dir->stage, name);
+    while (rc == 0 && listing_next(&list)) {
+        bool is_committed = false;
+
+        if (!is_output(dir)) {
+            is_committed =
+                    commit_files_parse_final(&file, dir->stage, list.name) ||
+                    commit_files_parse_suffixed(&file, dir->stage, list.name, EPOCH_MARKER_REMOVED);
+        } else if (commit_files_parse(&file, dir->stage, list.name) ||
+                   commit_files_parse_marker(&file, dir->stage, list.name)) {
+            rc = migrate_file(dir, list.name, err);
+        } else {
+            is_committed = commit_files_parse_output(&file, dir->stage, list.name);
+        }
+        if (is_committed && file.epoch > dir->highest_epoch) {
+            dir->highest_epoch = file.epoch;
+        }
     }
-    if (is_committed && file.epoch > dir->highest_epoch) {
-        dir->highest_epoch = file.epoch;
-    }
-    return 0;
+    return sink_dir_end_list(dir, &list, rc, err);
 }
 
 static int sync_parent(const struct sink_dir *dir)
@@ -269,7 +255,7 @@ int sink_dir_open(struct sink_dir *dir, struct error *err)
     if (is_output(dir) && sink_dir_open_hidden(dir, err) != 0) {
         return ERR_IO;
     }
-    return sink_dir_list_entries(dir, dir->fd, open_entry, &(struct opening){dir, err}, err);
+    return read_entries(dir, err);
 }
 
 void sink_dir_close_directories(struct sink_dir *dir)

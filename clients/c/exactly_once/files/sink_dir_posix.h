@@ -32,6 +32,7 @@
 #pragma once
 
 #include "clients/c/exactly_once/files/commit_files.h"
+#include "clients/c/exactly_once/files/listing_posix.h"
 
 #define SINK_DIR_HIDDEN ".weft"
 #define SINK_DIR_ATTRIBUTE "user.weft." /* followed by the stage */
@@ -98,10 +99,11 @@ bool sink_dir_must_follow(const struct sink_dir *dir);
 /* Makes the names of new, renamed and published files durable. */
 int sink_dir_sync(struct sink_dir *dir, struct error *err);
 
-/* Calls `visit` for each entry that may be an unfinished file. Stops at the first result that is
- * not 0, and returns it. */
-int sink_dir_list(const struct sink_dir *dir, int (*visit)(void *context, const char *name),
-        void *context, struct error *err);
+/* Lists the entries that may be unfinished files. */
+struct listing sink_dir_list(const struct sink_dir *dir);
+
+/* Closes a listing of the directory or its subdirectory. Returns its error, or else `rc`. */
+int sink_dir_end_list(const struct sink_dir *dir, struct listing *list, int rc, struct error *err);
 
 /* --- unfinished files --- */
 

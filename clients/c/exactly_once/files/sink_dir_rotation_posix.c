@@ -106,39 +106,33 @@ static int move_to_hidden(struct sink_dir *dir, int from, struct sink_file *file
 
 /* --- rotation --- */
 
-struct rotation {
-    struct sink_dir *dir;
-    const struct sink_dir *old;
-    struct error *err;
-};
-
-/* Moves a file that waits to be settled, the run marker of a process that has exited, or the
+/* Moves the files that wait to be settled, the run markers of processes that have exited, and the
  * remembered sources of a job. */
-static int move_unlocked(void *context, const char *name)
+static int move_unlocked(struct sink_dir *dir, const struct sink_dir *old, struct error *err)
 {
-    const struct rotation *r = context;
+    struct listing list = sink_dir_list(old);
     struct sink_file file = {.fd = -1};
     char sources[SINK_DIR_NAME_BYTES];
     struct commit_file parsed;
-    int rc;
+    int rc = 0;
 
-    if (!commit_files_parse(&parsed, r->dir->stage, name) &&
-            !commit_files_parse_marker(&parsed, r->dir->stage, name) &&
-            strcmp(name, sink_dir_name_sources(r->dir, sources)) != 0) {
-        return 0;
+    while (rc >= 0 && listing_next(&list)) {
+        if (!commit_files_parse(&parsed, dir->stage, list.name) &&
+                !commit_files_parse_marker(&parsed, dir->stage, list.name) &&
+                strcmp(list.name, sink_dir_name_sources(dir, sources)) != 0) {
+            continue;
+        }
+        rc = sink_dir_lock(old, &file, list.name, err);
+        if (rc == SINK_LOCKED) {
+            rc = move_to_hidden(dir, work_directory(old), &file, err);
+            sink_dir_release(&file);
+        }
     }
-    rc = sink_dir_lock(r->old, &file, name, r->err);
-    if (rc == SINK_LOCKED) {
-        rc = move_to_hidden(r->dir, work_directory(r->old), &file, r->err);
-        sink_dir_release(&file);
-    }
-    return rc < 0 ? rc : 0;
+    return sink_dir_end_list(old, &list, rc < 0 ? rc : 0, err);
 }
 
 static int move_unfinished(struct sink_dir *dir, const struct sink_dir *old, struct error *err)
 {
-    struct rotation rotation = {dir, old, err};
-
     for (size_t i = 0; i < dir->tracked_count; i++) {
         struct sink_file *file = dir->tracked[i];
 
@@ -147,7 +141,7 @@ static int move_unfinished(struct sink_dir *dir, const struct sink_dir *old, str
         }
     }
     /* The subdirectory is closed if the directory was removed while it was being reopened. */
-    return old->hidden_fd < 0 ? 0 : sink_dir_list(old, move_unlocked, &rotation, err);
+    return old->hidden_fd < 0 ? 0 : move_unlocked(dir, old, err);
 }
 
 /* Finds the current path of an open directory. Returns false if it has been removed. */
