@@ -208,9 +208,10 @@ int storage_sink_connect(struct storage_sink *s, struct client *client)
     return rc;
 }
 
-static int ask_node(void *context, struct client *client)
+static int ask_node(void *context)
 {
     struct storage_sink *s = context;
+    struct client *client = &s->committer->connection;
     struct lifecycle *l = &s->committer->lifecycle;
     struct client_answer answer;
     int rc = s->storage.prepare(s->context);
@@ -227,36 +228,20 @@ static int ask_node(void *context, struct client *client)
     return 0;
 }
 
-static int read_latest(void *context, struct weft_latest *latest)
-{
-    struct storage_sink *s = context;
-
-    return s->storage.read_latest(s->context, latest);
-}
-
 /* Only a storage that keeps runs reports the result of this step itself. */
-static int begin_run(void *context, struct client *client)
+static int begin_run(void *context)
 {
     struct storage_sink *s = context;
     struct lifecycle *l = &s->committer->lifecycle;
     struct weft_destination destination = {.id = 0};
     int rc = s->storage.begin(s->context, &destination);
 
-    (void)client;
     s->options.destination = destination.id;
     s->options.location = destination.location;
     if (rc == 0 && l->step == LIFECYCLE_BEGIN_RUN) {
         lifecycle_run_begun(l, client_now_ms(), LIFECYCLE_RUN_OPEN);
     }
     return rc;
-}
-
-static int settle_storage(void *context)
-{
-    struct storage_sink *s = context;
-    int timeout_ms = -1;
-
-    return s->storage.settle(s->context, &timeout_ms);
 }
 
 /* Attaches a sink, and writes its records until it is lost or the input has ended. */
@@ -282,22 +267,6 @@ static int attach_sink(void *context)
     return rc;
 }
 
-static int sleep_until_woken(void *context)
-{
-    struct storage_sink *s = context;
-
-    return wait_for_sink(s, client_remaining_ms(s->committer->lifecycle.wake_ms));
-}
-
-static const struct committer_driver storage_driver = {
-        .ask_node = ask_node,
-        .read_latest = read_latest,
-        .begin_run = begin_run,
-        .settle = settle_storage,
-        .attach = attach_sink,
-        .sleep = sleep_until_woken,
-};
-
 void storage_sink_init(struct storage_sink *s)
 {
     s->options.kind = SINK_SHARED;
@@ -305,13 +274,15 @@ void storage_sink_init(struct storage_sink *s)
     s->options.since = WEFT_NO_EPOCH;
     s->node_fd = -1;
     s->status.fd = -1;
-    s->committer->wait = s->storage.wait;
-    s->committer->wait_context = s->context;
+    s->committer->storage = &s->storage;
+    s->committer->storage_context = s->context;
 }
 
 int storage_sink_run(struct storage_sink *s)
 {
-    return committer_run(s->committer, &storage_driver, s, s->error);
+    static const struct committer_driver driver = {ask_node, begin_run, attach_sink};
+
+    return committer_run(s->committer, &driver, s, s->error);
 }
 
 void storage_sink_leave_to_parent(struct storage_sink *s)

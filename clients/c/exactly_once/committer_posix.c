@@ -61,13 +61,12 @@ bool committer_await(
     uint64_t deadline_ms = stream_deadline_ms(timeout_ms);
     int rc;
 
-    while ((rc = client_wait_answer(client, c->wait == NULL ? deadline_ms : 0, answer, NULL)) ==
-                    CLIENT_TIMED_OUT &&
-            c->wait != NULL && client_remaining_ms(deadline_ms) != 0) {
+    while ((rc = client_wait_answer(client, 0, answer, NULL)) == CLIENT_TIMED_OUT &&
+            client_remaining_ms(deadline_ms) != 0) {
         struct weft_poll what = {
                 client->fd, client_queued_bytes(client) > 0 ? POLLIN | POLLOUT : POLLIN};
 
-        if (c->wait(c->wait_context, what, client_remaining_ms(deadline_ms)) != 0) {
+        if (c->storage->wait(c->storage_context, what, client_remaining_ms(deadline_ms)) != 0) {
             break;
         }
     }
@@ -130,7 +129,7 @@ bool committer_accept_node(struct committer *c, const struct client_answer *answ
     return true;
 }
 
-int committer_read_latest(struct committer *c, struct weft_latest *latest, struct error *err)
+static int read_marker(struct committer *c, struct weft_latest *latest, struct error *err)
 {
     struct sink_dir *dir = c->own_files->dir;
     struct commit_file marker;
@@ -142,12 +141,11 @@ int committer_read_latest(struct committer *c, struct weft_latest *latest, struc
     return 0;
 }
 
-static int read_directory(struct committer *c, const struct committer_driver *driver, void *context,
-        struct error *err)
+static int read_directory(struct committer *c, struct error *err)
 {
     struct weft_latest latest = {.epoch = 0};
-    int rc = driver->read_latest == NULL ? committer_read_latest(c, &latest, err)
-                                         : driver->read_latest(context, &latest);
+    int rc = c->storage->read_latest == NULL ? read_marker(c, &latest, err)
+                                             : c->storage->read_latest(c->storage_context, &latest);
 
     if (rc == 0) {
         lifecycle_directory_read(&c->lifecycle, client_now_ms(),
@@ -164,11 +162,11 @@ static void ask_about_history(struct committer *c)
     lifecycle_outcome_answered(&c->lifecycle, client_now_ms(), outcome);
 }
 
-int committer_begin_run(struct committer *c, struct client *client, struct error *err)
+int committer_begin_run(struct committer *c, struct error *err)
 {
     struct lifecycle *l = &c->lifecycle;
     bool is_exclusive = l->options.is_single_reader || l->options.partition.count != 0;
-    int rc = run_file_begin(&c->run, is_exclusive, client, &l->node, err);
+    int rc = run_file_begin(&c->run, is_exclusive, &c->connection, &l->node, err);
 
     /* A complete marker may belong to an earlier job. Only the node can end a listed job. */
     if (rc == 0 && l->options.lists_sources && c->run.end != RUN_OPEN) {
@@ -296,10 +294,17 @@ int committer_settle(struct committer *c, struct error *err)
 
 /* --- the loop --- */
 
-static int settle_detached(struct committer *c, const struct committer_driver *driver,
-        void *context, struct error *err)
+static int sleep_until_woken(const struct committer *c)
 {
-    int rc = driver->settle == NULL ? committer_settle(c, err) : driver->settle(context);
+    return c->storage->wait(c->storage_context, (struct weft_poll){.fd = -1},
+            client_remaining_ms(c->lifecycle.wake_ms));
+}
+
+static int settle_detached(struct committer *c, struct error *err)
+{
+    int timeout_ms = -1;
+    int rc = c->storage->settle == NULL ? committer_settle(c, err)
+                                        : c->storage->settle(c->storage_context, &timeout_ms);
 
     if (rc == 0) {
         lifecycle_settled(&c->lifecycle, client_now_ms());
@@ -315,26 +320,26 @@ static int perform_step(struct committer *c, const struct committer_driver *driv
 
     switch (l->step) {
     case LIFECYCLE_ASK_NODE:
-        return driver->ask_node(context, &c->connection);
+        return driver->ask_node(context);
     case LIFECYCLE_READ_DIRECTORY:
-        return read_directory(c, driver, context, err);
+        return read_directory(c, err);
     case LIFECYCLE_PROBE:
     case LIFECYCLE_CHECK_CUT:
         ask_about_history(c);
         return 0;
     case LIFECYCLE_BEGIN_RUN:
-        return driver->begin_run(context, &c->connection);
+        return driver->begin_run(context);
     case LIFECYCLE_SETTLE:
-        return settle_detached(c, driver, context, err);
+        return settle_detached(c, err);
     case LIFECYCLE_ATTACH:
         return driver->attach(context);
     case LIFECYCLE_WAIT:
-        rc = driver->sleep(context);
+        rc = sleep_until_woken(c);
         lifecycle_woken(l);
         return rc;
     case LIFECYCLE_SETTLE_LAST:
-        rc = driver->sleep(context);
-        return rc == 0 ? settle_detached(c, driver, context, err) : rc;
+        rc = sleep_until_woken(c);
+        return rc == 0 ? settle_detached(c, err) : rc;
     case LIFECYCLE_UNSETTLED:
         return error_set(err, ERR_IO, "%s", c->left.text);
     case LIFECYCLE_TIMED_OUT:

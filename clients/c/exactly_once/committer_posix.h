@@ -16,9 +16,10 @@
 struct committer {
     struct lifecycle lifecycle;
     const char *socket; /* The node's socket; borrowed, or NULL for the default path. */
-    /* If this is set, it waits for the node's answers, as in struct weft_storage_functions. */
-    int (*wait)(void *context, struct weft_poll what, int timeout_ms);
-    void *wait_context;
+    /* The driver sets these two. The committer calls only `wait`, `read_latest` and `settle`. If
+     * either of the last two is NULL, it performs that step on the directory. */
+    const struct weft_storage_functions *storage;
+    void *storage_context;
     struct client connection; /* The connection of LIFECYCLE_ASK_NODE. */
     struct client request; /* The connection of a request for an outcome. */
     /* The files that the sink is writing; borrowed. NULL if its storage is a database. */
@@ -47,20 +48,14 @@ void committer_init(struct committer *c, struct lifecycle_options options, const
 void committer_set_list(struct committer *c, struct job_list list);
 
 /* The steps that the caller of committer_run performs. Each function returns 0 to continue. Any
- * other value stops the life cycle, and becomes the result of committer_run. */
+ * other value, also from the storage, stops the life cycle and is the result of committer_run. */
 struct committer_driver {
-    /* Performs LIFECYCLE_ASK_NODE on a new connection, which it opens in `client`. */
-    int (*ask_node)(void *context, struct client *client);
-    /* Reads the latest commit for LIFECYCLE_READ_DIRECTORY. NULL selects committer_read_latest. */
-    int (*read_latest)(void *context, struct weft_latest *latest);
+    /* Performs LIFECYCLE_ASK_NODE on a new connection, which it opens in `connection`. */
+    int (*ask_node)(void *context);
     /* Performs LIFECYCLE_BEGIN_RUN on the connection of `ask_node`. */
-    int (*begin_run)(void *context, struct client *client);
-    /* Performs a pass while the sink is not attached. NULL selects committer_settle. */
-    int (*settle)(void *context);
+    int (*begin_run)(void *context);
     /* Performs LIFECYCLE_ATTACH, and returns when the sink is no longer attached. */
     int (*attach)(void *context);
-    /* Sleeps until `wake_ms`, during LIFECYCLE_WAIT and LIFECYCLE_SETTLE_LAST. */
-    int (*sleep)(void *context);
 };
 
 /* Performs one step after another. Returns 0 at LIFECYCLE_ENDED, and an error at the other final
@@ -79,15 +74,12 @@ bool committer_await(
 bool committer_ask(struct committer *c, const struct commit_file *file, int timeout_ms,
         enum outcome *outcome, struct outcome_node *node);
 
-/* Reads the directory's marker of the latest commit. */
-int committer_read_latest(struct committer *c, struct weft_latest *latest, struct error *err);
-
 /* Completes LIFECYCLE_ASK_NODE with the node's answer. Returns false, and leaves the step
  * unchanged, if the answer does not contain the node's id, which is part of every file name. */
 bool committer_accept_node(struct committer *c, const struct client_answer *answer);
 
-/* Performs LIFECYCLE_BEGIN_RUN. `client` is the connection on which the node has answered. */
-int committer_begin_run(struct committer *c, struct client *client, struct error *err);
+/* Performs LIFECYCLE_BEGIN_RUN on the directory. */
+int committer_begin_run(struct committer *c, struct error *err);
 
 /* Returns the value for `list` in struct sink_options. */
 struct job_list *committer_list(struct committer *c);
