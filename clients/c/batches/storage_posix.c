@@ -39,7 +39,7 @@ struct weft_storage *weft_storage_open(const char *path, const char *stage, uint
     s->process = getpid();
     status_reporter_init(&s->reporter,
             &(struct status_subject){.socket = path, .stage = stage, .kind = "postgres"});
-    committer_init(&s->committer, lifecycle_database_options(), path, NULL, &s->reporter);
+    committer_init(&s->committer, lifecycle_database_options(), path, NULL, NULL, &s->reporter);
     s->sink = (struct storage_sink){.committer = &s->committer,
             .error = &s->error,
             .storage = *functions,

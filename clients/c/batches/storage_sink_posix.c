@@ -45,7 +45,7 @@ static void count_ended(struct storage_sink *s)
     if (sources > 0 && s->status.fd >= 0 &&
             committer_await(s->committer, &s->status, ANSWER_MS, &answer) &&
             fields_digits(answer.json, "ended", &ended)) {
-        s->options.ended = ended < sources ? (uint32_t)ended : sources - 1;
+        s->options.attach.ended = MIN(ended, sources - 1);
     }
 }
 
@@ -122,7 +122,7 @@ static int on_sink_event(void *context, const struct weft_event *received)
     committer_count_records(s->committer, &event);
     if (event.type == WEFT_WAITING) {
         event.records = sink_needs_operator(s->sink);
-    } else if (s->options.partition.count == 0) {
+    } else if (s->committer->lifecycle.options.partition.count == 0) {
         status_reporter_start(s->committer->reporter);
     }
     if (s->result == 0) {
@@ -236,8 +236,8 @@ static int begin_run(void *context)
     struct weft_destination destination = {.id = 0};
     int rc = s->storage.begin(s->context, &destination);
 
-    s->options.destination = destination.id;
-    s->options.location = destination.location;
+    s->options.attach.destination = destination.id;
+    s->options.attach.location = destination.location;
     if (rc == 0 && l->step == LIFECYCLE_BEGIN_RUN) {
         lifecycle_run_begun(l, client_now_ms(), LIFECYCLE_RUN_OPEN);
     }
@@ -258,7 +258,7 @@ static int attach_sink(void *context)
     s->records = 0;
     s->bytes = 0;
     s->node_fd = client_release(&client);
-    s->sink = sink_open(NULL, s->node_fd, &s->options);
+    s->sink = sink_open_worker(s->committer, s->node_fd, s->options);
     weft_sink_set_timeout(s->sink, 0);
     weft_sink_on_event(s->sink, on_sink_event, s);
     rc = s->sink == NULL ? error_set(s->error, ERR_FULL, CLIENT_NO_MEMORY) : receive(s);
@@ -269,9 +269,6 @@ static int attach_sink(void *context)
 
 void storage_sink_init(struct storage_sink *s)
 {
-    s->options.kind = SINK_SHARED;
-    s->options.format = WEFT_WHOLE;
-    s->options.since = WEFT_NO_EPOCH;
     s->node_fd = -1;
     s->status.fd = -1;
     s->committer->storage = &s->storage;

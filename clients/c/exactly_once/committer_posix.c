@@ -15,7 +15,7 @@ enum {
 };
 
 void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
-        struct commit_directory *own_files, struct status_reporter *reporter)
+        struct commit_directory *own_files, const char *names, struct status_reporter *reporter)
 {
     *c = (struct committer){.socket = socket,
             .connection = {.fd = -1},
@@ -30,27 +30,8 @@ void committer_init(struct committer *c, struct lifecycle_options options, const
             &c->lifecycle, options, own_files->dir->path, own_files->dir->stage, &own_files->files);
     commit_files_bind(&c->earlier_files, own_files->dir);
     own_files->dir->partition = options.partition;
+    c->list = (struct job_list){.names = names, .dir = own_files->dir};
     run_file_init(&c->run, own_files->dir);
-}
-
-void committer_set_list(struct committer *c, struct job_list list)
-{
-    c->list = list;
-    c->list.dir = c->own_files->dir;
-    c->lifecycle.options.lists_sources = list.names != NULL;
-}
-
-struct job_list *committer_list(struct committer *c)
-{
-    return c->list.names != NULL ? &c->list : NULL;
-}
-
-uint32_t committer_number(const struct committer *c)
-{
-    if (c->number == 0 && c->run.is_resumed && c->lifecycle.options.partition.count == 0) {
-        return 1;
-    }
-    return c->number;
 }
 
 /* --- requests --- */
@@ -169,7 +150,7 @@ int committer_begin_run(struct committer *c, struct error *err)
     int rc = run_file_begin(&c->run, is_exclusive, &c->connection, &l->node, err);
 
     /* A complete marker may belong to an earlier job. Only the node can end a listed job. */
-    if (rc == 0 && l->options.lists_sources && c->run.end != RUN_OPEN) {
+    if (rc == 0 && c->list.names != NULL && c->run.end != RUN_OPEN) {
         c->run.end = RUN_OPEN;
         rc = run_file_complete(&c->run, RUN_OPEN, err);
     }

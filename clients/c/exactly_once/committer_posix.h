@@ -40,12 +40,10 @@ struct committer {
 };
 
 /* `own_files` must already be bound to its directory, which must be opened before the first
- * step. The committer counts records for the reporter, and starts it when a partition is granted. */
+ * step. `names` are the sources for which the sink's job waits, or NULL. The committer counts
+ * records for the reporter, and starts it when a partition is granted. */
 void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
-        struct commit_directory *own_files, struct status_reporter *reporter);
-
-/* Makes the sink's job wait for `list.names`, unless that is NULL. Call this before the first step. */
-void committer_set_list(struct committer *c, struct job_list list);
+        struct commit_directory *own_files, const char *names, struct status_reporter *reporter);
 
 /* The steps that the caller of committer_run performs. Each function returns 0 to continue. Any
  * other value, also from the storage, stops the life cycle and is the result of committer_run. */
@@ -80,12 +78,6 @@ bool committer_accept_node(struct committer *c, const struct client_answer *answ
 
 /* Performs LIFECYCLE_BEGIN_RUN on the directory. */
 int committer_begin_run(struct committer *c, struct error *err);
-
-/* Returns the value for `list` in struct sink_options. */
-struct job_list *committer_list(struct committer *c);
-
-/* Returns the worker number to ask for. Any but 0 tells the node that the sink resumes its job. */
-uint32_t committer_number(const struct committer *c);
 
 /* Performs a pass over the files of earlier runs, if one is due. */
 int committer_settle(struct committer *c, struct error *err);

@@ -66,7 +66,7 @@ void run_file_init(struct run_file *r, struct sink_dir *dir);
 int run_file_begin(struct run_file *r, bool is_exclusive, struct client *client,
         const struct outcome_node *node, struct error *err);
 
-/* Returns the value for `since` in struct sink_options. */
+/* Returns the epoch after which ended sources count for this run, or WEFT_NO_EPOCH. */
 uint64_t run_file_epoch(const struct run_file *r);
 
 /* Records in the marker that the sources have ended and all records are in files. */

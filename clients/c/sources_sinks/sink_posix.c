@@ -17,7 +17,6 @@
 #include <stdlib.h>
 
 #include "base/macros.h"
-#include "clients/c/exactly_once/job_list_posix.h"
 #include "clients/c/stream_posix.h"
 #include "shuffle/wire/reason.h"
 #include "shuffle/wire/record.h"
@@ -158,43 +157,22 @@ static struct bytes recall_sources(
 
 /* The result borrows `name`, into which the sink's options are encoded. */
 static struct shuffle_wire_attach attach_of(
-        const struct sink_options *o, char name[static SHUFFLE_SINK_OPTIONS_BYTES])
+        struct sink_options o, char name[static SHUFFLE_SINK_OPTIONS_BYTES])
 {
-    struct shuffle_wire_attach attach = {
-            .role = SHUFFLE_ROLE_SINK, .format = (uint8_t)o->format, .want = o->sources};
-    struct shuffle_sink_options options = {.since = o->since};
     char sources[SHUFFLE_JOB_NAMES_BYTES];
 
-    if (o->list != NULL) {
-        options.has_sources = true;
-        options.sources = recall_sources(o->list, sources);
+    if (o.list != NULL) {
+        o.attach.has_sources = true;
+        o.attach.sources = recall_sources(o.list, sources);
     }
-    switch (o->kind) {
-    case SINK_AT_MOST_ONCE:
-        break;
-    case SINK_FIXED_WORKER:
-        options.has_workers = true;
-        options.workers = o->workers;
-        break;
-    case SINK_COMMITTING:
-        attach.role = SHUFFLE_ROLE_COMMITTING_SINK;
-        break;
-    case SINK_SHARED:
-        attach.role = o->partition.count != 0 ? SHUFFLE_ROLE_PARTITION : SHUFFLE_ROLE_WORKER;
-        options.number = o->number;
-        options.ended = o->ended;
-        options.destination = o->destination;
-        options.location = o->location;
-        options.partition = o->partition.index;
-        options.partitions = o->partition.count;
-        break;
-    }
-    options.has_since = shuffle_role_commits(attach.role) && o->since != WEFT_NO_EPOCH;
-    attach.name = shuffle_sink_options_format(attach.role, &options, name);
-    return attach;
+    o.attach.has_since = shuffle_role_commits(o.role) && o.attach.since != WEFT_NO_EPOCH;
+    return (struct shuffle_wire_attach){.role = (uint8_t)o.role,
+            .format = (uint8_t)o.format,
+            .want = o.sources,
+            .name = shuffle_sink_options_format(o.role, &o.attach, name)};
 }
 
-struct weft_sink *sink_open(const char *path, int fd, const struct sink_options *options)
+struct weft_sink *sink_open(const char *path, int fd, struct sink_options options)
 {
     char name[SHUFFLE_SINK_OPTIONS_BYTES];
     struct shuffle_wire_attach attach = attach_of(options, name);
@@ -207,12 +185,12 @@ struct weft_sink *sink_open(const char *path, int fd, const struct sink_options 
         return NULL;
     }
     s->format = (enum weft_format)attach.format;
-    s->list = options->list;
+    s->list = options.list;
     s->is_committing = shuffle_role_commits(attach.role);
-    s->interval_ms = options->interval_ms;
-    s->separators = options->separators;
+    s->interval_ms = options.interval_ms;
+    s->separators = options.separators;
     s->batch = batch_of(s, bytes_of(NULL, 0));
-    stream_open(&s->stream, path, fd, options->stage, &attach);
+    stream_open(&s->stream, path, fd, options.stage, &attach);
     /* LaminarDB's records are limited only by the maximum size of a frame. */
     s->stream.client.frame_max = s->format == WEFT_LAMINAR
                                          ? UINT32_MAX - 4
@@ -224,26 +202,44 @@ struct weft_sink *sink_open(const char *path, int fd, const struct sink_options 
     return s;
 }
 
+struct weft_sink *sink_open_worker(struct committer *c, int fd, struct sink_options options)
+{
+    struct commit_partition partition = c->lifecycle.options.partition;
+
+    options.role = partition.count != 0 ? SHUFFLE_ROLE_PARTITION : SHUFFLE_ROLE_WORKER;
+    options.format = WEFT_WHOLE;
+    options.list = c->list.names != NULL ? &c->list : NULL;
+    options.attach.since = run_file_epoch(&c->run);
+    options.attach.partition = partition.index;
+    options.attach.partitions = partition.count;
+    options.attach.number = c->number;
+    if (c->number == 0 && c->run.is_resumed && partition.count == 0) {
+        options.attach.number = 1; /* Any number tells the node that the sink resumes its job. */
+    }
+    return sink_open(NULL, fd, options);
+}
+
 static struct weft_sink *open_sink(const char *path, int fd, const char *stage, uint32_t sources,
         enum weft_format format, bool is_committing, uint64_t since)
 {
     return sink_open(path, fd,
-            &(struct sink_options){.kind = is_committing ? SINK_COMMITTING : SINK_AT_MOST_ONCE,
+            (struct sink_options){
+                    .role = is_committing ? SHUFFLE_ROLE_COMMITTING_SINK : SHUFFLE_ROLE_SINK,
                     .stage = stage,
                     .sources = sources,
                     .format = format,
-                    .since = since});
+                    .attach.since = since});
 }
 
-static struct weft_sink *open_worker(
+static struct weft_sink *open_fixed(
         const char *path, int fd, const char *stage, uint32_t sources, uint32_t workers)
 {
     return sink_open(path, fd,
-            &(struct sink_options){.kind = SINK_FIXED_WORKER,
+            (struct sink_options){.role = SHUFFLE_ROLE_SINK,
                     .stage = stage,
                     .sources = sources,
                     .format = WEFT_WHOLE,
-                    .workers = workers});
+                    .attach = {.has_workers = true, .workers = workers}});
 }
 
 struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t sources)
@@ -265,7 +261,7 @@ struct weft_sink *weft_sink_open_as(const char *path, const char *stage, uint32_
 struct weft_sink *weft_sink_open_workers(
         const char *path, const char *stage, uint32_t sources, uint32_t workers)
 {
-    return open_worker(path, -1, stage, sources, workers);
+    return open_fixed(path, -1, stage, sources, workers);
 }
 
 struct weft_sink *weft_sink_open_since(
@@ -283,7 +279,7 @@ struct weft_sink *weft_sink_attach(
 struct weft_sink *weft_sink_attach_workers(
         int fd, const char *stage, uint32_t sources, uint32_t workers)
 {
-    return open_worker(NULL, fd, stage, sources, workers);
+    return open_fixed(NULL, fd, stage, sources, workers);
 }
 
 struct weft_sink *weft_sink_attach_since(
@@ -296,13 +292,11 @@ struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t so
         uint32_t number, uint64_t since, uint32_t ended)
 {
     return sink_open(NULL, fd,
-            &(struct sink_options){.kind = SINK_SHARED,
+            (struct sink_options){.role = SHUFFLE_ROLE_WORKER,
                     .stage = stage,
                     .sources = sources,
                     .format = WEFT_WHOLE,
-                    .since = since,
-                    .number = number,
-                    .ended = ended});
+                    .attach = {.since = since, .number = number, .ended = ended}});
 }
 
 void weft_sink_close(struct weft_sink *s)
@@ -314,22 +308,16 @@ void weft_sink_close(struct weft_sink *s)
     }
 }
 
-bool sink_is_late(const struct weft_sink *s)
+bool sink_waits_for(const struct weft_sink *s, enum shuffle_reason_code code)
 {
-    return s->stream.reason_code == SHUFFLE_WAIT_EARLIER_SOURCES;
-}
-
-bool sink_is_standby(const struct weft_sink *s)
-{
-    return s->stream.has_reported_wait && s->stream.reason_code == SHUFFLE_WAIT_PARTITION_HELD;
+    return s->stream.has_reported_wait && s->stream.reason_code == code;
 }
 
 bool sink_needs_operator(const struct weft_sink *s)
 {
-    return s->stream.has_reported_wait &&
-           (s->stream.reason_code == SHUFFLE_WAIT_DESTINATION ||
-                   s->stream.reason_code == SHUFFLE_WAIT_UNFINISHED_SOURCE ||
-                   s->stream.reason_code == SHUFFLE_WAIT_MORE_SOURCES);
+    return sink_waits_for(s, SHUFFLE_WAIT_DESTINATION) ||
+           sink_waits_for(s, SHUFFLE_WAIT_UNFINISHED_SOURCE) ||
+           sink_waits_for(s, SHUFFLE_WAIT_MORE_SOURCES);
 }
 
 enum lifecycle_loss sink_loss(const struct weft_sink *s)

@@ -126,8 +126,6 @@ struct lifecycle_options {
     uint64_t settle_last_ms;
     /* The partition that the sink claims, if any. The driver sets it. */
     struct commit_partition partition;
-    /* The sink's job lists the names of its sources. The driver sets it. */
-    bool lists_sources;
 };
 
 /* The options of `weft recv --commit-to`. */
