@@ -23,8 +23,6 @@ enum {
     RECV_MESSAGES_MAX = 64,
     RECV_STALLED_MS = 10000, /* how long the output may go unread before a message is printed */
     RECV_ROTATION_MS = 500, /* The time between two checks of the output directory's path. */
-    RECV_INPUT_ENDED = 1 << 8, /* This and the next are flags in the result of recv_run. */
-    RECV_CHECK_FAILED = 1 << 9,
 };
 
 struct cli;
@@ -45,10 +43,9 @@ struct recv_options {
 };
 
 /* Attaches a sink on a connected socket, writes all records, and closes the socket. Returns the
- * exit code, and has printed the reason if that is not 0. With `committer`, the result may include
- * one of two flags. RECV_INPUT_ENDED means that the input has ended. RECV_CHECK_FAILED means that
- * the partition check has disconnected the sink, and has chosen the next step of the life cycle.
- * Without either flag, the life cycle has been told that the sink is lost. */
+ * exit code, and has printed the reason if that is not 0. With `committer`, the life cycle moves on
+ * if the input has ended, the sink was left out, or the partition check has disconnected it. After
+ * any other end, the step remains LIFECYCLE_ATTACH or LIFECYCLE_CHECK_PARTITION. */
 int recv_run(int fd, const struct recv_options *options);
 
 /* The command `weft recv`. With --commit-to, it drives the life cycle of
