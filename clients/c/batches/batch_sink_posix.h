@@ -85,6 +85,7 @@ struct batch_sink {
     /* The latest measurement of the directory, plus the bytes written since. */
     struct batch_usage usage;
     bool is_at_limit; /* records would have exceeded `max_bytes` */
+    bool is_disk_full; /* Writing to the directory has failed for lack of room. */
     bool was_detached; /* The sink has detached for lack of room at least once. */
     /* The length of the latest pause for a full disk. A new batch resets it to 0. */
     uint64_t full_disk_pause_ms;

@@ -106,19 +106,17 @@ static int sync_segment(struct commit_directory *d, struct error *err)
     struct file_sync sync = {.fd = d->marked.fd};
     pthread_t thread;
     bool has_thread = !d->syncs_quickly && thread_start(&thread, sync_file, &sync);
-    int directory_error;
     int rc;
 
     if (!has_thread) {
         (void)sync_file(&sync);
     }
     rc = sink_dir_sync(d->dir, err);
-    directory_error = errno;
     if (has_thread) {
         (void)pthread_join(thread, NULL);
     }
     d->syncs_quickly = sync.is_quick;
-    errno = sync.error != 0 ? sync.error : directory_error;
+    errno = sync.error;
     return sync.error != 0 ? sink_dir_fail_file(d->dir, "sync", &d->marked, err) : rc;
 }
 
@@ -199,24 +197,15 @@ static int perform_step(
     return 0;
 }
 
-static int note_failure(struct commit_directory *d, int rc)
-{
-    d->is_full = errno == ENOSPC || errno == EDQUOT;
-    return rc;
-}
-
 int commit_files_perform(struct commit_directory *d, struct error *err)
 {
     struct commit_step step;
+    int rc = 0;
 
-    while (commit_files_next(&d->files, &step)) {
-        int rc = perform_step(d, &step, err);
-
-        if (rc != 0) {
-            return note_failure(d, rc);
-        }
+    while (rc == 0 && commit_files_next(&d->files, &step)) {
+        rc = perform_step(d, &step, err);
     }
-    return 0;
+    return rc;
 }
 
 int commit_files_write(struct commit_directory *d, struct bytes records, struct error *err)
@@ -225,8 +214,5 @@ int commit_files_write(struct commit_directory *d, struct bytes records, struct 
 
     commit_files_on_records(&d->files);
     rc = commit_files_perform(d, err);
-    if (rc == 0 && (rc = write_current(d, records, err)) != 0) {
-        return note_failure(d, rc);
-    }
-    return rc;
+    return rc == 0 ? write_current(d, records, err) : rc;
 }

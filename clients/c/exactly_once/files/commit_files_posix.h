@@ -19,7 +19,6 @@ struct commit_directory {
     /* Bytes that have not been written back yet (base/files/descriptor_posix.h). */
     size_t pending_bytes;
     bool syncs_quickly; /* The latest sync of a segment was too quick to be worth a thread. */
-    bool is_full; /* a step or a write has failed for lack of room on the disk */
 };
 
 /* `dir` tracks the files of `d` from now on, and closes them when it is closed. */
