@@ -70,6 +70,7 @@ struct batch_sink {
     uint32_t interval_ms; /* The commit interval that the program wants. */
     bool is_pipe; /* A pipe keeps its lock even while the node is gone, because it then exits. */
     struct lease lease;
+    atomic_bool is_closed; /* The thread must exit. */
     atomic_bool needs_operator; /* `progress.reason` is a wait that does not end by itself. */
     atomic_uint_least64_t taken; /* The number of the latest batch that the program has taken. */
 
@@ -80,8 +81,7 @@ struct batch_sink {
     struct storage_sink stored; /* The program may read its field `received`. */
     uint64_t highest_epoch; /* The highest epoch of a file that has its final name. */
     uint64_t previous_ready; /* The value of `progress.ready` before its latest increase. */
-    uint8_t *head; /* The bytes that begin a file with a CSV header. */
-    uint8_t empty_head[BATCH_HEAD_BYTES]; /* The bytes that begin a file without a CSV header. */
+    uint8_t *head; /* The bytes that begin the next file. */
     /* The latest measurement of the directory, plus the bytes written since. */
     struct batch_usage usage;
     bool is_at_limit; /* records would have exceeded `max_bytes` */
@@ -106,7 +106,6 @@ struct batch_sink {
     struct byte_queue events; /* Each is a byte for its type, and a text that ends with a NUL. */
     size_t events_count;
     int progress_fd; /* An eventfd that becomes readable when `progress` changes. */
-    int close_fd; /* An eventfd that becomes readable when the thread must exit. */
     int resume_fd; /* An eventfd that becomes readable when the program needs the thread. */
 };
 

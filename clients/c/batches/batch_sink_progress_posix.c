@@ -131,21 +131,16 @@ void batch_sink_update_ready(struct batch_sink *s)
 int batch_sink_wait(void *context, struct weft_poll what, int timeout_ms)
 {
     struct batch_sink *s = context;
-    struct pollfd fds[] = {
-            {s->close_fd, POLLIN, 0},
-            {what.fd, what.events, 0},
-            {s->resume_fd, POLLIN, 0},
-    };
+    struct pollfd fds[] = {{s->resume_fd, POLLIN, 0}, {what.fd, what.events, 0}};
     eventfd_t count;
 
     if (s->committer.lifecycle.step == LIFECYCLE_WAIT) {
         batch_sink_set_reason(s, s->committer.lifecycle.message.text);
     }
-    (void)poll(fds, COUNT_OF(fds), timeout_ms);
-    if (fds[2].revents != 0) {
+    if (!s->is_closed && poll(fds, COUNT_OF(fds), timeout_ms) > 0 && fds[0].revents != 0) {
         (void)eventfd_read(s->resume_fd, &count);
     }
-    return fds[0].revents != 0 ? CLOSED : 0;
+    return s->is_closed ? CLOSED : 0;
 }
 
 bool batch_sink_pause(struct batch_sink *s, uint64_t until_ms)
