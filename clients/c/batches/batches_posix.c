@@ -611,46 +611,39 @@ int weft_batches_finish(struct weft_batches *b, int is_processed)
     return WEFT_OK;
 }
 
-/* Removes the previous batch, and waits for the next one. */
-static int advance_batch(struct weft_batches *b, uint64_t *number, uint64_t *ready)
+/* Removes the previous batch, waits for the next one, and hands it out. */
+static int advance_batch(struct weft_batches *b, uint64_t *number, bool takes_all)
 {
+    uint64_t ready;
+    int rc;
+
     if (check_usable(b) != WEFT_OK || confirm_previous(b) != WEFT_OK ||
             weft_batches_finish(b, true) != WEFT_OK) {
         return WEFT_ERROR;
     }
     b->question = QUESTION_NONE;
-    return wait_for_next(b, number, ready);
-}
-
-static void hand_out(struct weft_batches *b, uint64_t number)
-{
+    rc = wait_for_next(b, number, &ready);
+    if (rc != WEFT_OK) {
+        return rc;
+    }
+    if (takes_all) {
+        *number = batch_files_same_header_until(&b->files, ready);
+    }
     b->previous_number = b->current_number;
-    b->current_number = number;
-    b->kept_number = number;
-    batch_sink_note_taken(b->sink, number);
+    b->current_number = *number;
+    b->kept_number = *number;
+    batch_sink_note_taken(b->sink, *number);
+    return WEFT_OK;
 }
 
 int weft_batches_next(struct weft_batches *b, uint64_t *number)
 {
-    uint64_t ready;
-    int rc = advance_batch(b, number, &ready);
-
-    if (rc == WEFT_OK) {
-        hand_out(b, *number);
-    }
-    return rc;
+    return advance_batch(b, number, false);
 }
 
 int weft_batches_next_all(struct weft_batches *b, uint64_t *number)
 {
-    uint64_t ready;
-    int rc = advance_batch(b, number, &ready);
-
-    if (rc == WEFT_OK) {
-        *number = batch_files_same_header_until(&b->files, ready);
-        hand_out(b, *number);
-    }
-    return rc;
+    return advance_batch(b, number, true);
 }
 
 int weft_batches_repeat(struct weft_batches *b)
