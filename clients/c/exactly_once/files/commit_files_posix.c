@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <sys/sendfile.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -10,7 +9,6 @@
 #include "clients/c/thread_posix.h"
 
 enum {
-    APPEND_BYTES = 1 << 30, /* The most bytes to copy in one call. The system's limit is 2 GiB. */
     QUICK_SYNC_US = 1000,
 };
 
@@ -49,29 +47,20 @@ static int create_segment(struct commit_directory *d, const char *name, struct e
     if (sink_dir_create(d->dir, &d->current, name, true, err) != SINK_LOCKED) {
         return ERR_IO;
     }
-    d->current_header_bytes = d->header.size;
+    d->current.header_bytes = (off_t)d->header.size;
     return write_current(d, d->header, err);
 }
 
-static int append_current(const struct commit_directory *d)
+/* Renames `from`, which takes the place of `to`. */
+static int move_file(struct commit_directory *d, struct sink_file *from, struct sink_file *to,
+        const char *name, struct error *err)
 {
-    off_t from = (off_t)d->current_header_bytes;
-    ssize_t copied;
-
-    do {
-        copied = sendfile(d->marked.fd, d->current.fd, &from, APPEND_BYTES);
-    } while (copied > 0);
-    return copied < 0 ? -1 : 0;
-}
-
-static int mark(struct commit_directory *d, const char *name, struct error *err)
-{
-    if (sink_dir_rename(d->dir, &d->current, name, err) != 0) {
+    if (sink_dir_rename(d->dir, from, name, err) != 0) {
         return ERR_IO;
     }
-    d->marked_header_bytes = d->current_header_bytes;
-    d->marked = d->current;
-    d->current.fd = -1;
+    sink_dir_release(to);
+    *to = *from;
+    from->fd = -1;
     return 0;
 }
 
@@ -120,18 +109,6 @@ static int sync_segment(struct commit_directory *d, struct error *err)
     return sync.error != 0 ? sink_dir_fail_file(d->dir, "sync", &d->marked, err) : rc;
 }
 
-static int resume_segment(struct commit_directory *d, const char *name, struct error *err)
-{
-    if (sink_dir_rename(d->dir, &d->marked, name, err) != 0) {
-        return ERR_IO;
-    }
-    sink_dir_release(&d->current);
-    d->current_header_bytes = d->marked_header_bytes;
-    d->current = d->marked;
-    d->marked.fd = -1;
-    return 0;
-}
-
 /* Restores the segment before closing it, in case it was deleted. Its records would otherwise be
  * lost. */
 static int leave_segment(struct commit_directory *d, struct error *err)
@@ -174,15 +151,18 @@ static int perform_step(
         return sink_dir_follow(d->dir, err) == 0 ? sink_dir_check_unused(d->dir, step->name, err)
                                                  : ERR_IO;
     case FILE_STEP_MARK:
-        return mark(d, step->to, err);
+        return move_file(d, &d->current, &d->marked, step->to, err);
     case FILE_STEP_SYNC:
         (void)commit_files_next(&d->files, &next);
         assert(next.kind == FILE_STEP_SYNC_DIRECTORY);
         return sync_segment(d, err);
     case FILE_STEP_APPEND:
-        return append_current(d) == 0 ? 0 : sink_dir_fail_file(d->dir, "write to", &d->marked, err);
+        if (!sink_dir_append(&d->marked, &d->current, d->current.header_bytes)) {
+            return sink_dir_fail_file(d->dir, "write to", &d->marked, err);
+        }
+        break;
     case FILE_STEP_RESUME:
-        return resume_segment(d, step->to, err);
+        return move_file(d, &d->marked, &d->current, step->to, err);
     case FILE_STEP_PUBLISH:
         return publish_segment(d, step, err);
     case FILE_STEP_LEAVE:

@@ -14,8 +14,6 @@ struct commit_directory {
     struct sink_file current;
     struct sink_file marked; /* the marked segment, or the file that is being settled */
     struct bytes header; /* the first bytes of each file; borrowed, or empty */
-    size_t current_header_bytes; /* The size of the header in the current file. */
-    size_t marked_header_bytes;
     /* Bytes that have not been written back yet (base/files/descriptor_posix.h). */
     size_t pending_bytes;
     bool syncs_quickly; /* The latest sync of a segment was too quick to be worth a thread. */

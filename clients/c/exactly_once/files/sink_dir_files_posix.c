@@ -16,12 +16,11 @@ int sink_dir_create(struct sink_dir *dir, struct sink_file *file, const char *na
 {
     int rc = SINK_GONE;
 
-    sink_dir_name_file(file, name);
     for (int i = 0; i < ATTEMPTS_MAX && rc == SINK_GONE; i++) {
         if (sink_dir_follow(dir, err) != 0) {
             return ERR_IO;
         }
-        rc = sink_dir_open_locked(dir, file, O_CREAT | O_EXCL, waits, err);
+        rc = sink_dir_open_locked(dir, file, name, O_CREAT | O_EXCL, waits, err);
         if (rc < 0 && errno == EEXIST && unlinkat(work_directory(dir), name, 0) == 0) {
             rc = SINK_GONE;
         }

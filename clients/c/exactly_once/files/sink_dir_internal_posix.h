@@ -54,12 +54,9 @@ int sink_dir_open_hidden(struct sink_dir *dir, struct error *err);
 /* Closes the directory and its subdirectory, but leaves the tracked files open. */
 void sink_dir_close_directories(struct sink_dir *dir);
 
-/* Sets the name of a closed file. */
-void sink_dir_name_file(struct sink_file *file, const char *name);
-
-/* Opens and locks a file whose name is set. Returns enum sink_lock, or ERR_IO. */
-int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int flags, bool waits,
-        struct error *err);
+/* Opens and locks a file, which must be closed. Returns enum sink_lock, or ERR_IO. */
+int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, const char *name,
+        int flags, bool waits, struct error *err);
 
 /* Returns the name of the extended attribute that stores the marker of the latest commit. */
 const char *sink_dir_name_attribute(const struct sink_dir *dir, char name[static ATTRIBUTE_BYTES]);

@@ -302,19 +302,15 @@ int sink_dir_sync(struct sink_dir *dir, struct error *err)
 
 /* --- locks --- */
 
-void sink_dir_name_file(struct sink_file *file, const char *name)
-{
-    assert(file->fd < 0);
-    (void)snprintf(file->name, sizeof(file->name), "%s", name);
-}
-
-int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int flags, bool waits,
-        struct error *err)
+int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, const char *name,
+        int flags, bool waits, struct error *err)
 {
     int parent = work_directory(dir);
     int rc = SINK_LOCKED;
 
-    file->fd = openat(parent, file->name, O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, FILE_MODE);
+    assert(file->fd < 0);
+    (void)snprintf(file->name, sizeof(file->name), "%s", name);
+    file->fd = openat(parent, name, O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, FILE_MODE);
     if (file->fd < 0) {
         return is_missing(errno)
                        ? SINK_GONE
@@ -336,8 +332,7 @@ int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int
 int sink_dir_lock(
         const struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err)
 {
-    sink_dir_name_file(file, name);
-    return sink_dir_open_locked(dir, file, 0, false, err);
+    return sink_dir_open_locked(dir, file, name, 0, false, err);
 }
 
 void sink_dir_release(struct sink_file *file)

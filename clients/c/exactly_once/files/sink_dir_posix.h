@@ -51,6 +51,7 @@ enum {
 struct sink_file {
     int fd; /* -1 if no file is open */
     char name[SINK_DIR_NAME_BYTES];
+    off_t header_bytes; /* The size of the header that precedes its records. */
 };
 
 struct sink_dir {
@@ -128,6 +129,9 @@ int sink_dir_rename(
 
 /* Follows a rotation of an output directory, and restores the file if it has been deleted. */
 int sink_dir_restore(struct sink_dir *dir, struct sink_file *file, struct error *err);
+
+/* Appends the bytes of `from` after `offset` to `to`. Returns false and sets errno on failure. */
+bool sink_dir_append(const struct sink_file *to, const struct sink_file *from, off_t offset);
 
 /* Deletes and closes the file. */
 int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct error *err);

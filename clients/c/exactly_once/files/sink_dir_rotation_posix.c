@@ -8,7 +8,7 @@
 #include "clients/c/exactly_once/files/sink_dir_internal_posix.h"
 
 enum {
-    COPY_BYTES = 1 << 30, /* The most bytes to copy in one call of sendfile. */
+    COPY_BYTES = 1 << 30, /* The most bytes to copy in one call. The system's limit is 2 GiB. */
     /* How long to wait for the second command of `mv out out.1; mkdir out`. */
     VACANT_MS = 250,
     VACANT_POLL_MS = 10,
@@ -20,6 +20,7 @@ enum {
 int sink_dir_create_temporary(struct sink_dir *dir, struct sink_file *file, struct error *err)
 {
     struct commit_file unmarked = {.epoch = 0};
+    char name[COMMIT_NAME_BYTES];
     int rc = SINK_GONE;
 
     memcpy(unmarked.stage, dir->stage.data, dir->stage.size);
@@ -27,8 +28,8 @@ int sink_dir_create_temporary(struct sink_dir *dir, struct sink_file *file, stru
         if (getrandom(&unmarked.cut_id, sizeof(uint64_t), 0) < 0) {
             return sink_dir_fail(dir, "name a file in", "", err);
         }
-        commit_files_unfinished_name(&unmarked, file->name);
-        rc = sink_dir_open_locked(dir, file, O_CREAT | O_EXCL, true, err);
+        commit_files_unfinished_name(&unmarked, name);
+        rc = sink_dir_open_locked(dir, file, name, O_CREAT | O_EXCL, true, err);
         if (rc == SINK_GONE && is_output(dir) && sink_dir_open_hidden(dir, err) != 0) {
             return ERR_IO;
         }
@@ -36,20 +37,24 @@ int sink_dir_create_temporary(struct sink_dir *dir, struct sink_file *file, stru
     return rc == SINK_GONE ? sink_dir_fail_file(dir, "create", file, err) : rc;
 }
 
+bool sink_dir_append(const struct sink_file *to, const struct sink_file *from, off_t offset)
+{
+    ssize_t copied;
+
+    do {
+        copied = sendfile(to->fd, from->fd, &offset, COPY_BYTES);
+    } while (copied > 0);
+    return copied == 0;
+}
+
 /* Stores a durable copy of the file in the subdirectory, under the same name. */
 static int store_copy(struct sink_dir *dir, const struct sink_file *file, struct sink_file *copy,
         struct error *err)
 {
-    off_t offset = 0;
-    ssize_t copied;
-
     if (sink_dir_create_temporary(dir, copy, err) != 0) {
         return ERR_IO;
     }
-    do {
-        copied = sendfile(copy->fd, file->fd, &offset, COPY_BYTES);
-    } while (copied > 0);
-    if (copied < 0 || fsync(copy->fd) != 0 ||
+    if (!sink_dir_append(copy, file, 0) || fsync(copy->fd) != 0 ||
             renameat(dir->hidden_fd, copy->name, dir->hidden_fd, file->name) != 0 ||
             sync_directory(dir->hidden_fd) != 0) {
         return sink_dir_fail_file(dir, "write to", copy, err);
