@@ -1,7 +1,4 @@
-/* Functions that the four parts of sink_dir_posix.h share. Calls go in one direction:
- *
- *     sink_dir_files_posix.c ──► sink_dir_rotation_posix.c ──► sink_dir_partition_posix.c
- *                                                                  └──► sink_dir_posix.c */
+/* What sink_dir_files_posix.c uses of sink_dir_posix.c. */
 #pragma once
 
 #include <errno.h>
@@ -64,13 +61,9 @@ const char *sink_dir_name_attribute(const struct sink_dir *dir, char name[static
 /* Reads that attribute. Returns false if there is none. */
 bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *marker);
 
-/* Recreates the lock and the markers of a claimed partition in a subdirectory that has been replaced. */
+/* Recreates the lock and the markers of a claimed partition in a replaced subdirectory. */
 int sink_dir_restore_partition(struct sink_dir *dir, struct error *err);
 
 /* Returns the name of the file that remembers the sources of a job. */
 const char *sink_dir_name_sources(
         const struct sink_dir *dir, char name[static SINK_DIR_NAME_BYTES]);
-
-/* Creates and locks a temporary file. Its name is that of a file whose records belong to no cut yet,
- * because recovery deletes such files after a crash. */
-int sink_dir_create_temporary(struct sink_dir *dir, struct sink_file *file, struct error *err);
