@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "api/client_posix.h"
-#include "clients/c/exactly_once/files/batch_file_posix.h"
+#include "clients/c/exactly_once/files/batch_files_posix.h"
 #include "clients/c/weft.h"
 #include "shuffle/wire/csv_columns.h"
 
