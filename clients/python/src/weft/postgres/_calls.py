@@ -22,8 +22,8 @@ from ._database import Session, has_state
 from ._inbox import LENGTH, Inbox, Part
 from ._pace import SLACK, Pace, Success
 from ._progress import estimate_records
-from ._reporter import Reporter
 from ._transaction import BadBatch, Failure, Rules, Temporary, TimeLimit, Transaction
+from ._trouble import Reporter
 
 TIME_LIMIT_S = 300.0  # A record is bad once it has run into time limits for this long.
 MERGED_MAX, MERGED_BYTES_MAX = 4096, 15 << 20  # The limits on the further batches of one call.

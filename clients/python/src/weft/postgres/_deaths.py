@@ -16,8 +16,7 @@ import psycopg
 
 from ._claim import Place
 from ._database import Database, Session
-from ._reporter import Reporter
-from ._trouble import Fault, Trouble
+from ._trouble import Fault, Reporter, Trouble
 
 DEATHS_MIN = 2  # One death may have had any cause.
 NOTE_S = 2.0  # A full pool must not hold up the call for longer.
@@ -28,7 +27,7 @@ _NOTE = ("INSERT INTO weft_inserts SELECT {0}, coalesce(max(number), 0) + 1 FROM
 @contextlib.contextmanager
 def counting(database: Database, reporter: Reporter, stage: str, place: Place) -> Iterator[None]:
     counter = -1 - zlib.crc32(repr((stage, *place)).encode())
-    trouble = Trouble(reporter, "dying", stage)
+    trouble = Trouble(reporter)
     if (deaths := _run(database, _NOTE.format(counter))) >= DEATHS_MIN:
         trouble.show(Fault.CRASH,
                      f"{deaths} workers in a row have died during the call for the same record, "

@@ -23,9 +23,8 @@ from ._pace import KeyPace
 from ._pick_policy import POLL_MAX_S, Phase, Picked, PickPolicy
 from ._pool import Pool
 from ._record_key import KeyReader, show_key
-from ._reporter import Reporter
 from ._transaction import BEGIN, BadBatch, Failure, Misuse, Rules
-from ._trouble import Fault, Trouble
+from ._trouble import Fault, Reporter, Trouble
 
 STORING_S = 0.25  # A sink that waits this long for the database may lack a connection of a pool.
 # The stage is failing above this number of failing keys, or of failed first attempts in a row.
@@ -49,10 +48,10 @@ class Picker:
         self._on_end = on_end
         self._database = inbox.session.database
         self._session = Session(self._database, _transaction.configure)
-        self._trouble = Trouble(reporter, "picking", stage)
-        self._thread_trouble = Trouble(reporter, "connecting", stage)
-        self._function_trouble = Trouble(reporter, "failing", stage)
-        self._crowding_trouble = Trouble(reporter, "crowding", stage)
+        self._trouble = Trouble(reporter)
+        self._thread_trouble = Trouble(reporter)
+        self._function_trouble = Trouble(reporter)
+        self._crowding_trouble = Trouble(reporter)
         self._latest_failure: Optional[tuple[Fault, str]] = None
         self._thread = threading.Thread(target=self._run, name="weft-picker", daemon=True)
         self._wakeup = Wakeup()
@@ -253,7 +252,7 @@ class Picker:
             return self._end(failure.error)
         if attempt.state == "ready" and attempt.setback is not Setback.UNREADABLE:
             self._policy.fail_first_attempt()
-        self._reporter.count_failure("keys")
+        self._reporter.count_failure()
         self._latest_failure = (
             _failed.fault_of(failure), _failed.describe_fatal(self._database, failure.error))
         self._log(attempt, failure.error, isinstance(failure, BadBatch))

@@ -12,8 +12,7 @@ from typing import Callable, Optional
 
 from .._base.threads import Wakeup
 from ._inbox import Inbox
-from ._reporter import Reporter
-from ._trouble import Fault, Trouble
+from ._trouble import Fault, Reporter, Trouble
 
 TICK_S = 0.2
 SLOW_S = 5.0
@@ -26,9 +25,9 @@ class Watchdog:
         self._inbox = inbox
         self._session = inbox.session
         self._on_tick = on_tick
-        self._stalls = Trouble(reporter, "stalling", stage)
-        self._waits = Trouble(reporter, "waiting", stage)
-        self._locks = Trouble(reporter, "locking", stage)
+        self._stalls = Trouble(reporter)
+        self._waits = Trouble(reporter)
+        self._locks = Trouble(reporter)
         self._wakeup = Wakeup()
         self._is_stopped = False
 

@@ -44,10 +44,9 @@ from ._moves import Moves
 from ._picker import Picker
 from ._progress import Rate, poll_pause
 from ._record_key import KeyReader, show_key
-from ._reporter import Reporter
 from ._sink import InboxSink
 from ._transaction import Failure, Rules, Temporary
-from ._trouble import Fault, Trouble
+from ._trouble import Fault, Reporter, Trouble
 from ._watchdog import Watchdog
 
 SINK_STOP_S = 1.0  # How long the sink may take to stop before its connection is aborted.
@@ -80,11 +79,11 @@ class Worker:
         self._inbox = inbox = Inbox(database, stage, max_bytes,
                                     rules.timeout_s + 2 * rules.patience_s)
         storage = _native.Storage(os.fsencode(path), stage, interval_ms)
-        self._reporter = Reporter(storage, inbox, self._progress)
+        self._reporter = Reporter(storage, stage, inbox, self._progress)
         self._stored, self._processed = Rate(), Rate()
-        self._trouble = Trouble(self._reporter, "processing", stage)
-        self._queue_trouble = Trouble(self._reporter, "queueing", stage)
-        self._hang_trouble = Trouble(self._reporter, "hanging", stage)
+        self._trouble = Trouble(self._reporter)
+        self._queue_trouble = Trouble(self._reporter)
+        self._hang_trouble = Trouble(self._reporter)
         self._changed = Wakeup()
         self._picker: Optional[Picker] = None
         self._calls: Union[Calls, Moves]
