@@ -10,7 +10,7 @@ import sys
 from typing import Iterable, Optional
 
 from .._protocol import WeftError
-from . import _inspection, _key_commands, retry_failed
+from . import _inspection, retry_failed
 from ._database import read_schema
 
 _COMMANDS = {
@@ -34,10 +34,10 @@ def _parse() -> argparse.Namespace:
     keys = commands.choices["keys"]
     keys.add_argument("key", nargs="?", help="a key, or the id that the list shows for it")
     actions = keys.add_mutually_exclusive_group()
-    actions.add_argument("--retry", dest="action", action="store_const", const=_key_commands.retry,
-                         help="try the key's next record now")
+    actions.add_argument("--retry", dest="action", action="store_const",
+                         const=_inspection.retry_key, help="try the key's next record now")
     actions.add_argument("--set-aside", dest="action", action="store_const",
-                         const=_key_commands.set_aside,
+                         const=_inspection.set_aside,
                          help="move the key's next record to weft_failed")
     arguments = parser.parse_args()
     if arguments.command == "keys" and arguments.action and arguments.key is None:
@@ -97,7 +97,7 @@ def _run(arguments: argparse.Namespace) -> None:
     elif arguments.command == "failed":
         _print(_inspection.failed(arguments.stage, arguments.database))
     elif arguments.command == "keys":
-        action = arguments.action or _key_commands.show
+        action = arguments.action or _inspection.list_keys
         print(action(arguments.stage, arguments.database, arguments.key))
     elif any(_inspection.failed(arguments.stage, arguments.database)):
         _retry(arguments.stage, arguments.database, arguments.function)

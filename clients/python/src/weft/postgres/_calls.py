@@ -7,23 +7,28 @@ the function itself is probably wrong, and they all stay in their batch."""
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import enum
 import logging
 import math
+import threading
 import time
-from typing import Optional
+import zlib
+from typing import Iterator, Optional
+
+import psycopg
 
 from .._native import skip_records, split_records
 from .._protocol import WeftError
-from . import _deaths, _failed
+from . import _failed
 from ._claim import Claim, Claims, Found, Place
-from ._database import Session, has_state
+from ._database import Database, Session, has_state
 from ._inbox import LENGTH, Inbox, Part
 from ._pace import SLACK, Pace, Success
 from ._progress import estimate_records
 from ._transaction import BadBatch, Failure, Rules, Temporary, TimeLimit, Transaction
-from ._trouble import Reporter
+from ._trouble import Fault, Reporter, Trouble
 
 TIME_LIMIT_S = 300.0  # A record is bad once it has run into time limits for this long.
 MERGED_MAX, MERGED_BYTES_MAX = 4096, 15 << 20  # The limits on the further batches of one call.
@@ -33,6 +38,11 @@ _DEADLOCK_STATE = "40P01"
 Share = tuple[Claim, int]  # A claim, and the offset up to which a call gets its records.
 
 _log = logging.getLogger("weft")
+
+DEATHS_MIN = 2  # One death may have had any cause.
+NOTE_S = 2.0  # A full pool must not hold up the call for longer.
+_NOTE = ("INSERT INTO weft_inserts SELECT {0}, coalesce(max(number), 0) + 1 FROM weft_inserts "
+         "WHERE worker = {0} RETURNING number - 1")
 
 
 class Result(enum.Enum):
@@ -87,7 +97,7 @@ class Calls:
         if has_called or claim.place.attachment == self._inbox.attachment:
             return self._call(claim)
         self._pace.is_cautious = True
-        with _deaths.counting(self._session.database, self._reporter, self._stage, claim.place):
+        with _counting_deaths(self._session.database, self._reporter, claim.place):
             return self._call(claim)
 
     def _call(self, claim: Claim) -> Result:
@@ -220,3 +230,36 @@ class Calls:
 
 def _count(records: bytes) -> int:
     return skip_records(records, 0, len(records), len(records))[1]
+
+
+@contextlib.contextmanager
+def _counting_deaths(database: Database, reporter: Reporter, place: Place) -> Iterator[None]:
+    """Crash-loop detection. A worker's first call gets one record. If that record is older than the
+    worker, the worker notes the call in the database beforehand, and deletes the notes when the
+    call has ended in any way. A later worker therefore learns how many workers have died at the
+    same record. The notes are counters in weft_inserts, whose negative ids no worker has."""
+    counter = -1 - zlib.crc32(repr((reporter.stage, *place)).encode())
+    trouble = Trouble(reporter)
+    if (deaths := _run_note(database, _NOTE.format(counter))) >= DEATHS_MIN:
+        trouble.show(Fault.CRASH,
+                     f"{deaths} workers in a row have died during the call for the same record, "
+                     "which is among the first that `python3 -m weft.postgres waiting` prints")
+        reporter.flush()
+    try:
+        yield
+    finally:
+        trouble.end(is_certain=True)
+        _run_note(database, f"DELETE FROM weft_inserts WHERE worker = {counter}")
+
+
+def _run_note(database: Database, statement: str) -> int:
+    """The worker's own connection holds the batch. The notes only inform, so errors are ignored."""
+    with contextlib.closing(Session(database, lambda connection: None)) as session:
+        timer = threading.Timer(NOTE_S, session.abort)
+        timer.start()
+        try:
+            return int(*session.fetch(statement))
+        except psycopg.Error:
+            return 0
+        finally:
+            timer.cancel()

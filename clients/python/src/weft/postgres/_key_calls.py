@@ -20,13 +20,21 @@ import psycopg
 
 from .._protocol import WeftError
 from . import _calls, _failed, _moves, _transaction
-from ._children import call_in_parent
 from ._database import Database, Session, is_temporary
 from ._inbox import LENGTH, Part
 from ._lock_waits import LockWaits
 from ._pool import Pool
 from ._record_key import KeyReader
-from ._transaction import BEGIN, BadBatch, Failure, Misuse, Rules, TimeLimit, Transaction
+from ._transaction import (
+    BEGIN,
+    BadBatch,
+    Failure,
+    Misuse,
+    Rules,
+    TimeLimit,
+    Transaction,
+    call_in_parent,
+)
 
 HOOKS_S = 30  # weft_recover_keys takes more than 35 seconds for a clock that was set back.
 _UNDO = "ROLLBACK TO weft_call"

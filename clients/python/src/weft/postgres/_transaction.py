@@ -6,12 +6,16 @@ is read-only, and weft_finish verifies the transaction's id."""
 
 from __future__ import annotations
 
+import contextlib
 import inspect
 import logging
 import math
+import os
 import re
+import sys
 import time
-from typing import Any, Callable, NamedTuple, Optional, Sequence
+import traceback
+from typing import Any, Callable, NamedTuple, NoReturn, Optional, Sequence, TypeVar
 
 import psycopg
 from psycopg import adapt, errors, generators, pq, sql
@@ -35,6 +39,8 @@ _SWALLOWED = ("the function has ignored an SQL error, so nothing was stored; to 
               "error, put the statement into a `with db.transaction():` block")
 
 _log = logging.getLogger("weft")
+
+_Result = TypeVar("_Result")
 
 
 class AfterCommit(NamedTuple):
@@ -235,3 +241,36 @@ def _run_hooks(hooks: Sequence[Callable[[], object]]) -> None:
         except BaseException:
             _log.exception("an on_commit hook or a listener has failed after the end of its "
                            "transaction, whose outcome is not affected")
+
+
+def call_in_parent(function: Callable[..., _Result], *arguments: object) -> _Result:
+    """Calls the function, but returns or raises only in the process that has made the call.
+
+    A child that the function has forked has a copy of only one thread of the worker, and no
+    connections. It would otherwise continue with the worker's loop, or wait for ever for the other
+    threads."""
+    pid = os.getpid()
+    try:
+        result = function(*arguments)
+    except BaseException as error:
+        if os.getpid() != pid:
+            _exit(error)
+        raise
+    if os.getpid() != pid:
+        _exit(None)
+    return result
+
+
+def _exit(error: Optional[BaseException]) -> NoReturn:
+    """Exits with the code and the output of a Python program that has ended with this error."""
+    code = error.code if isinstance(error, SystemExit) else error
+    try:
+        if isinstance(code, BaseException):
+            traceback.print_exception(type(code), code, code.__traceback__)
+        elif not isinstance(code, (int, type(None))):
+            print(code, file=sys.stderr)
+        for stream in (sys.stdout, sys.stderr):
+            with contextlib.suppress(Exception):
+                stream.flush()
+    finally:
+        os._exit(code & 0xFF if isinstance(code, int) else int(code is not None))

@@ -25,7 +25,7 @@ import signal
 import threading
 import time
 from types import FrameType
-from typing import Any, Iterator, Optional, Union
+from typing import Any, Callable, Iterator, Optional, Union
 
 import psycopg
 
@@ -35,7 +35,6 @@ from .._protocol import WeftError
 from .._streams.processes import left_to_parent
 from . import _failed, _transaction
 from ._calls import Calls, Result
-from ._children import call_in_parent
 from ._claim import Found
 from ._database import Database, Session, is_temporary
 from ._inbox import Inbox, stopped_error
@@ -45,9 +44,8 @@ from ._picker import Picker
 from ._progress import Rate, poll_pause
 from ._record_key import KeyReader, show_key
 from ._sink import InboxSink
-from ._transaction import Failure, Rules, Temporary
+from ._transaction import Failure, Rules, Temporary, call_in_parent
 from ._trouble import Fault, Reporter, Trouble
-from ._watchdog import Watchdog
 
 SINK_STOP_S = 1.0  # How long the sink may take to stop before its connection is aborted.
 LEAVE_S = 3.0  # How long a worker that stops waits for its last survey.
@@ -57,6 +55,10 @@ _NO_KEY = ("this worker has no key, so it processes nothing while the stage has 
 _BUSY = (Result.FINISHED, Result.ADVANCED, Result.SEARCHING)
 _DEFAULT_HANDLERS: dict[int, Any] = {signal.SIGTERM: signal.SIG_DFL,
                                      signal.SIGINT: signal.default_int_handler}
+
+TICK_S = 0.2
+SLOW_S = 5.0
+_CONSEQUENCE = "after about 7 s, the node evicts the worker and its records are sent again"
 
 
 class _Interrupted(KeyboardInterrupt):
@@ -97,7 +99,7 @@ class Worker:
         self._sink = InboxSink(path, stage, storage, inbox, self._reporter, self._changed.notify)
         self._sink_thread = threading.Thread(target=self._sink.run, name="weft-batches",
                                              daemon=True)
-        self._watchdog = Watchdog(stage, self._reporter, inbox, self._on_tick)
+        self._watchdog = Watchdog(self._reporter, inbox, self._on_tick)
         self._is_stopping = False
         self._signals: list[int] = []
         self._is_aborting = False  # A signal has arrived while the worker was stopping.
@@ -331,3 +333,58 @@ class Worker:
         if result is not Result.SEARCHING:
             self._reporter.has_finished_batch = True
         return result
+
+
+class Watchdog:
+    """A thread that notices when a worker is too slow for its node, or waits for a lock.
+
+    The node evicts a sink that needs about seven seconds for a mark, and the sources then send
+    their records again. If that happens for every mark, the stage makes no progress, so the cause
+    must be reported. The sink's thread cannot report it, because that thread is blocked at the
+    time."""
+
+    def __init__(self, reporter: Reporter, inbox: Inbox, on_tick: Callable[[], None]) -> None:
+        self._inbox = inbox
+        self._session = inbox.session
+        self._on_tick = on_tick
+        self._stalls = Trouble(reporter)
+        self._waits = Trouble(reporter)
+        self._locks = Trouble(reporter)
+        self._wakeup = Wakeup()
+        self._is_stopped = False
+
+    def start(self) -> None:
+        threading.Thread(target=self._run, name="weft-watchdog", daemon=True).start()
+
+    def stop(self) -> None:
+        self._is_stopped = True
+        self._wakeup.notify()
+
+    def _run(self) -> None:
+        ticked_at = time.monotonic()
+        explained: Optional[float] = None  # Identifies the statement whose delay has been reported.
+        while not self._is_stopped:
+            self._on_tick()
+            self._wakeup.wait(TICK_S)
+            now, busy_since = time.monotonic(), self._session.busy_since
+            if now - ticked_at >= SLOW_S:
+                self._stalls.show(
+                    Fault.STATED, f"the worker's threads could not run for {now - ticked_at:.0f} s"
+                    ", because its function held Python's global interpreter lock or its process "
+                    f"was paused; {_CONSEQUENCE}; run long computations in another process")
+                self._stalls.end(is_certain=False)
+                explained = busy_since
+            if busy_since is None or now - busy_since < SLOW_S:
+                self._waits.end(is_certain=False)
+            elif busy_since != explained:
+                self._waits.show(Fault.DATABASE, f"{self._session.database.name} needs more than "
+                                 f"{SLOW_S:.0f} s to answer; {_CONSEQUENCE}")
+                explained = busy_since
+            self._report_lock_wait()
+            ticked_at = now
+
+    def _report_lock_wait(self) -> None:
+        holder = self._inbox.lock_waits.long_holder()
+        self._locks.show(Fault.LOCK, None if holder is None else
+                         f"the function is waiting for a lock behind PostgreSQL process {holder}"
+                         ", which you can look up in pg_stat_activity")
