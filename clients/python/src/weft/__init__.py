@@ -64,29 +64,29 @@ received data. Its next call raises `WeftError`, and you must reopen it.
 import sys as _sys
 
 from ._base import extension as _extension  # noqa: F401  It must precede the extension's users.
-from ._batches import Batches, partition_of
 from ._batches.batch import Batch
+from ._batches.batches import Batches, partition_of
 from ._client import Changes, Keys, Node, connect
 from ._group import Group, GroupError
 from ._peer_messages import (
-           AbsentPeerError,
-           Barrier,
-           EndOfMessagesError,
-           LostMessagesError,
-           Message,
-           NodeStoppingError,
-           PausedSendersError,
-           PeerError,
+    AbsentPeerError,
+    Barrier,
+    EndOfMessagesError,
+    LostMessagesError,
+    Message,
+    NodeStoppingError,
+    PausedSendersError,
+    PeerError,
 )
 from ._peers import Peers
 from ._protocol import (
-           LeftOutError,
-           Mark,
-           NoNodeError,
-           Outcome,
-           SendTimeoutError,
-           StreamError,
-           WeftError,
+    LeftOutError,
+    Mark,
+    NoNodeError,
+    Outcome,
+    SendTimeoutError,
+    StreamError,
+    WeftError,
 )
 from ._sinks.sink import Sink
 from ._sources.producer import Producer

@@ -10,7 +10,7 @@ from typing import Callable, Optional
 from .._streams.blocking import deadline_of
 from .._streams.looping import run
 from .batch import Batch
-from .reader import BaseBatches, BatchReader
+from .batches import BaseBatches, BatchReader
 
 
 async def _result_of(function: Callable[[], object]) -> object:

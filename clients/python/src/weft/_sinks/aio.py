@@ -8,7 +8,7 @@ from typing import AsyncIterator
 from .. import _native
 from .._streams.blocking import deadline_of
 from .._streams.looping import run
-from .steps import BaseSink
+from .sink import BaseSink
 
 
 class Sink(BaseSink):
