@@ -2,7 +2,6 @@
  * database. */
 #include <assert.h>
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -105,20 +104,10 @@ int weft_storage_ask(struct weft_storage *s, uint64_t epoch, uint64_t checkpoint
 
 uint64_t weft_storage_report(struct weft_storage *s, const struct weft_report *report)
 {
-    struct status_database database = {
-            .worker = report->worker, .destination = report->destination};
-    struct status_figures figures = {.batches = report->batches,
-            .bytes = report->bytes,
-            .oldest_since_ms = client_now_ms() - report->oldest_ms};
-
-    (void)snprintf(database.name, sizeof(database.name), "%s", report->name);
-    if (report->fields != NULL && strlen(report->fields) < sizeof(figures.fields)) {
-        memcpy(figures.fields, report->fields, strlen(report->fields) + 1);
-    }
     if (s == NULL) {
         return 0;
     }
-    status_set_database(&s->reporter, &database, &figures);
+    status_set_database(&s->reporter, report);
     if (report->has_finished_batch) {
         status_finish_batch(&s->reporter);
     }
