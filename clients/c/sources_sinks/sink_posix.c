@@ -530,21 +530,6 @@ int weft_sink_advance(struct weft_sink *s)
     return stream_result(&s->stream);
 }
 
-/* Sends and receives once. If `waits` is set, it first waits for the socket. */
-static int exchange_sink_frames(struct weft_sink *s, bool waits, uint64_t deadline_ms)
-{
-    if (waits) {
-        if (s->stream.timeout_ms != 0) {
-            weft_sink_flush(s);
-        }
-        if (stream_wait(&s->stream, weft_sink_poll(s), deadline_ms) != WEFT_OK) {
-            return WEFT_AGAIN;
-        }
-    }
-    (void)weft_sink_advance(s);
-    return WEFT_OK;
-}
-
 int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
 {
     union stream_frame found = {.data = {.stream = 0}};
@@ -568,9 +553,13 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
         if (waits && deadline_ms == 0) {
             deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
         }
-        if (exchange_sink_frames(s, waits, deadline_ms) != WEFT_OK) {
+        if (waits && s->stream.timeout_ms != 0) {
+            weft_sink_flush(s);
+        }
+        if (waits && stream_wait(&s->stream, weft_sink_poll(s), deadline_ms) != WEFT_OK) {
             return WEFT_AGAIN;
         }
+        (void)weft_sink_advance(s);
         waits = true;
     }
     s->holds_records = true;
@@ -592,17 +581,6 @@ static int flush_last_frames(struct weft_sink *s)
     return WEFT_END;
 }
 
-static int report_losses(struct weft_sink *s)
-{
-    struct error *err = &s->stream.error;
-
-    *err = s->loss;
-    if (s->lost > 1) {
-        (void)error_set(err, 0, "%s; and %" PRIu64 " more", s->loss.text, s->lost - 1);
-    }
-    return stream_error(err);
-}
-
 /* Acknowledges the records that have been read, and waits for the next frame of records. */
 static int next_batch(struct weft_sink *s)
 {
@@ -621,7 +599,11 @@ static int next_batch(struct weft_sink *s)
     } else if (rc == WEFT_END) {
         rc = flush_last_frames(s);
         if (rc == WEFT_END && s->lost > 0) {
-            rc = report_losses(s);
+            s->stream.error = s->loss;
+            if (s->lost > 1) {
+                error_append(&s->stream.error, "; and %" PRIu64 " more", s->lost - 1);
+            }
+            rc = stream_error(&s->stream.error);
         }
     } else if (rc == WEFT_AGAIN) {
         weft_sink_flush(s);

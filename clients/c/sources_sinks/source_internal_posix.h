@@ -24,6 +24,7 @@ struct weft_source {
     struct source_state state;
     bool has_described_commits; /* The reason for the failure says how much is committed. */
     uint32_t own_separator; /* The program has split its input at this separator. */
+    bool is_direct; /* All records go to one node. */
     bool is_hurried;
     bool is_abandoned; /* See weft_source_abandon. */
     uint64_t abandoned_records;
