@@ -110,37 +110,23 @@ bool committer_accept_node(struct committer *c, const struct client_answer *answ
     return true;
 }
 
-static int read_marker(struct committer *c, struct weft_latest *latest, struct error *err)
-{
-    struct sink_dir *dir = c->own_files->dir;
-    struct commit_file marker;
-
-    if (sink_dir_read_latest(dir, &marker, err) != 0) {
-        return ERR_IO;
-    }
-    *latest = (struct weft_latest){marker.epoch, marker.cut_id, dir->highest_epoch};
-    return 0;
-}
-
 static int read_directory(struct committer *c, struct error *err)
 {
     struct weft_latest latest = {.epoch = 0};
-    int rc = c->storage->read_latest == NULL ? read_marker(c, &latest, err)
-                                             : c->storage->read_latest(c->storage_context, &latest);
+    struct commit_file marker;
+    int rc;
 
+    if (c->storage->read_latest != NULL) {
+        rc = c->storage->read_latest(c->storage_context, &latest);
+        marker = (struct commit_file){.epoch = latest.epoch, .cut_id = latest.checkpoint};
+    } else {
+        rc = sink_dir_read_latest(c->own_files->dir, &marker, err);
+        latest.highest_epoch = c->own_files->dir->highest_epoch;
+    }
     if (rc == 0) {
-        lifecycle_directory_read(&c->lifecycle, client_now_ms(),
-                &(struct commit_file){.epoch = latest.epoch, .cut_id = latest.checkpoint},
-                latest.highest_epoch);
+        lifecycle_directory_read(&c->lifecycle, client_now_ms(), &marker, latest.highest_epoch);
     }
     return rc;
-}
-
-static void ask_about_history(struct committer *c)
-{
-    enum outcome outcome = ask_outcome(c, &c->lifecycle.question, HISTORY_ANSWER_MS);
-
-    lifecycle_outcome_answered(&c->lifecycle, client_now_ms(), outcome);
 }
 
 int committer_begin_run(struct committer *c, struct error *err)
@@ -224,9 +210,8 @@ static void leave_file(struct committer *c)
 
     (void)error_set(&c->left, 0, "%.300s/%s%s is still unfinished: %s", dir->path,
             sink_dir_prefix(dir), c->earlier_files.marked.name,
-            s->reason == SETTLE_LEFT_BUSY
-                    ? "another program has it open, or another user owns it"
-                    : "the node does not know whether its epoch was committed");
+            s->left == SETTLE_LEFT_BUSY ? "another program has it open, or another user owns it"
+                                        : "the node does not know whether its epoch was committed");
     settle_performed(s, client_now_ms());
 }
 
@@ -297,6 +282,7 @@ static int perform_step(struct committer *c, const struct committer_driver *driv
         struct error *err)
 {
     struct lifecycle *l = &c->lifecycle;
+    enum outcome outcome;
     int rc;
 
     switch (l->step) {
@@ -306,7 +292,8 @@ static int perform_step(struct committer *c, const struct committer_driver *driv
         return read_directory(c, err);
     case LIFECYCLE_PROBE:
     case LIFECYCLE_CHECK_CUT:
-        ask_about_history(c);
+        outcome = ask_outcome(c, &l->question, HISTORY_ANSWER_MS);
+        lifecycle_outcome_answered(l, client_now_ms(), outcome);
         return 0;
     case LIFECYCLE_BEGIN_RUN:
         return driver->begin_run(context);

@@ -125,7 +125,7 @@ static void skip_later_files(struct settle *s)
 
 static void leave_unsettled(struct settle *s, enum settle_left reason)
 {
-    s->reason = reason;
+    s->left = reason;
     s->step = SETTLE_LEAVE;
 }
 
@@ -153,20 +153,6 @@ void settle_locked(struct settle *s, enum settle_lock lock)
     } else {
         skip_later_files(s); /* The running sink that holds the lock settles them. */
     }
-}
-
-/* Rule: a program that is the only reader must never be given an epoch that it may already have
- * read. */
-static int check_unread(const struct settle *s, uint64_t epoch, struct error *err)
-{
-    if (!s->is_single_reader || epoch > s->readable) {
-        return 0;
-    }
-    return error_set(err, ERR_INVALID,
-            "epoch %" PRIu64 " was just committed, but batches up to %" PRIu64
-            " were already processed, so the cluster has lost its commit history; start again with "
-            "a new directory, and if your program stores the last batch number, reset it",
-            epoch, s->readable);
 }
 
 /* An epoch becomes readable only after all earlier files are settled. An unfinished file with a
@@ -236,13 +222,12 @@ void settle_performed(struct settle *s, uint64_t now_ms)
         begin_listing(s);
         return;
     }
-    s->left = s->reason;
-    if (s->reason == SETTLE_LEFT_FORGOTTEN) {
+    if (s->left == SETTLE_LEFT_FORGOTTEN) {
         /* No file waits for this one, because no later pass could settle it either. */
         begin_listing(s);
         return;
     }
-    if (s->is_final && s->reason == SETTLE_LEFT_BUSY) {
+    if (s->is_final && s->left == SETTLE_LEFT_BUSY) {
         s->due_ms = now_ms + SETTLE_FINAL_RETRY_MS;
     } else {
         s->due_ms = now_ms + SETTLE_RETRY_MS;
@@ -262,6 +247,8 @@ void settle_set_worker(struct settle *s, uint64_t worker)
     settle_request_pass(s);
 }
 
+/* Rule: a program that is the only reader must never be given an epoch that it may already have
+ * read. */
 int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t cut_id,
         enum shuffle_outcome_code code, struct error *err)
 {
@@ -269,8 +256,13 @@ int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t cut_id,
     bool is_committed = code == SHUFFLE_OUTCOME_COMMITTED;
 
     if (is_committed && own_files->has_marked && cut_id == own_files->marked.cut_id &&
-            check_unread(s, epoch, err) != 0) {
-        return ERR_INVALID;
+            s->is_single_reader && epoch <= s->readable) {
+        return error_set(err, ERR_INVALID,
+                "epoch %" PRIu64 " was just committed, but batches up to %" PRIu64
+                " were already processed, so the cluster has lost its commit history; start again "
+                "with "
+                "a new directory, and if your program stores the last batch number, reset it",
+                epoch, s->readable);
     }
     commit_files_on_outcome(own_files, cut_id, code);
     if (is_committed && own_files->earliest != UINT64_MAX) {

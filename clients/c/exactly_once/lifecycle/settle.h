@@ -47,7 +47,7 @@ enum settle_step {
     /* The file was committed and read, but a power failure has undone its final name. Advance the
      * directory's marker to it, and continue as for SETTLE_REMOVE. */
     SETTLE_REMOVE_READ,
-    /* The file stays unfinished for `reason`. Call settle_performed. */
+    /* The file stays unfinished for the reason in `left`. Call settle_performed. */
     SETTLE_LEAVE,
 };
 
@@ -80,7 +80,6 @@ struct settle {
     enum settle_step step;
     struct commit_file file; /* The file that the pass is visiting. */
     enum settle_lock lock; /* The result of SETTLE_LOCK for `file`. */
-    enum settle_left reason; /* Valid only during SETTLE_LEAVE. */
     /* The time of the next pass, or UINT64_MAX if a pass would find nothing to do. */
     uint64_t due_ms;
     /* Why the latest pass left its last unsettled file, or SETTLE_LEFT_NONE. */
