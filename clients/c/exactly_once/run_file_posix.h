@@ -21,7 +21,7 @@
 
 #include "api/client_posix.h"
 #include "clients/c/exactly_once/files/commit_files_posix.h"
-#include "clients/c/exactly_once/lifecycle/outcome.h"
+#include "clients/c/exactly_once/lifecycle/settle.h"
 
 enum {
     /* How long a new run waits for the node to learn the latest epoch. A joining node needs a few

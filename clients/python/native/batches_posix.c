@@ -1,4 +1,4 @@
-/* The type Batches. Its calls may wait for the disk, so they release the GIL. */
+/* The types Batches and BatchFile. Their calls may wait for the disk, so they release the GIL. */
 #include "clients/python/native/binding_posix.h"
 
 #include <fcntl.h>
@@ -167,6 +167,72 @@ static PyObject *report_failure(struct native_batches *b, PyObject *argument)
     return come_back(b, state, WEFT_OK);
 }
 
+/* --- the type BatchFile --- */
+
+struct native_batch_file {
+    struct native_object base; /* It is busy while a call is using the file's buffer. */
+    struct weft_batch_file *file;
+    PyObject *header;
+    PyObject *error_of;
+};
+
+static void release_file(void *self)
+{
+    struct native_batch_file *f = self;
+
+    weft_batch_file_close(f->file);
+    f->file = NULL;
+    Py_CLEAR(f->header);
+}
+
+static PyObject *open_file(PyTypeObject *type, PyObject *arguments, PyObject *Py_UNUSED(keywords))
+{
+    struct native_batch_file *f = native_new(type, arguments, release_file);
+    struct weft_record header;
+    PyThreadState *state;
+    const char *path;
+
+    if (f == NULL || !PyArg_ParseTuple(arguments, "yO", &path, &f->error_of)) {
+        Py_XDECREF((PyObject *)f);
+        return NULL;
+    }
+    state = PyEval_SaveThread();
+    f->file = weft_batch_file_open(path);
+    PyEval_RestoreThread(state);
+    f->header = weft_batch_file_header(f->file, &header) == WEFT_OK
+                        ? PyBytes_FromStringAndSize(header.data, (Py_ssize_t)header.size)
+                        : native_fail(f->error_of, EIO, weft_batch_file_error(f->file));
+    if (f->header == NULL) {
+        Py_CLEAR(f);
+    }
+    return (PyObject *)f;
+}
+
+static PyObject *read_block(struct native_batch_file *f)
+{
+    NATIVE_EXCLUSIVE(f);
+    PyObject *list = NULL;
+    PyThreadState *state;
+    const void *records;
+    size_t size;
+    int rc;
+
+    if (native_is_busy(&f->base)) {
+        return PyErr_Format(PyExc_ValueError, "another thread is using this iterator of the batch");
+    }
+    native_enter(&f->base);
+    state = PyEval_SaveThread();
+    rc = weft_batch_file_take(f->file, &records, &size);
+    PyEval_RestoreThread(state);
+    if (rc == WEFT_OK) {
+        list = native_list_records(records, size);
+    } else if (rc == WEFT_ERROR) {
+        (void)native_fail(f->error_of, EIO, weft_batch_file_error(f->file));
+    }
+    native_leave(&f->base);
+    return list;
+}
+
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): Python takes no const tables. */
 static PyMethodDef methods[] = {{"stop", (PyCFunction)stop_batches, METH_NOARGS, NULL},
         {"close", native_close, METH_NOARGS, NULL},
@@ -181,4 +247,13 @@ static PyType_Slot slots[] = {{Py_tp_new, new_batches}, {Py_tp_dealloc, free_bat
         {Py_tp_methods, methods}, {0, NULL}};
 PyType_Spec native_batches_spec = {
         "weft._native.Batches", sizeof(struct native_batches), 0, Py_TPFLAGS_DEFAULT, slots};
+
+static PyMemberDef file_members[] = {
+        {"header", T_OBJECT, offsetof(struct native_batch_file, header), READONLY, NULL},
+        {NULL, 0, 0, 0, NULL}};
+static PyType_Slot file_slots[] = {{Py_tp_new, open_file}, {Py_tp_dealloc, native_dealloc},
+        {Py_tp_iter, PyObject_SelfIter}, {Py_tp_iternext, read_block},
+        {Py_tp_members, file_members}, {0, NULL}};
+PyType_Spec native_batch_file_spec = {"weft._native.BatchFile", sizeof(struct native_batch_file), 0,
+        Py_TPFLAGS_DEFAULT, file_slots};
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */

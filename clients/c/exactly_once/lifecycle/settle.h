@@ -21,7 +21,6 @@
 #pragma once
 
 #include "clients/c/exactly_once/files/commit_files.h"
-#include "clients/c/exactly_once/lifecycle/outcome.h"
 
 enum {
     SETTLE_RETRY_MS = 500, /* the time between two passes */
@@ -29,6 +28,38 @@ enum {
      * its file. */
     SETTLE_FINAL_RETRY_MS = 20,
 };
+
+/* --- the node's answer to the request "outcome" (docs/internals/requests.md) ---
+ *
+ * With an epoch and a checkpoint, a sink asks whether that checkpoint was committed. With epoch 0,
+ * it only asks who the node is and how far the node's log reaches. */
+
+enum outcome {
+    /* The epoch is not decided yet, or the node did not answer. Asking again may help. */
+    OUTCOME_PENDING,
+    OUTCOME_COMMITTED,
+    OUTCOME_ABORTED,
+    /* The epoch was decided so long ago that it is no longer in the node's log. */
+    OUTCOME_FORGOTTEN,
+};
+
+/* What every answer reports about the node itself. */
+struct outcome_node {
+    uint64_t id;
+    /* False for a node without a data directory. */
+    bool has_decided;
+    /* The latest epoch that the node knows to be decided. Valid only if has_decided is set. */
+    uint64_t decided;
+    uint64_t history; /* The id of the cluster's history, or 0 if it has none yet. */
+};
+
+/* Reads the answer to a request about `epoch`. Malformed JSON yields OUTCOME_PENDING. */
+enum outcome outcome_read(struct bytes json, uint64_t epoch);
+
+/* Returns false if the answer does not contain the node's id. */
+bool outcome_read_node(struct bytes json, struct outcome_node *node);
+
+/* --- the state of the passes --- */
 
 enum settle_step {
     /* No pass is running. Call settle_start at `due_ms`. */
