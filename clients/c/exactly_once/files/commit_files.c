@@ -11,39 +11,30 @@
 /* --- names --- */
 
 enum {
-    SINK_BYTES = 2 * 21 + 1, /* The size of NODE.NUMBER, including the NUL. */
+    FINAL_NAME_MAX = SHUFFLE_STAGE_MAX + 3 * 21, /* Each number has a separator and 20 digits. */
     NUMBERS_MAX = 4, /* The longest name has EPOCH, NODE, NUMBER and CUT_ID. */
 };
-
-/* Formats the part of a name that identifies the sink: NODE or NODE.NUMBER. */
-static void format_sink(const struct commit_file *file, char text[static SINK_BYTES])
-{
-    if (file->worker == 0) {
-        (void)snprintf(text, SINK_BYTES, "%" PRIu64, file->node);
-    } else {
-        (void)snprintf(text, SINK_BYTES, "%" PRIu64 ".%" PRIu64, file->node, file->worker);
-    }
-}
 
 /* The name is built in a copy, because `file` and `name` may be parts of the same struct. */
 void commit_files_final_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
 {
     const struct commit_file copy = *file;
-    char sink[SINK_BYTES];
+    int size = snprintf(name, COMMIT_NAME_BYTES, "%s-%012" PRIu64 "-%" PRIu64, copy.stage,
+            copy.epoch, copy.node);
 
-    format_sink(&copy, sink);
-    (void)snprintf(name, COMMIT_NAME_BYTES, "%s-%012" PRIu64 "-%s", copy.stage, copy.epoch, sink);
+    if (copy.worker != 0) {
+        (void)snprintf(name + size, COMMIT_NAME_BYTES - (size_t)size, ".%" PRIu64, copy.worker);
+    }
 }
 
 void commit_files_unfinished_name(
         const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
 {
-    const struct commit_file copy = *file;
-    char sink[SINK_BYTES];
+    char final_name[COMMIT_NAME_BYTES];
 
-    format_sink(&copy, sink);
-    (void)snprintf(name, COMMIT_NAME_BYTES, ".%s-%012" PRIu64 "-%s.%" PRIu64, copy.stage,
-            copy.epoch, sink, copy.cut_id);
+    commit_files_final_name(file, final_name);
+    (void)snprintf(
+            name, COMMIT_NAME_BYTES, ".%.*s.%" PRIu64, FINAL_NAME_MAX, final_name, file->cut_id);
 }
 
 static void set_stage(struct commit_file *file, struct bytes stage)
@@ -261,13 +252,6 @@ static void resume(struct commit_files *f)
     f->has_current = true;
 }
 
-/* Leaves a committed segment for a later pass, which assigns final names in the right order. */
-static void defer_segment(struct commit_files *f)
-{
-    add_file_step(f, FILE_STEP_LEAVE, &f->marked, NULL);
-    f->waiting++;
-}
-
 void commit_files_on_outcome(
         struct commit_files *f, uint64_t cut_id, enum shuffle_outcome_code code)
 {
@@ -278,7 +262,9 @@ void commit_files_on_outcome(
     if (f->has_marked && code == SHUFFLE_OUTCOME_ABORTED) {
         resume(f);
     } else if (f->has_marked && f->earliest < f->marked.epoch) {
-        defer_segment(f);
+        /* A later pass assigns the final names, in the right order. */
+        add_file_step(f, FILE_STEP_LEAVE, &f->marked, NULL);
+        f->waiting++;
     } else if (f->has_marked) {
         publish(f, &f->marked);
     }
