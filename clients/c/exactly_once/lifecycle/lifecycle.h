@@ -107,19 +107,17 @@ enum lifecycle_loss {
 
 /* The options in which `weft recv`, batches and workers with a database differ. */
 struct lifecycle_options {
-    /* A single program reads all files, and stores the latest epoch that it has read (settle.h). */
+    /* A single program reads all files, and stores the latest epoch that it has read (settle.h).
+     * That program must receive every file, so the last files are settled even after an error, such
+     * as a lost source. If only the reading of a run is left, the sink does not attach. */
     bool is_single_reader;
     /* The sink may keep run markers. Otherwise LIFECYCLE_BEGIN_RUN is omitted. */
     bool has_runs;
-    /* The sink does not attach if its run is already complete. */
-    bool skips_complete_run;
     /* The sink attaches again after the end of the input, which a node also announces when it
      * shuts down. */
     bool outlives_input;
     /* The sink tries to attach again after its node has dropped it. */
     bool outlives_node;
-    /* The last files are settled even if the sink has reported an error, such as a lost source. */
-    bool settles_after_error;
     /* The length of a LIFECYCLE_WAIT for the node. Other waits grow to this length. */
     uint64_t pause_ms;
     /* How long the last files may take after the end of the input; UINT64_MAX for no limit. */
