@@ -126,9 +126,6 @@ bool batch_sink_admit(struct batch_sink *s, uint64_t gaps);
 /* Sets `after` in the state BATCH_SINK_LOCKED, and lets the thread continue. */
 void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored);
 
-/* Reports the error of which the program is dying, if the directory is or was last its own. */
-void batch_sink_report_crash(struct batch_sink *s, const char *message);
-
 /* Stops the threads, unlocks the directory and closes all descriptors. It may be called again. */
 void batch_sink_stop(struct batch_sink *s);
 

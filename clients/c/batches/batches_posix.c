@@ -281,10 +281,11 @@ int weft_batches_next_event(struct weft_batches *b, struct weft_event *event)
     return WEFT_OK;
 }
 
+/* The error is reported only if the directory is, or was last, that of this program. */
 void weft_batches_report_failure(struct weft_batches *b, const char *message)
 {
-    if (has_own_sink(b)) {
-        batch_sink_report_crash(b->sink, message);
+    if (has_own_sink(b) && b->sink->holds_lock) {
+        status_report_crash(&b->sink->reporter, message);
     }
 }
 

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <stdbool.h>
 #include <sys/file.h>
-#include <sys/stat.h>
 
 #include "base/files/descriptor_posix.h"
 
