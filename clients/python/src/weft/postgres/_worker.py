@@ -3,7 +3,7 @@
     the program           Worker ─► Calls ─► Claims ──────────┐
                              ▲ new commits                    ▼
     the sink's thread     InboxSink ─► Inbox ─────────────► the tables (schema/)
-    the watchdog's thread Watchdog ─► Reporter ─► the reporting thread of the C library
+    the watchdog's thread Worker ─► Reporter ─► the reporting thread of the C library
 
 With `key`, Moves takes the place of Calls, and a Picker hands the queued keys to Caller threads.
 
@@ -25,7 +25,7 @@ import signal
 import threading
 import time
 from types import FrameType
-from typing import Any, Callable, Iterator, Optional, Union
+from typing import Any, Iterator, Optional, Union
 
 import psycopg
 
@@ -56,7 +56,7 @@ _BUSY = (Result.FINISHED, Result.ADVANCED, Result.SEARCHING)
 _DEFAULT_HANDLERS: dict[int, Any] = {signal.SIGTERM: signal.SIG_DFL,
                                      signal.SIGINT: signal.default_int_handler}
 
-TICK_S = 0.2
+TICK_S = 0.2  # The interval of the watchdog.
 SLOW_S = 5.0
 _CONSEQUENCE = "after about 7 s, the node evicts the worker and its records are sent again"
 
@@ -99,7 +99,7 @@ class Worker:
         self._sink = InboxSink(path, stage, storage, inbox, self._reporter, self._changed.notify)
         self._sink_thread = threading.Thread(target=self._sink.run, name="weft-batches",
                                              daemon=True)
-        self._watchdog = Watchdog(self._reporter, inbox, self._on_tick)
+        self._is_closed = threading.Event()
         self._is_stopping = False
         self._signals: list[int] = []
         self._is_aborting = False  # A signal has arrived while the worker was stopping.
@@ -132,7 +132,7 @@ class Worker:
             try:
                 self._reporter.update()
                 self._sink_thread.start()
-                self._watchdog.start()
+                threading.Thread(target=self._watch, name="weft-watchdog", daemon=True).start()
                 with self._picking():
                     self._work()
             except _Interrupted:
@@ -184,7 +184,7 @@ class Worker:
     def _close(self) -> None:
         self._session.close()
         self._sink.stop()
-        self._watchdog.stop()
+        self._is_closed.set()
         if self._sink_thread.is_alive():
             self._sink_thread.join(SINK_STOP_S)
             self._inbox.session.abort()
@@ -226,9 +226,44 @@ class Worker:
             self._is_calling = False  # If the database hangs, the watchdog now ends the wait.
             raise _Interrupted
 
+    # --- the watchdog ---
+
+    def _watch(self) -> None:
+        """Notices when the worker is too slow for its node, or waits for a lock.
+
+        The node evicts a sink that needs about seven seconds for a mark, and the sources then send
+        their records again. If that happens for every mark, the stage makes no progress, so the
+        cause must be reported. The sink's thread cannot report it, because that thread is blocked
+        at the time."""
+        stalls, waits, locks = (Trouble(self._reporter) for _ in range(3))
+        ticked_at = time.monotonic()
+        explained: Optional[float] = None  # Identifies the statement whose delay has been reported.
+        while not self._is_closed.is_set():
+            self._on_tick()
+            self._is_closed.wait(TICK_S)
+            now, busy_since = time.monotonic(), self._inbox.session.busy_since
+            if now - ticked_at >= SLOW_S:
+                stalls.show(
+                    Fault.STATED, f"the worker's threads could not run for {now - ticked_at:.0f} s"
+                    ", because its function held Python's global interpreter lock or its process "
+                    f"was paused; {_CONSEQUENCE}; run long computations in another process")
+                stalls.end(is_certain=False)
+                explained = busy_since
+            if busy_since is None or now - busy_since < SLOW_S:
+                waits.end(is_certain=False)
+            elif busy_since != explained:
+                waits.show(Fault.DATABASE, f"{self._database.name} needs more than {SLOW_S:.0f} s "
+                           f"to answer; {_CONSEQUENCE}")
+                explained = busy_since
+            holder = self._inbox.lock_waits.long_holder()
+            locks.show(Fault.LOCK, None if holder is None else
+                       f"the function is waiting for a lock behind PostgreSQL process {holder}, "
+                       "which you can look up in pg_stat_activity")
+            ticked_at = now
+
     def _on_tick(self) -> None:
-        """Reacts to a request to stop and to hung calls. The watchdog calls it. While the worker
-        is stopping, it ends a wait for the database that belongs to no batch."""
+        """Reacts to a request to stop and to hung calls. While the worker is stopping, it ends a
+        wait for the database that belongs to no batch."""
         if self._is_stopping and not self._is_calling:
             self._session.abort()
         if self._stop.is_set():
@@ -333,58 +368,3 @@ class Worker:
         if result is not Result.SEARCHING:
             self._reporter.has_finished_batch = True
         return result
-
-
-class Watchdog:
-    """A thread that notices when a worker is too slow for its node, or waits for a lock.
-
-    The node evicts a sink that needs about seven seconds for a mark, and the sources then send
-    their records again. If that happens for every mark, the stage makes no progress, so the cause
-    must be reported. The sink's thread cannot report it, because that thread is blocked at the
-    time."""
-
-    def __init__(self, reporter: Reporter, inbox: Inbox, on_tick: Callable[[], None]) -> None:
-        self._inbox = inbox
-        self._session = inbox.session
-        self._on_tick = on_tick
-        self._stalls = Trouble(reporter)
-        self._waits = Trouble(reporter)
-        self._locks = Trouble(reporter)
-        self._wakeup = Wakeup()
-        self._is_stopped = False
-
-    def start(self) -> None:
-        threading.Thread(target=self._run, name="weft-watchdog", daemon=True).start()
-
-    def stop(self) -> None:
-        self._is_stopped = True
-        self._wakeup.notify()
-
-    def _run(self) -> None:
-        ticked_at = time.monotonic()
-        explained: Optional[float] = None  # Identifies the statement whose delay has been reported.
-        while not self._is_stopped:
-            self._on_tick()
-            self._wakeup.wait(TICK_S)
-            now, busy_since = time.monotonic(), self._session.busy_since
-            if now - ticked_at >= SLOW_S:
-                self._stalls.show(
-                    Fault.STATED, f"the worker's threads could not run for {now - ticked_at:.0f} s"
-                    ", because its function held Python's global interpreter lock or its process "
-                    f"was paused; {_CONSEQUENCE}; run long computations in another process")
-                self._stalls.end(is_certain=False)
-                explained = busy_since
-            if busy_since is None or now - busy_since < SLOW_S:
-                self._waits.end(is_certain=False)
-            elif busy_since != explained:
-                self._waits.show(Fault.DATABASE, f"{self._session.database.name} needs more than "
-                                 f"{SLOW_S:.0f} s to answer; {_CONSEQUENCE}")
-                explained = busy_since
-            self._report_lock_wait()
-            ticked_at = now
-
-    def _report_lock_wait(self) -> None:
-        holder = self._inbox.lock_waits.long_holder()
-        self._locks.show(Fault.LOCK, None if holder is None else
-                         f"the function is waiting for a lock behind PostgreSQL process {holder}"
-                         ", which you can look up in pg_stat_activity")
