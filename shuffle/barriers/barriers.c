@@ -27,6 +27,7 @@
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/open_accept.h"
 #include "shuffle/sources_sinks/source.h"
+#include "shuffle/sources_sinks/timeout.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/tables/cut.h"
 #include "shuffle/tables/member_table.h"
@@ -254,11 +255,7 @@ static void send_barriers(struct shuffle_streams *st)
 {
     struct shuffle_barriers *b = st->barriers;
 
-    if (!b->has_due || b->has_failed_source) {
-        return;
-    }
-    if (st->now_ms < b->retry_ms) {
-        shuffle_streams_arm(st, b->retry_ms);
+    if (!b->has_due || b->has_failed_source || !shuffle_timeout_has_expired(st, b->retry_ms)) {
         return;
     }
     find_blocked(st);

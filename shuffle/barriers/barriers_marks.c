@@ -11,6 +11,7 @@
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/sink_state.h"
+#include "shuffle/sources_sinks/timeout.h"
 #include "shuffle/tables/cut.h"
 #include "shuffle/wire/record.h"
 
@@ -39,20 +40,14 @@ static void discard_early_cut(struct shuffle_streams *st, uint64_t cut_id)
     b->discarded++;
 }
 
-/* Returns when the oldest early cut expires, or UINT64_MAX if there is none. */
-static uint64_t expires_ms(const struct shuffle_streams *st)
-{
-    return st->barriers->early_count == 0
-                   ? UINT64_MAX
-                   : st->barriers->early[0].since_ms + st->options.align_timeout_ms;
-}
-
 void shuffle_barriers_expire(struct shuffle_streams *st)
 {
-    while (st->now_ms >= expires_ms(st)) {
-        discard_early_cut(st, st->barriers->early[0].cut_id);
+    const struct shuffle_barriers *b = st->barriers;
+
+    while (b->early_count > 0 &&
+            shuffle_timeout_has_expired(st, b->early[0].since_ms + st->options.align_timeout_ms)) {
+        discard_early_cut(st, b->early[0].cut_id);
     }
-    shuffle_streams_arm(st, expires_ms(st));
 }
 
 struct shuffle_early_cut *shuffle_barriers_find_or_add_early(
@@ -73,7 +68,7 @@ struct shuffle_early_cut *shuffle_barriers_find_or_add_early(
     b->early = array_grow(b->early, b->early_count, sizeof(*b->early));
     b->early[b->early_count++] =
             (struct shuffle_early_cut){.cut_id = cut_id, .node = node, .since_ms = st->now_ms};
-    shuffle_streams_arm(st, expires_ms(st));
+    shuffle_streams_arm(st, b->early[0].since_ms + st->options.align_timeout_ms);
     return &b->early[b->early_count - 1];
 }
 

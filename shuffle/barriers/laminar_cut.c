@@ -6,6 +6,7 @@
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/sources_sinks/laminar.h"
+#include "shuffle/sources_sinks/timeout.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/tables/cut.h"
 
@@ -53,18 +54,24 @@ static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct
     return link->has_barrier && link->cut_id == cut->announced && link->epoch == cut->epoch;
 }
 
+static bool is_held_for_current_cut(
+        const struct shuffle_streams *st, const struct shuffle_laminar_link *link)
+{
+    return st->barriers->cut.phase != SHUFFLE_PHASE_NONE &&
+           has_barrier_of(link, &st->barriers->cut);
+}
+
 /* If the link holds records after the announced cut's barrier, its entry stays until the node is
  * aligned. */
 void shuffle_laminar_on_link_down(struct shuffle_streams *st, uint32_t link)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
     struct shuffle_laminar *laminar = st->laminar;
     struct shuffle_laminar_link *gone = shuffle_laminar_find_link(laminar, link);
 
     if (gone == NULL) {
         return;
     }
-    if (cut->phase != SHUFFLE_PHASE_NONE && has_barrier_of(gone, cut)) {
+    if (is_held_for_current_cut(st, gone)) {
         gone->link = 0;
         gone->has_data = false;
         return;
@@ -119,20 +126,12 @@ void shuffle_laminar_on_barrier(struct shuffle_streams *st, uint32_t link, uint6
 
 void shuffle_laminar_expire(struct shuffle_streams *st)
 {
-    struct shuffle_laminar *laminar = st->laminar;
+    for (size_t i = 0; i < st->laminar->links_count; i++) {
+        struct shuffle_laminar_link *link = &st->laminar->links[i];
 
-    for (size_t i = 0; i < laminar->links_count; i++) {
-        struct shuffle_laminar_link *link = &laminar->links[i];
-        uint64_t at_ms = link->since_ms + st->options.align_timeout_ms;
-
-        if (!link->has_barrier || (st->barriers->cut.phase != SHUFFLE_PHASE_NONE &&
-                                          has_barrier_of(link, &st->barriers->cut))) {
-            continue;
-        }
-        if (st->now_ms >= at_ms) {
+        if (link->has_barrier && !is_held_for_current_cut(st, link) &&
+                shuffle_timeout_has_expired(st, link->since_ms + st->options.align_timeout_ms)) {
             release_link(st, link);
-        } else {
-            shuffle_streams_arm(st, at_ms);
         }
     }
 }

@@ -13,6 +13,7 @@
 #include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/stage_state.h"
 #include "shuffle/sources_sinks/sink.h"
+#include "shuffle/sources_sinks/timeout.h"
 #include "shuffle/sources_sinks/workers.h"
 
 enum {
@@ -251,12 +252,10 @@ static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t end_ms = sink->pace.since_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
 
-    if (sink->cut.state != SHUFFLE_SINK_CUT_NONE) {
+    if (sink->cut.state != SHUFFLE_SINK_CUT_NONE || !shuffle_timeout_has_expired(st, end_ms)) {
         return;
     }
-    if (st->now_ms < end_ms) {
-        shuffle_streams_arm(st, end_ms);
-    } else if (!shuffle_pace_is_blocking(st, sink)) {
+    if (!shuffle_pace_is_blocking(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
     } else {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
@@ -267,9 +266,8 @@ static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 /* Enters SYNCING once the sources have had time to pause and the sink has written its backlog. */
 static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (st->now_ms < sink->pace.paused_ms + PAUSE_MS) {
-        shuffle_streams_arm(st, sink->pace.paused_ms + PAUSE_MS);
-    } else if (is_empty(sink) && shuffle_pace_send_own_mark(st, sink)) {
+    if (shuffle_timeout_has_expired(st, sink->pace.paused_ms + PAUSE_MS) && is_empty(sink) &&
+            shuffle_pace_send_own_mark(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_SYNCING);
     }
 }
@@ -277,14 +275,10 @@ static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 /* Evicts a sink that makes no progress, so that it cannot stall its stage. */
 static void evict_if_stuck(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t last_ms = sink->pace.since_ms + shuffle_pace_patience_ms(st, sink);
-
-    if (st->now_ms >= last_ms) {
+    if (shuffle_timeout_has_expired(st, sink->pace.since_ms + shuffle_pace_patience_ms(st, sink))) {
         sink->stage->commit->slow_marks++;
         shuffle_sink_evict(st, sink,
                 "was detached, because it did not write its records to disk in time for a commit");
-    } else {
-        shuffle_streams_arm(st, last_ms);
     }
 }
 

@@ -25,6 +25,7 @@
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/spare.h"
+#include "shuffle/sources_sinks/timeout.h"
 #include "shuffle/sources_sinks/workers.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/wire/record.h"
@@ -140,11 +141,7 @@ bool shuffle_sink_has_waited_long(
     if (sink->status.late_ms == 0) {
         sink->status.late_ms = st->now_ms;
     }
-    if (st->now_ms >= sink->status.late_ms + LATE_NOTIFY_MS) {
-        return true;
-    }
-    shuffle_streams_arm(st, sink->status.late_ms + LATE_NOTIFY_MS);
-    return false;
+    return shuffle_timeout_has_expired(st, sink->status.late_ms + LATE_NOTIFY_MS);
 }
 
 static void review_spare(struct shuffle_streams *st, struct shuffle_sink *sink)
