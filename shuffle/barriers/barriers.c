@@ -61,6 +61,12 @@ bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node)
     return node == st->options.id || shuffle_barriers_find_remote(st, node) != NULL;
 }
 
+/* True if checkpoints mark the streams of this source. */
+static bool is_cut(const struct shuffle_source *source)
+{
+    return !source->mode->is_exactly_once && !shuffle_source_is_uncut(source);
+}
+
 /* ---- events and failures ---- */
 
 /* Reports the progress of the cut to the node. */
@@ -155,13 +161,11 @@ static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_c
 {
     const struct shuffle_instream *in = NULL;
 
-    for (const struct shuffle_source *s =
-                    shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
-            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             const struct shuffle_outstream *out = s->streams[i];
 
-            if (out->state == SHUFFLE_OUT_OPEN && !shuffle_source_is_uncut(s) &&
+            if (out->state == SHUFFLE_OUT_OPEN && is_cut(s) &&
                     is_unlisted(st, order, out->sink.node, out->sink.generation)) {
                 return out->sink.node;
             }
@@ -203,10 +207,9 @@ static void drop_unlisted(struct shuffle_streams *st)
             shuffle_instream_abort(st, in, "its node was excluded from a checkpoint");
         }
     }
-    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
-            s != NULL; s = next) {
-        next = shuffle_source_with_mode(s->next, &shuffle_at_most_once);
-        if (!shuffle_source_is_uncut(s)) {
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        next = s->next;
+        if (is_cut(s)) {
             (void)shuffle_route_cut(s);
             check_acked(st, s);
         }
@@ -224,14 +227,12 @@ static void find_blocked(struct shuffle_streams *st)
     for (size_t i = 0; i < b->remotes_count; i++) {
         b->remotes[i].is_blocked = false;
     }
-    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
-            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             struct shuffle_barriers_remote *remote =
                     shuffle_barriers_find_remote(st, s->streams[i]->sink.node);
 
-            if (remote != NULL && !shuffle_source_is_uncut(s) &&
-                    shuffle_outstream_owes_mark(s->streams[i])) {
+            if (remote != NULL && is_cut(s) && shuffle_outstream_owes_mark(s->streams[i])) {
                 remote->is_blocked = true;
             }
         }
@@ -479,15 +480,13 @@ static void notify_clients(
 {
     struct shuffle_laminar *laminar = st->laminar;
 
-    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
-            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
-        if (shuffle_source_is_established(s) && !s->is_handle) {
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (!s->mode->is_exactly_once && shuffle_source_is_established(s) && !s->is_handle) {
             shuffle_coverage_notify_source(st, s, outcome, is_for_all);
         }
     }
-    for (struct shuffle_sink *s = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
-            s != NULL; s = shuffle_sink_with_mode(s->next, &shuffle_at_most_once)) {
-        if (!shuffle_sink_is_handle(s)) {
+    for (struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
+        if (!s->mode->is_exactly_once && !shuffle_sink_is_handle(s)) {
             (void)shuffle_cut_notify_sink(st, s, outcome, is_for_all);
         }
     }
@@ -555,14 +554,12 @@ static void check_stream(const struct shuffle_streams *st, const struct shuffle_
     assert(cut_id != 0 || in->park_at == UINT64_MAX);
 }
 
-/* Asserts that the source is held, or has marked streams, only while there is a cut. */
-static void check_source(const struct shuffle_streams *st, const struct shuffle_source *source)
+/* Asserts that the source is neither held nor has marked streams, which requires a cut. */
+static void check_unmarked(const struct shuffle_source *source)
 {
-    bool is_cut = st->barriers->cut.phase != SHUFFLE_PHASE_NONE;
-
-    assert(!source->spill.is_held || is_cut);
+    assert(!source->spill.is_held);
     for (size_t i = 0; i < source->streams_count; i++) {
-        assert(source->streams[i]->cut_mark == SHUFFLE_CUT_MARK_NONE || is_cut);
+        assert(source->streams[i]->cut_mark == SHUFFLE_CUT_MARK_NONE);
     }
 }
 
@@ -586,14 +583,13 @@ void shuffle_barriers_check(const struct shuffle_streams *st)
     while ((in = shuffle_cut_next_stream(st, &b->cut, in)) != NULL) {
         check_stream(st, in);
     }
-    for (const struct shuffle_source *s =
-                    shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
-            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
-        check_source(st, s);
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (!s->mode->is_exactly_once && b->cut.phase == SHUFFLE_PHASE_NONE) {
+            check_unmarked(s);
+        }
     }
-    for (const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
-            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_at_most_once)) {
-        assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || b->cut.phase == SHUFFLE_PHASE_WRITING ||
-                b->cut.phase == SHUFFLE_PHASE_FAILED);
+    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        assert(sink->mode->is_exactly_once || sink->cut.state == SHUFFLE_SINK_CUT_NONE ||
+                b->cut.phase == SHUFFLE_PHASE_WRITING || b->cut.phase == SHUFFLE_PHASE_FAILED);
     }
 }

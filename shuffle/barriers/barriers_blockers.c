@@ -255,9 +255,8 @@ void shuffle_streams_list_cut_blockers(
         add_missing_marks(&desc);
     }
     add_unsent_barriers(&desc);
-    for (struct shuffle_sink *s = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
-            s != NULL; s = shuffle_sink_with_mode(s->next, &shuffle_at_most_once)) {
-        if (!shuffle_sink_is_handle(s)) {
+    for (const struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
+        if (!s->mode->is_exactly_once && !shuffle_sink_is_handle(s)) {
             add_sink(&desc, s);
         }
     }

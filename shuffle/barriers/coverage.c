@@ -35,10 +35,9 @@ static bool is_sink_missing(const struct shuffle_streams *st, const struct shuff
 
 void shuffle_coverage_on_cut(struct shuffle_streams *st)
 {
-    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
-            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
-            if (is_sink_missing(st, s->streams[i])) {
+            if (!s->mode->is_exactly_once && is_sink_missing(st, s->streams[i])) {
                 shuffle_pending_outcomes_add(&s->uncovered_by, st->barriers->cut.cut_id);
                 s->missing_node = s->streams[i]->sink.node;
                 break;

@@ -101,12 +101,15 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
 
     assert(cut->phase != SHUFFLE_PHASE_NONE);
     shuffle_cut_unmark(st, cut, cut->cut_id);
-    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, cut->mode); sink != NULL;
-            sink = shuffle_sink_with_mode(sink->next, cut->mode)) {
-        sink->cut.state = SHUFFLE_SINK_CUT_NONE;
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        if (sink->mode == cut->mode) {
+            sink->cut.state = SHUFFLE_SINK_CUT_NONE;
+        }
     }
-    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
-            s = shuffle_source_with_mode(s->next, cut->mode)) {
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->mode != cut->mode) {
+            continue;
+        }
         for (size_t i = 0; i < shuffle_source_marked_streams(s); i++) {
             s->streams[i]->cut_mark = SHUFFLE_CUT_MARK_NONE;
         }
@@ -227,9 +230,8 @@ uint64_t shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuff
     uint64_t checksum = 0;
 
     assert(shuffle_cut_is_running(cut));
-    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
-            s = shuffle_source_with_mode(s->next, cut->mode)) {
-        if (s->is_handle || shuffle_source_is_lingering(s) ||
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->mode != cut->mode || s->is_handle || shuffle_source_is_lingering(s) ||
                 !shuffle_cut_includes(cut, s->stage)) {
             continue;
         }
@@ -257,9 +259,8 @@ uint64_t shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuff
 
 void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
-    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
-            s = shuffle_source_with_mode(s->next, cut->mode)) {
-        if (s->spill.is_held) {
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->mode == cut->mode && s->spill.is_held) {
             shuffle_route_release(s);
             shuffle_programs_wake_source(st, s);
         }
@@ -363,9 +364,8 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
 {
     assert(shuffle_cut_is_running(cut));
     cut->phase = SHUFFLE_PHASE_WRITING;
-    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, cut->mode); sink != NULL;
-            sink = shuffle_sink_with_mode(sink->next, cut->mode)) {
-        if (shuffle_sink_is_handle(sink)) {
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        if (sink->mode != cut->mode || shuffle_sink_is_handle(sink)) {
             continue;
         }
         if (sink->state != SHUFFLE_SINK_END_SENT && !shuffle_workers_await_partitions(sink) &&
@@ -429,12 +429,12 @@ bool shuffle_cut_on_echo(
 
 bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
-    const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, cut->mode);
-
-    while (sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
-        sink = shuffle_sink_with_mode(sink->next, cut->mode);
+    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        if (sink->mode == cut->mode && sink->cut.state != SHUFFLE_SINK_CUT_NONE) {
+            return false;
+        }
     }
-    return sink == NULL;
+    return true;
 }
 
 void shuffle_cut_send_mark(

@@ -100,7 +100,7 @@ static const struct shuffle_instream *find_unmarked(
 static const struct shuffle_instream *find_arriving(
         const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (sink->cut.state != SHUFFLE_SINK_CUT_PENDING) {
+    if (!sink->mode->is_exactly_once || sink->cut.state != SHUFFLE_SINK_CUT_PENDING) {
         return NULL;
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
@@ -117,8 +117,7 @@ static const struct shuffle_instream *find_arriving(
 
 static void note_arrivals(struct shuffle_streams *st)
 {
-    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
-            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
         const struct shuffle_instream *in = find_arriving(st, sink);
 
         if (in != NULL) {
@@ -135,11 +134,10 @@ uint64_t shuffle_blocked_network_ms(
 
 void shuffle_blocked_add_late(struct shuffle_streams *st)
 {
-    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
-            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
         const struct shuffle_instream *in = find_unmarked(st, sink);
 
-        if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
+        if (!sink->mode->is_exactly_once || sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
             continue;
         }
         if (2 * shuffle_blocked_network_ms(st, sink) > st->now_ms - st->commit->begun_ms) {
@@ -170,9 +168,10 @@ bool shuffle_blocked_rebuild(struct shuffle_streams *st)
             check_source(st, s);
         }
     }
-    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
-            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
-        check_sink(st, sink);
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        if (sink->mode->is_exactly_once) {
+            check_sink(st, sink);
+        }
     }
     has_changed = !stage_reasons_equal(&before, &st->commit->blocked);
     stage_reasons_clear(&before);
