@@ -15,7 +15,6 @@
 #include "shuffle/exactly_once/demand.h"
 #include "shuffle/exactly_once/job.h"
 #include "shuffle/exactly_once/named_source.h"
-#include "shuffle/exactly_once/opening.h"
 #include "shuffle/peers/progress.h"
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/open_send.h"
@@ -205,7 +204,7 @@ static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle
         return shuffle_claims_why_stage_waits(st, source->stage, why) ||
                find_lost_sink(st, source, why) ||
                (shuffle_source_is_unlisted(source) &&
-                       shuffle_opening_explain_unlisted(st, source, why)) ||
+                       source->mode->explain_unlisted(st, source, why)) ||
                find_overdue_commit(st, source, why);
     }
     return find_stall(st, source, why) ||
