@@ -10,12 +10,103 @@
 #include "shuffle/data_path/window.h"
 #include "shuffle/peers/credit.h"
 #include "shuffle/peers/envelopes.h"
-#include "shuffle/sources_sinks/csv_headers.h"
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/workers.h"
+#include "shuffle/wire/csv_columns.h"
+#include "shuffle/wire/marker_texts.h"
 #include "shuffle/wire/record.h"
+
+/* ---- CSV headers ---- */
+
+/* The records of each commit are kept under one CSV header.
+ *
+ * An exactly-once sink writes one file for each epoch, which begins with one header. All of the
+ * sink's uncommitted records must therefore have the same columns, where "no header" counts as
+ * columns of its own. The columns may change whenever everything is committed.
+ *
+ * Records with other columns wait while the sink expects an outcome, which may commit the earlier
+ * records. They cannot wait longer, because the next cut includes the records of both sources. So
+ * the newer source is stopped, with a message that names both headers. It is then a lost source
+ * like any other (shuffle/exactly_once/commit_cut.h): if the sink has received its records, it
+ * rolls back.
+ *
+ * Each sink decides alone. It compares the epochs of the sources' first cuts, and then their ids,
+ * so that all sinks choose the same source. A source announces that epoch on each later stream,
+ * because a new sink sees the streams of all running sources open at once. Sinks can disagree only
+ * if both sources started at almost the same time, in which case both are stopped. */
+
+static struct bytes header_of(const struct shuffle_instream *in)
+{
+    return bytes_of(in->header.data, in->header.size);
+}
+
+/* True if the sink has uncommitted records of `other` that cannot share a file with the
+ * records of `in`. */
+static bool conflicts(const struct shuffle_instream *in, const struct shuffle_instream *other)
+{
+    return other->delivered_records > other->committed_records &&
+           other->header.hash != in->header.hash &&
+           !shuffle_columns_equal(header_of(in), header_of(other));
+}
+
+static bool is_older(const struct shuffle_instream *a, const struct shuffle_instream *b)
+{
+    if (a->source.node == b->source.node) {
+        return shuffle_source_serial(&a->source) < shuffle_source_serial(&b->source);
+    }
+    if (a->exactly_once.first_epoch != b->exactly_once.first_epoch) {
+        return a->exactly_once.first_epoch < b->exactly_once.first_epoch;
+    }
+    return a->source.node < b->source.node;
+}
+
+static void stop_source(struct shuffle_streams *st, struct shuffle_instream *newer,
+        const struct shuffle_instream *older)
+{
+    char own[SHUFFLE_COLUMNS_TEXT_BYTES];
+    char other[SHUFFLE_COLUMNS_TEXT_BYTES];
+    char reason[sizeof(own) + sizeof(other) + 160];
+
+    (void)snprintf(reason, sizeof(reason),
+            SHUFFLE_TEXT_COLUMNS
+            "this source has %s, but a source on node %llu is sending with %s; use another stage, "
+            "or send again when that source has finished",
+            shuffle_columns_describe(header_of(newer), header_of(older), own),
+            (unsigned long long)older->source.node,
+            shuffle_columns_describe(header_of(older), header_of(newer), other));
+    newer->header.has_other_columns = true;
+    shuffle_instream_abort(st, newer, reason);
+}
+
+/* Returns true if the stream's next records may be delivered to its sink. Otherwise it may have
+ * stopped this stream or others, which stay in the sink's list. */
+static bool admit_columns(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    const struct shuffle_sink *sink = in->sink;
+    bool is_admitted = true;
+
+    if (sink->output.header_hash == in->header.hash || shuffle_sink_is_fully_committed(sink)) {
+        return true;
+    }
+    for (struct shuffle_instream *other = sink->streams;
+            other != NULL && in->state != SHUFFLE_IN_LOST; other = other->next) {
+        if (!conflicts(in, other)) {
+            continue;
+        }
+        is_admitted = false;
+        if (sink->cut.outcomes.count > 0 || other->state == SHUFFLE_IN_LOST) {
+            continue; /* The outcome or a rollback may remove the conflict. */
+        }
+        if (is_older(other, in)) {
+            stop_source(st, in, other);
+        } else {
+            stop_source(st, other, in);
+        }
+    }
+    return is_admitted;
+}
 
 /* ---- delivery ---- */
 
@@ -69,7 +160,7 @@ static size_t send_block(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (sink->output.header_hash != in->header.hash) {
         sink->output.header_hash = in->header.hash;
         shuffle_notify(st, sink->program.client, SHUFFLE_TAG_HEADER,
-                &(struct shuffle_wire_header){bytes_of(in->header.data, in->header.size)});
+                &(struct shuffle_wire_header){header_of(in)});
     }
     if (sink->workers != NULL) {
         return shuffle_shares_deliver(st, sink, in, block);
@@ -153,7 +244,7 @@ static bool deliver(
     struct block *block = in->waiting.blocks.head;
 
     if (block == NULL || records_max == 0 || in->predecessors > 0 ||
-            !shuffle_sink_can_deliver(sink, in) || !shuffle_csv_headers_admit(st, in)) {
+            !shuffle_sink_can_deliver(sink, in) || !admit_columns(st, in)) {
         return false;
     }
     /* A large record that already has memory passes, because other senders may need that memory. */
