@@ -12,7 +12,6 @@
 #include "shuffle/data_path/send.h"
 #include "shuffle/exactly_once/claims.h"
 #include "shuffle/exactly_once/commit_cut.h"
-#include "shuffle/exactly_once/job_internal.h"
 #include "shuffle/exactly_once/placements.h"
 #include "shuffle/exactly_once/tables/unfinished.h"
 #include "shuffle/sources_sinks/latest_placement.h"

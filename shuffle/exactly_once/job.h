@@ -37,6 +37,7 @@
 enum {
     /* An evicted sink resumes its job if it attaches again within this time. */
     SHUFFLE_REATTACH_MS = 60000,
+    SHUFFLE_JOB_NAMES_TEXT_BYTES = 400,
 };
 
 /* The reasons why the input of a sink cannot end yet. */
@@ -63,6 +64,26 @@ static inline bool shuffle_sink_is_service(const struct shuffle_sink *sink)
 {
     return sink->mode->is_exactly_once && !shuffle_sink_has_job(sink);
 }
+
+/* --- for job_explain.c --- */
+
+/* A summary of a job's unfinished sources. Each pointer is one example of that kind of source, or
+ * NULL. An `awaited` source has a name and may still finish. */
+struct shuffle_job_survey {
+    const struct shuffle_name *awaited;
+    const struct shuffle_name *forgotten;
+    const struct shuffle_name *unnamed;
+    uint64_t recent_count; /* How many unnamed sources began since the sink was first placed. */
+};
+
+/* Summarizes the job's unfinished sources. The result is empty if the sink has an open stream, or
+ * is shutting down without finishing the job. */
+struct shuffle_job_survey shuffle_job_survey(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink);
+
+/* Returns the listed source that has the same stage and name as `entry`, or NULL. */
+struct shuffle_job_name *shuffle_job_find_listed(
+        const struct shuffle_stage *stage, const struct shuffle_name *entry);
 
 /* --- the decision --- */
 

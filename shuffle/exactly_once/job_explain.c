@@ -1,10 +1,9 @@
 /* The sentences that say what a job is waiting for (job.h). They decide nothing. */
-#include "shuffle/exactly_once/commit_cut.h"
-#include "shuffle/exactly_once/job_internal.h"
-
 #include <inttypes.h>
 
 #include "shuffle/data_path/context.h"
+#include "shuffle/exactly_once/commit_cut.h"
+#include "shuffle/exactly_once/job.h"
 
 bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why)
 {
