@@ -250,32 +250,6 @@ void shuffle_streams_explain_claim(struct shuffle_streams *st, uint64_t now_ms,
 
 /* ---- runs that outlive a sink ---- */
 
-/* The workers of an evicted sink attach again one by one, and the first may finish before the last
- * is back. Each partition therefore has its own note of the sources that had ended. Workers share
- * their count only once their sink has had a source. */
-static void suspend_run(const struct shuffle_streams *st, const struct shuffle_worker *worker)
-{
-    const struct shuffle_sink *sink = worker->sink;
-    struct shuffle_job *job = &sink->stage->commit->job;
-
-    shuffle_job_suspend_run(st, job, worker->partition, sink->workers->partitions,
-            sink->status.had_source ? job->ended_count : worker->claim->ended);
-}
-
-/* The sink's run is as far advanced as the most advanced run of its workers.
- * Named sources are counted either by their streams or by the node, as the first worker decides. */
-static void join_run(const struct shuffle_streams *st, struct shuffle_worker *worker)
-{
-    struct shuffle_sink *sink = worker->sink;
-    struct shuffle_job *job = &sink->stage->commit->job;
-
-    worker->claim->ended = shuffle_job_resume_run(job, worker->partition, sink->workers->partitions,
-            worker->claim->attached_ms, worker->claim->ended);
-    if (worker->claim->has_since && (job->counts_names || shuffle_workers_await_partitions(sink))) {
-        shuffle_job_count_names_since(st, sink->stage, worker->claim->since);
-    }
-}
-
 /* True if the run that the worker brought along is known to be over. The node counts named sources
  * only since the earliest epoch of all workers, so that count says nothing about the others. */
 static bool has_finished_run(const struct shuffle_worker *worker)
@@ -302,7 +276,7 @@ void shuffle_claims_defer_unfinished(struct shuffle_streams *st, struct shuffle_
     }
     for (struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
         if (has_any_finished && w->is_active && !has_finished_run(w)) {
-            suspend_run(st, w);
+            shuffle_job_suspend_run(st, w);
             shuffle_shares_remove_partition(w);
         }
     }
@@ -316,7 +290,7 @@ static void activate(struct shuffle_streams *st, struct shuffle_worker *worker, 
 {
     struct shuffle_sink *sink = worker->sink;
 
-    join_run(st, worker);
+    shuffle_job_resume_run(st, worker);
     shuffle_claims_of(sink)->is_held[worker->partition] = true;
     shuffle_notify(st, worker->program.client, SHUFFLE_TAG_WORKER,
             &(struct shuffle_wire_worker){.number = worker->number, .epoch = epoch});
@@ -432,7 +406,7 @@ void shuffle_claims_remove(struct shuffle_streams *st, struct shuffle_worker *wo
     bool was_active = worker->is_active;
 
     if (was_active && !is_done) {
-        suspend_run(st, worker);
+        shuffle_job_suspend_run(st, worker);
     }
     if (was_active) {
         shuffle_shares_remove_partition(worker);
@@ -444,13 +418,6 @@ void shuffle_claims_remove(struct shuffle_streams *st, struct shuffle_worker *wo
     } else if (sink->workers->first == NULL ||
                (was_active && shuffle_workers_await_partitions(sink))) {
         end_sink(st, sink);
-    }
-}
-
-void shuffle_claims_suspend(const struct shuffle_streams *st, const struct shuffle_sink *sink)
-{
-    for (size_t i = 0; shuffle_sink_has_partitions(sink) && i < sink->workers->active_count; i++) {
-        suspend_run(st, sink->workers->active[i]);
     }
 }
 

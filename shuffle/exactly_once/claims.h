@@ -97,10 +97,6 @@ void shuffle_claims_defer_unfinished(struct shuffle_streams *st, struct shuffle_
 /* Removes a worker that has finished its run (`is_done`) or has exited. This may free the sink. */
 void shuffle_claims_remove(struct shuffle_streams *st, struct shuffle_worker *worker, bool is_done);
 
-/* Called when a sink leaves. Its active workers may continue their run if they attach again
- * soon. */
-void shuffle_claims_suspend(const struct shuffle_streams *st, const struct shuffle_sink *sink);
-
 /* True if the sink can receive records under a placement that includes it: both have the same
  * number of partitions or none, and the sink holds the partitions that are sent to it. */
 bool shuffle_claims_match(const struct shuffle_streams *st, const struct shuffle_sink *sink,

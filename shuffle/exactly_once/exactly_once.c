@@ -344,12 +344,6 @@ static void before_sink_end(struct shuffle_streams *st, struct shuffle_sink *sin
     shuffle_job_report_failure(st, sink);
 }
 
-static void sink_detached(struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    shuffle_job_on_sink_left(st, sink);
-    shuffle_claims_suspend(st, sink);
-}
-
 /* The other workers cannot continue if uncommitted records may have been lost with this worker. */
 static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker *worker)
 {
@@ -401,7 +395,7 @@ const struct shuffle_mode shuffle_exactly_once = {
         .before_sink_end = before_sink_end,
         .sink_evicted = shuffle_job_on_evicted,
         .sink_left = shuffle_commit_on_sink_left,
-        .sink_detached = sink_detached,
+        .sink_detached = shuffle_job_on_sink_left,
         .worker_lost = worker_lost,
         .greet_worker = shuffle_job_repeat_status,
         .add_partition_worker = shuffle_claims_add,

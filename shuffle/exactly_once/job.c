@@ -518,7 +518,9 @@ static bool may_have_running_source(
     return false;
 }
 
-void shuffle_job_count_names_since(
+/* Makes the job count every named source that ends after `epoch`, even a source that had no stream
+ * to this sink. If this is called more than once, the earliest epoch is used. */
+static void count_names_since(
         const struct shuffle_streams *st, struct shuffle_stage *stage, uint64_t epoch)
 {
     struct shuffle_job *job = &stage->commit->job;
@@ -532,7 +534,7 @@ void shuffle_job_count_names_since(
 
 /* For a fixed partition, the options `ended` and `since` are not applied here. They are applied
  * when the worker is granted its partition. */
-void shuffle_job_begin(struct shuffle_streams *st, struct shuffle_stage *stage,
+static void begin_job(struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_wire_attach *attach)
 {
     struct shuffle_job *job = &stage->commit->job;
@@ -572,7 +574,7 @@ void shuffle_job_begin(struct shuffle_streams *st, struct shuffle_stage *stage,
                                 may_have_running_source(st, stage);
     }
     if (attach->options.has_since) {
-        shuffle_job_count_names_since(st, stage, attach->options.since);
+        count_names_since(st, stage, attach->options.since);
     }
 }
 
@@ -588,12 +590,16 @@ bool shuffle_job_matches(const struct shuffle_sink *sink, const struct shuffle_w
     return shuffle_job_names_match(job->listed, &names);
 }
 
-void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_stage *stage,
-        const struct shuffle_wire_attach *attach)
+void shuffle_job_attach(struct shuffle_streams *st, const struct shuffle_wire_attach *attach)
 {
+    struct shuffle_stage *stage = shuffle_stage_of(st, attach->stage);
     struct shuffle_job *job = &stage->commit->job;
     struct shuffle_job_names remembered;
 
+    if (stage->sink == NULL) {
+        begin_job(st, stage, attach);
+        return;
+    }
     job->has_reported_loss = false;
     if (job->listed != NULL) {
         parse_listed(&remembered, attach);
@@ -673,6 +679,9 @@ void shuffle_job_on_sink_left(struct shuffle_streams *st, struct shuffle_sink *s
     if (tracks_sources(sink)) {
         suspend_watch(st, sink);
     }
+    for (size_t i = 0; shuffle_sink_has_partitions(sink) && i < sink->workers->active_count; i++) {
+        shuffle_job_suspend_run(st, sink->workers->active[i]);
+    }
     request_turn_review(st, job);
 }
 
@@ -686,32 +695,45 @@ void shuffle_job_close(struct shuffle_job *job)
 
 /* ---- fixed partitions ---- */
 
-void shuffle_job_suspend_run(const struct shuffle_streams *st, struct shuffle_job *job,
-        uint32_t index, uint32_t partitions, uint64_t ended)
+/* The workers of an evicted sink attach again one by one, and the first may finish before the last
+ * is back. Each partition therefore has its own note of the sources that had ended. Workers share
+ * their count only once their sink has had a source. */
+void shuffle_job_suspend_run(const struct shuffle_streams *st, const struct shuffle_worker *worker)
 {
+    const struct shuffle_sink *sink = worker->sink;
+    struct shuffle_job *job = &sink->stage->commit->job;
+
     if (job->suspended_runs == NULL) {
         job->suspended_runs = xcalloc(SHUFFLE_PARTITIONS_MAX, sizeof(*job->suspended_runs));
     }
-    job->suspended_runs[index] = (struct shuffle_suspended_run){.ended = ended,
+    job->suspended_runs[worker->partition] = (struct shuffle_suspended_run){
+            .ended = sink->status.had_source ? job->ended_count : worker->claim->ended,
             .want = job->want,
-            .partitions = partitions,
+            .partitions = sink->workers->partitions,
             .until_ms = st->now_ms + SHUFFLE_REATTACH_MS};
 }
 
-uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_t partitions,
-        uint64_t attached_ms, uint64_t ended)
+/* The sink's run is as far advanced as the most advanced run of its workers. Named sources are
+ * counted either by their streams or by the node, as the first worker decides. */
+void shuffle_job_resume_run(const struct shuffle_streams *st, struct shuffle_worker *worker)
 {
-    if (job->suspended_runs != NULL) {
-        struct shuffle_suspended_run *run = &job->suspended_runs[index];
+    const struct shuffle_sink *sink = worker->sink;
+    struct shuffle_job *job = &sink->stage->commit->job;
+    struct shuffle_worker_claim *claim = worker->claim;
 
-        if (attached_ms < run->until_ms && run->want == job->want &&
-                run->partitions == partitions) {
-            ended = MAX(ended, run->ended);
+    if (job->suspended_runs != NULL) {
+        struct shuffle_suspended_run *run = &job->suspended_runs[worker->partition];
+
+        if (claim->attached_ms < run->until_ms && run->want == job->want &&
+                run->partitions == sink->workers->partitions) {
+            claim->ended = MAX(claim->ended, run->ended);
         }
         run->until_ms = 0;
     }
-    job->ended_count = MAX(job->ended_count, ended);
-    return ended;
+    job->ended_count = MAX(job->ended_count, claim->ended);
+    if (claim->has_since && (job->counts_names || shuffle_workers_await_partitions(sink))) {
+        count_names_since(st, sink->stage, claim->since);
+    }
 }
 
 /* ---- the decision ---- */

@@ -146,22 +146,14 @@ bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuff
 
 /* --- events of the sink --- */
 
-/* Starts the job of a new sink, whose list of sources must be valid. If the sink is reattaching
- * after an eviction, the sources that ended earlier still count as ended. An at-most-once sink has
- * no job, and only ends the previous one. Call this before the sink is created. */
-void shuffle_job_begin(struct shuffle_streams *st, struct shuffle_stage *stage,
-        const struct shuffle_wire_attach *attach);
-
-/* Makes the job count every named source that ends after `epoch`, even a source that had no stream
- * to this sink. If this is called more than once, the earliest epoch is used. */
-void shuffle_job_count_names_since(
-        const struct shuffle_streams *st, struct shuffle_stage *stage, uint64_t epoch);
+/* Starts the job of a new sink, or adds a worker to the job of the stage's sink. The list of
+ * sources must be valid. If the sink is reattaching after an eviction, the sources that ended
+ * earlier still count as ended. An at-most-once sink has no job, and only ends the previous one.
+ * Call this before the sink is created. */
+void shuffle_job_attach(struct shuffle_streams *st, const struct shuffle_wire_attach *attach);
 
 /* True if the attaching worker expects the same sources as the sink. */
 bool shuffle_job_matches(const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach);
-
-void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_stage *stage,
-        const struct shuffle_wire_attach *attach);
 
 /* `is_first` is true if the sink has had no placement since it attached. */
 void shuffle_job_on_placed(
@@ -187,7 +179,8 @@ bool shuffle_job_reports_loss(struct shuffle_sink *sink, const struct shuffle_in
  * another job takes it. */
 void shuffle_job_on_evicted(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Called when a sink leaves, before its streams are ended. */
+/* Called when a sink leaves, before its streams are ended. The active workers of fixed partitions
+ * may continue their runs if they attach again soon. */
 void shuffle_job_on_sink_left(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 void shuffle_job_close(struct shuffle_job *job);
@@ -195,14 +188,11 @@ void shuffle_job_close(struct shuffle_job *job);
 /* --- fixed partitions --- */
 
 /* Saves the count of ended sources when a partition's worker detaches. */
-void shuffle_job_suspend_run(const struct shuffle_streams *st, struct shuffle_job *job,
-        uint32_t index, uint32_t partitions, uint64_t ended);
+void shuffle_job_suspend_run(const struct shuffle_streams *st, const struct shuffle_worker *worker);
 
-/* Restores the count of ended sources when a partition's worker reattaches. `ended` is the count
- * that the worker reports. Returns `ended` or the saved count, whichever is larger, and raises the
- * job's count to that value. */
-uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_t partitions,
-        uint64_t attached_ms, uint64_t ended);
+/* Adds the run of a worker that has been granted its partition to the job. The worker's count of
+ * ended sources becomes the one that it reports or the saved one, whichever is larger. */
+void shuffle_job_resume_run(const struct shuffle_streams *st, struct shuffle_worker *worker);
 
 /* --- events of the sources --- */
 
