@@ -33,19 +33,25 @@ static bool tracks_sources(const struct shuffle_sink *sink)
     return shuffle_sink_has_job(sink) && sink->stage->commit->job.listed == NULL;
 }
 
-/* True if the stage has that name and `epoch` falls within its job. If the client did not say when
- * the job began, the job starts at the sink's first placement. */
-static bool is_in_job(const struct shuffle_stage *stage, struct bytes name, uint64_t epoch)
+/* True if `epoch` falls within the stage's job. If the client did not say when the job began, the
+ * job starts at the sink's first placement. */
+static bool is_in_job(const struct shuffle_stage *stage, uint64_t epoch)
 {
     const struct shuffle_job *job = &stage->commit->job;
     uint64_t first = job->counts_names ? job->names_since + 1 : job->first_epoch;
 
-    return first != 0 && epoch >= first && bytes_equal_text(name, stage->name);
+    return first != 0 && epoch >= first;
 }
 
-static bool is_in_job_of(const struct shuffle_sink *sink, const struct shuffle_name *entry)
+static bool has_begun_in_job(const struct shuffle_stage *stage, const struct shuffle_name *entry)
 {
-    return entry != NULL && is_in_job(sink->stage, entry->stage, entry->began);
+    return entry != NULL && is_in_job(stage, entry->began) &&
+           bytes_equal_text(entry->stage, stage->name);
+}
+
+static bool has_ended_in_job(const struct shuffle_stage *stage, const struct shuffle_name *entry)
+{
+    return is_in_job(stage, entry->ended) && bytes_equal_text(entry->stage, stage->name);
 }
 
 static bool has_enough_sources(const struct shuffle_job *job)
@@ -110,24 +116,24 @@ static void update_listed(struct shuffle_stage *stage, const struct shuffle_name
  * `may_lack_sources` is set, this node's copies may be stale, so they are ignored. */
 static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *stage)
 {
-    for (size_t i = 0; !stage->commit->job.may_lack_sources && i < st->commit->names->count; i++) {
+    struct shuffle_job *job = &stage->commit->job;
+
+    for (size_t i = 0; !job->may_lack_sources && i < st->commit->names->count; i++) {
         update_listed(stage, &st->commit->names->items[i]);
     }
-    for (size_t i = 0; !stage->commit->job.may_lack_sources && i < stage->commit->job.listed->count;
-            i++) {
-        const struct shuffle_name missing = {.stage = bytes_text(stage->name),
-                .name = bytes_text(stage->commit->job.listed->items[i].text)};
+    for (size_t i = 0; !job->may_lack_sources && i < job->listed->count; i++) {
+        const struct shuffle_job_name *item = &job->listed->items[i];
+        const struct shuffle_name missing = {
+                .stage = bytes_text(stage->name), .name = bytes_text(item->text)};
         struct shuffle_name archived;
 
         if (shuffle_unfinished_has_tombstone(st->commit->unfinished, &missing)) {
             update_listed(stage, &missing);
-        } else if (stage->commit->job.listed->items[i].state == SHUFFLE_NAME_MISSING &&
-                   find_archived(st, &missing, &archived)) {
+        } else if (item->state == SHUFFLE_NAME_MISSING && find_archived(st, &missing, &archived)) {
             update_listed(stage, &archived);
         }
     }
-    stage->commit->job.missing_count =
-            shuffle_job_names_count(stage->commit->job.listed, SHUFFLE_NAME_MISSING);
+    job->missing_count = shuffle_job_names_count(job->listed, SHUFFLE_NAME_MISSING);
 }
 
 static void parse_listed(struct shuffle_job_names *names, const struct shuffle_wire_attach *attach)
@@ -312,7 +318,7 @@ static void suspend_watch(const struct shuffle_streams *st, const struct shuffle
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         char text[SHUFFLE_NOTE_NAME_BYTES];
         const struct shuffle_name note =
-                shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
+                shuffle_unfinished_note(bytes_text(in->stage), &in->source, text);
         struct shuffle_name entry = shuffle_unfinished_entry(st->commit->names, &note);
 
         entry.began = sink->placement.epoch;
@@ -336,16 +342,19 @@ static bool has_run_elsewhere(const struct shuffle_streams *st, const struct shu
     return placement != NULL && placement->sinks.epoch != stage->commit->job.watch.placement_epoch;
 }
 
-/* True if a source of the job may be missing from all tables. */
-static bool may_have_overlooked_source(const struct shuffle_sink *sink)
-{
-    const struct shuffle_job *job = &sink->stage->commit->job;
-
-    return is_in_job(sink->stage, bytes_text(sink->stage->name),
-            MAX(job->watch.unseen_epoch, dropped_epoch(&job->lost_sources, sink->stage)));
-}
-
 /* ---- events of the sources ---- */
+
+/* Returns the entry of the stream's source in the table of unfinished sources, or NULL. */
+static const struct shuffle_name *find_unfinished(
+        const struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    char text[SHUFFLE_NOTE_NAME_BYTES];
+    const struct shuffle_name note =
+            shuffle_unfinished_note(bytes_text(in->stage), &in->source, text);
+    const struct shuffle_name entry = shuffle_unfinished_entry(st->commit->names, &note);
+
+    return find(st->commit->unfinished, &entry);
+}
 
 void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         uint64_t cut_id, struct shuffle_names *list)
@@ -360,12 +369,12 @@ void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffl
         if (in->mark.cut_id != cut_id || (room == 0 && !in->mark.is_final)) {
             continue;
         }
-        note = shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
-        entry = shuffle_unfinished_find(st->commit->unfinished, st->commit->names, &note);
+        note = shuffle_unfinished_note(bytes_text(in->stage), &in->source, text);
+        entry = find_unfinished(st, in);
         if (in->mark.is_final && entry != NULL && entry->node != 0) {
             note.ended = in->mark.epoch;
             shuffle_names_set(list, &note);
-        } else if (!in->mark.is_final && !is_in_job_of(sink, entry)) {
+        } else if (!in->mark.is_final && !has_begun_in_job(sink->stage, entry)) {
             shuffle_names_set(list, &note);
             room--;
         }
@@ -376,17 +385,9 @@ bool shuffle_job_has_unrecorded_name(
         const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        char text[SHUFFLE_NOTE_NAME_BYTES];
-        const struct shuffle_name *entry;
-        struct shuffle_name note;
-
-        if (!tracks_sources(sink) || !shuffle_source_has_name(&in->source) ||
-                in->state != SHUFFLE_IN_OPEN || in->commits_count > 0) {
-            continue;
-        }
-        note = shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
-        entry = shuffle_unfinished_find(st->commit->unfinished, st->commit->names, &note);
-        if (!is_in_job_of(sink, entry)) {
+        if (tracks_sources(sink) && shuffle_source_has_name(&in->source) &&
+                in->state == SHUFFLE_IN_OPEN && in->commits_count == 0 &&
+                !has_begun_in_job(sink->stage, find_unfinished(st, in))) {
             return true;
         }
     }
@@ -398,7 +399,7 @@ void shuffle_job_on_source_finished(const struct shuffle_instream *in)
     struct shuffle_job *job = &in->sink->stage->commit->job;
     char text[SHUFFLE_NOTE_NAME_BYTES];
     const struct shuffle_name note =
-            shuffle_unfinished_note(bytes_text(in->sink->stage->name), &in->source, text);
+            shuffle_unfinished_note(bytes_text(in->stage), &in->source, text);
 
     /* The entry of a named source stays, because the table of names shows whether it has ended. */
     shuffle_unfinished_remove(&job->watch.interrupted, &note);
@@ -422,7 +423,8 @@ static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_
 {
     const struct shuffle_name *entry = find(st->commit->unfinished, note);
 
-    return tracks_sources(in->sink) && in->commits_count <= 1 && is_in_job_of(in->sink, entry) &&
+    return tracks_sources(in->sink) && in->commits_count <= 1 &&
+           has_begun_in_job(in->sink->stage, entry) &&
            entry->began < in->sink->stage->commit->job.first_epoch;
 }
 
@@ -459,9 +461,7 @@ static void read_names(const struct shuffle_streams *st, struct shuffle_stage *s
         return;
     }
     for (size_t i = 0; job->counts_names && i < st->commit->names->count; i++) {
-        const struct shuffle_name *name = &st->commit->names->items[i];
-
-        if (is_in_job(stage, name->stage, name->ended)) {
+        if (has_ended_in_job(stage, &st->commit->names->items[i])) {
             count++;
         }
     }
@@ -768,17 +768,16 @@ struct shuffle_job_survey shuffle_job_survey(
         return survey;
     }
     /* An interrupted source may have finished elsewhere, so prefer a table that is complete. */
-    if (!is_in_job(sink->stage, bytes_text(sink->stage->name),
-                dropped_epoch(tables[0], sink->stage))) {
+    if (!is_in_job(sink->stage, dropped_epoch(tables[0], sink->stage))) {
         tables_count--;
     }
     for (size_t t = 0; t < tables_count; t++) {
         for (size_t i = 0; i < tables[t]->count; i++) {
             const struct shuffle_name *entry = &tables[t]->items[i];
-            bool is_new = is_in_job_of(sink, entry);
+            bool is_new = has_begun_in_job(sink->stage, entry);
 
             for (size_t earlier = 0; is_new && earlier < t; earlier++) {
-                is_new = !is_in_job_of(sink, find(tables[earlier], entry));
+                is_new = !has_begun_in_job(sink->stage, find(tables[earlier], entry));
             }
             if (is_new) {
                 add_to_survey(st, job, entry, &survey);
@@ -934,7 +933,7 @@ static bool has_incomplete_source(const struct shuffle_streams *st, const struct
     for (size_t i = 0; tracks_sources(sink) && i < st->commit->names->count; i++) {
         const struct shuffle_name *name = &st->commit->names->items[i];
 
-        if (is_in_job(sink->stage, name->stage, name->ended) && is_incomplete(name)) {
+        if (has_ended_in_job(sink->stage, name) && is_incomplete(name)) {
             return true;
         }
     }
@@ -966,7 +965,10 @@ static int find_failure(
                 " was lost earlier in this job, so the output is incomplete",
                 survey.unnamed->number, survey.unnamed->node);
     }
-    if (tracks_sources(sink) && may_have_overlooked_source(sink)) {
+    /* A source of the job may be missing from all tables. */
+    if (tracks_sources(sink) &&
+            is_in_job(sink->stage,
+                    MAX(job->watch.unseen_epoch, dropped_epoch(&job->lost_sources, sink->stage)))) {
         return error_set(why, ERR_INVALID,
                 "the output may be incomplete: the cluster had more than %d unfinished sources, so "
                 "this node cannot tell whether a source was lost earlier in this job; check the "

@@ -39,12 +39,6 @@ struct shuffle_name shuffle_unfinished_entry(
     return entry;
 }
 
-const struct shuffle_name *shuffle_unfinished_find(const struct shuffle_names *table,
-        const struct shuffle_names *names, const struct shuffle_name *note)
-{
-    return shuffle_names_find(table, note->stage, shuffle_unfinished_entry(names, note).name);
-}
-
 void shuffle_unfinished_apply(struct shuffle_names *table, const struct shuffle_names *names,
         const struct shuffle_name *note, uint64_t epoch)
 {

@@ -45,10 +45,6 @@ static inline bool shuffle_unfinished_is_note(const struct shuffle_name *name)
 struct shuffle_name shuffle_unfinished_entry(
         const struct shuffle_names *names, const struct shuffle_name *note);
 
-/* Returns the table's entry for the note's source, or NULL. */
-const struct shuffle_name *shuffle_unfinished_find(const struct shuffle_names *table,
-        const struct shuffle_names *names, const struct shuffle_name *note);
-
 /* Applies a note. A named source that no longer holds its name is ignored. */
 void shuffle_unfinished_apply(struct shuffle_names *table, const struct shuffle_names *names,
         const struct shuffle_name *note, uint64_t epoch);
