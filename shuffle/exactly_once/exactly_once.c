@@ -341,7 +341,7 @@ static bool why_sink_waits(
 static void before_sink_end(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     shuffle_claims_defer_unfinished(st, sink);
-    shuffle_job_report_failure(st, sink);
+    shuffle_job_report_failure(st, sink, sink->program.client);
 }
 
 /* The other workers cannot continue if uncommitted records may have been lost with this worker. */

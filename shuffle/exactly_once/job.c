@@ -984,7 +984,7 @@ static int find_failure(
     return 0;
 }
 
-static void send_failure(
+void shuffle_job_report_failure(
         struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client)
 {
     struct error why;
@@ -992,11 +992,6 @@ static void send_failure(
     if (find_failure(st, sink, &why) != 0) {
         shuffle_notify_fail(st, client, 0, SHUFFLE_FAIL_SOURCE_LOST, why.text);
     }
-}
-
-void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle_sink *sink)
-{
-    send_failure(st, sink, sink->program.client);
 }
 
 void shuffle_job_repeat_status(struct shuffle_streams *st, const struct shuffle_worker *worker)
@@ -1013,6 +1008,6 @@ void shuffle_job_repeat_status(struct shuffle_streams *st, const struct shuffle_
                     (shuffle_sink_uses_keys(sink) ||
                             shuffle_latest_placement_is_published(st, sink->stage)));
     if (sink->state == SHUFFLE_SINK_END_SENT) {
-        send_failure(st, sink, client);
+        shuffle_job_report_failure(st, sink, client);
     }
 }

@@ -117,8 +117,9 @@ bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuff
 bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         struct shuffle_reason *why);
 
-/* Tells the client if its job has failed. Call this just before the end of its input. */
-void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle_sink *sink);
+/* Tells a client of the sink if its job has failed. Call this just before the end of its input. */
+void shuffle_job_report_failure(
+        struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client);
 
 /* Sends the states of the listed sources to a worker that has just joined the sink. If the other
  * workers have been told that the job failed, tells the new worker as well. */

@@ -64,51 +64,34 @@ static bool explain_missing_names(const struct shuffle_streams *st, const struct
     return !has_running_source && shuffle_job_describe_progress(sink, why);
 }
 
-static bool explain_unfinished_name(const struct shuffle_name *entry, struct shuffle_reason *why)
-{
-    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
-            "waiting for the source \"%.*s\"%s, which began in this job and has not finished; run "
-            "it again, or give it up with: weft forget source %.*s %.*s",
-            (int)entry->name.size, (const char *)entry->name.data,
-            shuffle_name_is_generated(entry) ? " (a pipe or weft send --from)" : "",
-            (int)entry->stage.size, (const char *)entry->stage.data, (int)entry->name.size,
-            (const char *)entry->name.data);
-}
-
-static bool explain_forgotten_name(const struct shuffle_name *entry, struct shuffle_reason *why)
-{
-    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
-            "waiting for a source in place of \"%.*s\", which was forgotten; send its input under "
-            "that name, or let the job fail with: weft send %.*s /dev/null",
-            (int)entry->name.size, (const char *)entry->name.data, (int)entry->stage.size,
-            (const char *)entry->stage.data);
-}
-
 bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         struct shuffle_reason *why)
 {
     const struct shuffle_job_survey survey = shuffle_job_survey(st, sink);
+    enum shuffle_job_obstacle obstacle = shuffle_job_find_obstacle(sink);
 
     if (shuffle_sink_is_ending(sink)) {
         return false;
     }
-    switch (shuffle_job_find_obstacle(sink)) {
-    case SHUFFLE_JOB_MISSING_NAMES:
+    if (obstacle == SHUFFLE_JOB_MISSING_NAMES) {
         return explain_missing_names(st, sink, why);
-    case SHUFFLE_JOB_UNFINISHED_NAME:
-        return survey.awaited != NULL && explain_unfinished_name(survey.awaited, why);
-    case SHUFFLE_JOB_TOO_FEW_SOURCES:
-        if (survey.forgotten != NULL) {
-            return explain_forgotten_name(survey.forgotten, why);
-        }
-        return shuffle_job_describe_progress(sink, why);
-    case SHUFFLE_JOB_NO_OBSTACLE:
-    case SHUFFLE_JOB_LEFT_UNFINISHED:
-    case SHUFFLE_JOB_OTHER_SOURCES:
-    case SHUFFLE_JOB_OPEN_STREAM:
-    case SHUFFLE_JOB_ENDLESS:
-    case SHUFFLE_JOB_UNCONFIRMED:
-        break;
     }
-    return false;
+    if (obstacle == SHUFFLE_JOB_UNFINISHED_NAME && survey.awaited != NULL) {
+        struct bytes name = survey.awaited->name;
+
+        return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+                "waiting for the source \"%.*s\"%s, which began in this job and has not finished; "
+                "run it again, or give it up with: weft forget source %s %.*s",
+                (int)name.size, (const char *)name.data,
+                shuffle_name_is_generated(survey.awaited) ? " (a pipe or weft send --from)" : "",
+                sink->stage->name, (int)name.size, (const char *)name.data);
+    }
+    if (obstacle == SHUFFLE_JOB_TOO_FEW_SOURCES && survey.forgotten != NULL) {
+        return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+                "waiting for a source in place of \"%.*s\", which was forgotten; send its input "
+                "under that name, or let the job fail with: weft send %s /dev/null",
+                (int)survey.forgotten->name.size, (const char *)survey.forgotten->name.data,
+                sink->stage->name);
+    }
+    return obstacle == SHUFFLE_JOB_TOO_FEW_SOURCES && shuffle_job_describe_progress(sink, why);
 }
