@@ -37,28 +37,12 @@ static struct shuffle_wire_mark stream_mark(
     return shuffle_cut_make_mark(cut(st), out->records_before_cut);
 }
 
-static bool sink_echoed(
-        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
-{
-    if (!shuffle_cut_take_echo(sink, mark)) {
-        return false;
-    }
-    (void)shuffle_cut_on_echo(st, sink, mark);
-    return true;
-}
-
 /* ---- sources ---- */
 
 static struct shuffle_wire_grant source_grant(const struct shuffle_source *source)
 {
     (void)source;
     return (struct shuffle_wire_grant){.limit = SHUFFLE_GRANT_AT_MOST_ONCE};
-}
-
-static void source_established(struct shuffle_streams *st, struct shuffle_source *source)
-{
-    shuffle_cut_mark_new_source(st, source);
-    shuffle_cut_hold_new_source(st, source);
 }
 
 /* DONE is valid only after the end of the stream was sent, and must cover all its records. */
@@ -183,10 +167,10 @@ const struct shuffle_mode shuffle_at_most_once = {
         .needs_mark = needs_mark,
         .stream_mark = stream_mark,
         .mark_sink = shuffle_cut_mark_sink,
-        .sink_echoed = sink_echoed,
+        .sink_echoed = shuffle_cut_on_echo,
         .stream_opened = shuffle_cut_on_stream_opened,
         .source_grant = source_grant,
-        .source_established = source_established,
+        .source_established = shuffle_cut_on_source_established,
         .done_received = done_received,
         .source_failed = shuffle_barriers_on_source_failed,
         .laminar_source_lost = laminar_source_lost,

@@ -279,18 +279,14 @@ void shuffle_cut_on_stream_opened(struct shuffle_streams *st, struct shuffle_out
     }
 }
 
-void shuffle_cut_mark_new_source(struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_cut_on_source_established(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_cut *cut = source->mode->cut(st);
 
-    if (shuffle_cut_is_undecided(cut) && !source->is_handle) {
+    if (shuffle_cut_is_undecided(cut) && !source->mode->is_exactly_once && !source->is_handle) {
         shuffle_notify_mark(
                 st, source->program.client, shuffle_cut_make_mark(cut, 0), &source->cut.outcomes);
     }
-}
-
-void shuffle_cut_hold_new_source(struct shuffle_streams *st, struct shuffle_source *source)
-{
     hold_source(st, source, 0);
 }
 
@@ -419,11 +415,13 @@ bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink
 bool shuffle_cut_on_echo(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
-    if (!shuffle_cut_is_current(sink->mode->cut(st), mark->cut_id)) {
+    if (!shuffle_pending_echoes_take(&sink->cut.echoes, mark)) {
         return false;
     }
-    sink->cut.state = SHUFFLE_SINK_CUT_NONE;
-    st->is_unsettled = true;
+    if (shuffle_cut_is_current(sink->mode->cut(st), mark->cut_id)) {
+        sink->cut.state = SHUFFLE_SINK_CUT_NONE;
+        st->is_unsettled = true;
+    }
     return true;
 }
 
@@ -445,11 +443,6 @@ void shuffle_cut_send_mark(
         sink->cut.awaited_ms = st->now_ms;
     }
     shuffle_pending_echoes_add(&sink->cut.echoes, mark);
-}
-
-bool shuffle_cut_take_echo(struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
-{
-    return shuffle_pending_echoes_take(&sink->cut.echoes, mark);
 }
 
 /* ---- outcomes ---- */

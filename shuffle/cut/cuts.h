@@ -106,11 +106,9 @@ void shuffle_cut_set_unread(struct shuffle_source *source, bool is_unread);
  * cut. */
 void shuffle_cut_on_stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the client of a source that was just established the MARK of the undecided cut, if any. */
-void shuffle_cut_mark_new_source(struct shuffle_streams *st, struct shuffle_source *source);
-
-/* Holds a source that was just established, if the cut moves its stage. */
-void shuffle_cut_hold_new_source(struct shuffle_streams *st, struct shuffle_source *source);
+/* Holds a source that was just established, if the cut moves its stage. The client of an
+ * at-most-once source is also sent the MARK of an undecided checkpoint. */
+void shuffle_cut_on_source_established(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* --- at the sinks --- */
 
@@ -138,8 +136,8 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
  * delivered. */
 bool shuffle_cut_mark_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Handles an echo. Returns true if it belongs to the current cut, whose part the sink has then
- * written. */
+/* Handles an echo from the sink's client. If it belongs to the current cut, the sink has written
+ * its part. Returns false if no such mark is outstanding. */
 bool shuffle_cut_on_echo(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_mark *mark);
 
@@ -149,9 +147,6 @@ bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuff
 /* Sends a MARK to the sink's client, which must echo it and is then owed an outcome. */
 void shuffle_cut_send_mark(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_mark *mark);
-
-/* Handles an echo from the sink's client. Returns false if no such mark is outstanding. */
-bool shuffle_cut_take_echo(struct shuffle_sink *sink, const struct shuffle_wire_mark *mark);
 
 /* --- outcomes --- */
 

@@ -161,29 +161,6 @@ bool shuffle_pace_send_own_mark(struct shuffle_streams *st, struct shuffle_sink 
     return true;
 }
 
-/* Handles an echo. Returns true if it belongs to the node's own mark. */
-static bool take_own_echo(
-        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
-{
-    const struct shuffle_wire_outcome aborted = {.cut_id = mark->cut_id,
-            .epoch = mark->epoch,
-            .code = SHUFFLE_OUTCOME_ABORTED,
-            .text = bytes_text("this checkpoint only flushed the sink's records to disk")};
-
-    if (sink->own_mark == 0 || mark->cut_id != sink->own_mark) {
-        return false;
-    }
-    sink->own_mark = 0;
-    (void)shuffle_cut_notify_sink(st, sink, &aborted, false);
-    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->exactly_once.is_end_marked) {
-            in->exactly_once.is_published = true;
-            shuffle_sink_wake_stream(in);
-        }
-    }
-    return true;
-}
-
 static void on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t network_ms = shuffle_blocked_network_ms(st, sink);
@@ -206,10 +183,23 @@ static void on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-static void on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
+static void on_own_mark_echo(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
+    const struct shuffle_wire_outcome aborted = {.cut_id = mark->cut_id,
+            .epoch = mark->epoch,
+            .code = SHUFFLE_OUTCOME_ABORTED,
+            .text = bytes_text("this checkpoint only flushed the sink's records to disk")};
     uint64_t wrote_ms = st->now_ms - sink->pace.emptying_ms;
 
+    sink->own_mark = 0;
+    (void)shuffle_cut_notify_sink(st, sink, &aborted, false);
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->exactly_once.is_end_marked) {
+            in->exactly_once.is_published = true;
+            shuffle_sink_wake_stream(in);
+        }
+    }
     if (sink->pace.state != SHUFFLE_SINK_SYNCING) {
         return;
     }
@@ -226,14 +216,14 @@ bool shuffle_pace_on_echo(
 {
     struct shuffle_stage_commit *stage = sink->stage->commit;
 
-    if (!shuffle_cut_take_echo(sink, mark)) {
+    if (!shuffle_cut_on_echo(st, sink, mark)) {
         return false;
     }
-    if (shuffle_cut_on_echo(st, sink, mark)) {
+    if (shuffle_cut_is_current(&st->commit->cut, mark->cut_id)) {
         on_cut_echo(st, sink);
     }
-    if (take_own_echo(st, sink, mark)) {
-        on_own_mark_echo(st, sink);
+    if (sink->own_mark != 0 && mark->cut_id == sink->own_mark) {
+        on_own_mark_echo(st, sink, mark);
     }
     /* The first node whose sink is late aborts the cut, so the other nodes have only this echo to
      * learn that their sinks are slow too. One delay can hold up the echoes of several aborted
