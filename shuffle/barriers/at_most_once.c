@@ -1,5 +1,8 @@
 /* The at-most-once delivery mode. A record is confirmed when its sink acknowledges it. A source
  * fails with its sink, and any failure also fails the running checkpoint (barriers.h). */
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "shuffle/barriers/barriers.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
@@ -10,6 +13,7 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/peers/handle.h"
+#include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/source.h"
 #include "shuffle/sources_sinks/spare.h"
@@ -58,6 +62,17 @@ static bool done_received(struct shuffle_streams *st, struct shuffle_outstream *
     return true;
 }
 
+static void source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
+        const struct shuffle_outstream *culprit, const char *why)
+{
+    if (!shuffle_source_is_established(source) || shuffle_source_is_uncut(source)) {
+        return;
+    }
+    st->barriers->has_failed_source = cut(st)->phase == SHUFFLE_PHASE_WRITTEN;
+    shuffle_barriers_fail(st, culprit == NULL ? 0 : culprit->sink.node,
+            "source %" PRIu32 " of %s has failed: %s", source->number, source->stage->name, why);
+}
+
 static void laminar_source_lost(struct shuffle_streams *st, const char *text)
 {
     shuffle_barriers_fail(st, 0, "%s", text);
@@ -94,12 +109,30 @@ static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct s
                                                 : SHUFFLE_OPENED_OTHER_PLACEMENT;
 }
 
+static void stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    const struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut(st), 0);
+
+    /* The node has aligned without this stream, so all its records are after the cut. */
+    if (in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING && !shuffle_instream_is_uncut(in)) {
+        shuffle_cut_park_after_mark(in, &mark);
+    }
+}
+
+/* A Barrier follows all marks of its node, so a stream that begins after the Barrier is entirely
+ * after the cut. It has no mark if that node acknowledged the checkpoint and then stopped waiting
+ * for the outcome. */
 static void first_records(struct shuffle_streams *st, struct shuffle_instream *in)
 {
+    const struct shuffle_barriers_remote *remote =
+            shuffle_barriers_find_remote(st, in->source.node);
+    const struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut(st), 0);
+
     if (shuffle_instream_is_uncut(in)) {
         shuffle_handle_drop_predecessors(st, in);
-    } else {
-        shuffle_barriers_on_first_records(st, in);
+    } else if (cut(st)->phase == SHUFFLE_PHASE_ALIGNING && in->mark.cut_id == 0 && remote != NULL &&
+               remote->has_barrier) {
+        shuffle_cut_park_after_mark(in, &mark);
     }
 }
 
@@ -113,13 +146,30 @@ static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *
     shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
 }
 
+/* Fails the running cut, and any early cut that has marked the lost stream. */
+static void fail_cuts(struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    char text[SHUFFLE_CUT_TEXT_BYTES];
+
+    if (shuffle_instream_is_uncut(in)) {
+        return;
+    }
+    (void)snprintf(text, sizeof(text),
+            "source %" PRIu32 " of node %" PRIu64 " was lost on stage %s", in->source.number,
+            in->source.node, in->stage);
+    shuffle_barriers_fail(st, in->source.node, "%s", text);
+    if (in->mark.cut_id != 0) {
+        shuffle_barriers_fail_cut(st, in->mark.cut_id, in->source.node, text);
+    }
+}
+
 static void source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     if (in->state == SHUFFLE_IN_OPEN) {
         in->sink->ended_sources++;
     }
     if (in->state != SHUFFLE_IN_LOST) {
-        shuffle_barriers_on_stream_lost(st, in);
+        fail_cuts(st, in);
     }
 }
 
@@ -147,6 +197,21 @@ static bool is_input_over(const struct shuffle_sink *sink)
     return (has_enough || sink->placement.is_removed) && !shuffle_sink_has_open_stream(sink);
 }
 
+/* Fails the running cut, because the sink leaves before the end of its run. */
+static void sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (shuffle_sink_is_handle(sink)) {
+        return;
+    }
+    shuffle_barriers_fail(st, 0, "the sink of %s on this node has exited", sink->stage->name);
+    if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
+        shuffle_laminar_unpark(st->laminar);
+    }
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        fail_cuts(st, in);
+    }
+}
+
 /* The other workers continue, but a checkpoint that the worker has not confirmed fails. */
 static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker *worker)
 {
@@ -172,17 +237,17 @@ const struct shuffle_mode shuffle_at_most_once = {
         .source_grant = source_grant,
         .source_established = shuffle_cut_on_source_established,
         .done_received = done_received,
-        .source_failed = shuffle_barriers_on_source_failed,
+        .source_failed = source_failed,
         .laminar_source_lost = laminar_source_lost,
         .defers_open = defers_open,
         .admit = admit,
-        .stream_added = shuffle_barriers_on_new_stream,
+        .stream_added = stream_added,
         .first_records = first_records,
         .source_finished = source_finished,
         .stream_drained = stream_drained,
         .source_lost = source_lost,
         .why_sink_waits = why_sink_waits,
         .is_input_over = is_input_over,
-        .sink_left = shuffle_barriers_on_sink_left,
+        .sink_left = sink_left,
         .worker_lost = worker_lost,
 };

@@ -97,18 +97,6 @@ void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t node, const char
     emit(st, SHUFFLE_CUT_FAILED, node, text);
 }
 
-void shuffle_barriers_on_source_failed(struct shuffle_streams *st,
-        const struct shuffle_source *source, const struct shuffle_outstream *culprit,
-        const char *why)
-{
-    if (!shuffle_source_is_established(source) || shuffle_source_is_uncut(source)) {
-        return;
-    }
-    st->barriers->has_failed_source = st->barriers->cut.phase == SHUFFLE_PHASE_WRITTEN;
-    shuffle_barriers_fail(st, culprit == NULL ? 0 : culprit->sink.node,
-            "source %" PRIu32 " of %s has failed: %s", source->number, source->stage->name, why);
-}
-
 /* ---- the end ---- */
 
 /* Ends the cut, and releases the records that it has parked at the sinks. */

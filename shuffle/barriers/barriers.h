@@ -64,12 +64,6 @@ void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t node, const char
 /* Schedules our Barrier to be repeated, because it may have been lost with our link to the node. */
 void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t node);
 
-/* Fails the cut because a source ends with unacknowledged records. `culprit` is the stream that
- * caused that, or NULL. */
-void shuffle_barriers_on_source_failed(struct shuffle_streams *st,
-        const struct shuffle_source *source, const struct shuffle_outstream *culprit,
-        const char *why);
-
 /* Removes a cut that has failed. This is the first step of a turn. */
 void shuffle_barriers_clear_failed(struct shuffle_streams *st);
 
@@ -87,6 +81,10 @@ struct shuffle_early_cut *shuffle_barriers_find_or_add_early(
         struct shuffle_streams *st, uint64_t cut_id, uint64_t node);
 void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t cut_id);
 
+/* Fails the cut with that number. An early cut remembers the failure until it is announced. */
+void shuffle_barriers_fail_cut(
+        struct shuffle_streams *st, uint64_t cut_id, uint64_t node, const char *text);
+
 /* Discards early cuts after `align_timeout`, and arms the next tick. */
 void shuffle_barriers_expire(struct shuffle_streams *st);
 
@@ -103,19 +101,6 @@ void shuffle_barriers_on_stray_mark(
  * stream, if the mark counted more records. */
 bool shuffle_barriers_on_stream_end(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next);
-
-/* Called before the first records of a stream are stored. Parks them if their node's Barrier has
- * already arrived. */
-void shuffle_barriers_on_first_records(struct shuffle_streams *st, struct shuffle_instream *in);
-
-/* Called for a new stream. Parks its records if the node has aligned without it. */
-void shuffle_barriers_on_new_stream(struct shuffle_streams *st, struct shuffle_instream *in);
-
-/* Fails the running cut, and any early cut that has marked the stream. */
-void shuffle_barriers_on_stream_lost(struct shuffle_streams *st, const struct shuffle_instream *in);
-
-/* Fails the running cut, because the sink leaves before the end of its run. */
-void shuffle_barriers_on_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* --- for the node --- */
 

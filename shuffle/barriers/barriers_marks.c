@@ -6,14 +6,12 @@
 #include "base/array.h"
 #include "base/text/format.h"
 #include "shuffle/barriers/barriers.h"
-#include "shuffle/barriers/laminar_cut.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/sources_sinks/timeout.h"
 #include "shuffle/tables/cut.h"
-#include "shuffle/wire/record.h"
 
 /* ---- early cuts ---- */
 
@@ -72,8 +70,8 @@ struct shuffle_early_cut *shuffle_barriers_find_or_add_early(
     return &b->early[b->early_count - 1];
 }
 
-/* Fails the cut with that number. An early cut remembers the failure until it is announced. */
-static void fail_cut(struct shuffle_streams *st, uint64_t cut_id, uint64_t node, const char *text)
+void shuffle_barriers_fail_cut(
+        struct shuffle_streams *st, uint64_t cut_id, uint64_t node, const char *text)
 {
     const struct shuffle_cut *cut = &st->barriers->cut;
     struct shuffle_early_cut *early;
@@ -105,7 +103,7 @@ static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
             " placed the checkpoint after %s records of stage %s, but %s %s",
             in->source.number, in->source.node, format_count(next, marked), in->stage,
             format_count(found, expected), what);
-    fail_cut(st, cut_id, in->source.node, text);
+    shuffle_barriers_fail_cut(st, cut_id, in->source.node, text);
     shuffle_instream_abort(st, in, text);
     return false;
 }
@@ -180,10 +178,8 @@ void shuffle_barriers_on_stray_mark(
     }
     (void)snprintf(text, sizeof(text),
             "node %" PRIu64 " sent a barrier for a source that had already ended here", node);
-    fail_cut(st, mark->cut_id, node, text);
+    shuffle_barriers_fail_cut(st, mark->cut_id, node, text);
 }
-
-/* ---- streams that begin and end ---- */
 
 bool shuffle_barriers_on_stream_end(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next)
@@ -191,60 +187,4 @@ bool shuffle_barriers_on_stream_end(
     return in->park_at == UINT64_MAX || next >= in->mark.records_before ||
            reject_mark(
                    st, in, in->mark.cut_id, in->mark.records_before, next, "were sent in total");
-}
-
-void shuffle_barriers_on_new_stream(struct shuffle_streams *st, struct shuffle_instream *in)
-{
-    /* The node has aligned without this stream, so all its records are after the cut. */
-    if (in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING && !shuffle_instream_is_uncut(in)) {
-        const struct shuffle_wire_mark mark = shuffle_cut_make_mark(&st->barriers->cut, 0);
-
-        shuffle_cut_park_after_mark(in, &mark);
-    }
-}
-
-/* A Barrier follows all marks of its node, so a stream that begins after the Barrier is entirely
- * after the cut. It has no mark if that node acknowledged the checkpoint and then stopped waiting
- * for the outcome. */
-void shuffle_barriers_on_first_records(struct shuffle_streams *st, struct shuffle_instream *in)
-{
-    const struct shuffle_cut *cut = &st->barriers->cut;
-    const struct shuffle_barriers_remote *remote =
-            shuffle_barriers_find_remote(st, in->source.node);
-    const struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut, 0);
-
-    if (cut->phase == SHUFFLE_PHASE_ALIGNING && in->mark.cut_id == 0 && remote != NULL &&
-            remote->has_barrier) {
-        shuffle_cut_park_after_mark(in, &mark);
-    }
-}
-
-void shuffle_barriers_on_stream_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
-{
-    char text[SHUFFLE_CUT_TEXT_BYTES];
-
-    if (shuffle_instream_is_uncut(in)) {
-        return;
-    }
-    (void)snprintf(text, sizeof(text),
-            "source %" PRIu32 " of node %" PRIu64 " was lost on stage %s", in->source.number,
-            in->source.node, in->stage);
-    shuffle_barriers_fail(st, in->source.node, "%s", text);
-    if (in->mark.cut_id != 0) {
-        fail_cut(st, in->mark.cut_id, in->source.node, text);
-    }
-}
-
-void shuffle_barriers_on_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
-{
-    if (shuffle_sink_is_handle(sink)) {
-        return;
-    }
-    shuffle_barriers_fail(st, 0, "the sink of %s on this node has exited", sink->stage->name);
-    if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
-        shuffle_laminar_unpark(st->laminar);
-    }
-    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        shuffle_barriers_on_stream_lost(st, in);
-    }
 }
