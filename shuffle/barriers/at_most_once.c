@@ -102,13 +102,6 @@ static bool defers_open(const struct shuffle_streams *st, uint64_t node,
            (is_installed || !shuffle_barriers_includes(st, node));
 }
 
-static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_wire_open *open)
-{
-    return shuffle_sink_accepts(st, sink, open) ? SHUFFLE_OPENED_OK
-                                                : SHUFFLE_OPENED_OTHER_PLACEMENT;
-}
-
 static void stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     const struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut(st), 0);
@@ -240,7 +233,7 @@ const struct shuffle_mode shuffle_at_most_once = {
         .source_failed = source_failed,
         .laminar_source_lost = laminar_source_lost,
         .defers_open = defers_open,
-        .admit = admit,
+        .admit = shuffle_sink_admit,
         .stream_added = stream_added,
         .first_records = first_records,
         .source_finished = source_finished,

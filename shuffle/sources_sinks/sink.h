@@ -91,11 +91,14 @@ struct shuffle_sink_id shuffle_sink_id(
 bool shuffle_sink_is_in(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks);
 
+/* True if the sink's latest placement contains it. */
+bool shuffle_sink_is_placed(const struct shuffle_streams *st, const struct shuffle_sink *sink);
+
 /* Decides whether an at-most-once sink accepts the placement in an OPEN, and if so puts it into
  * force. It is accepted if no other is in force, or if it differs only by omitting the sinks of
  * dead nodes, which moves no other keys. */
-bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_wire_open *open);
+enum shuffle_opened_code shuffle_sink_admit(const struct shuffle_streams *st,
+        struct shuffle_sink *sink, const struct shuffle_wire_open *open);
 
 /* True if the sink has a stream whose source is not direct. */
 bool shuffle_sink_has_placed_stream(const struct shuffle_sink *sink);

@@ -12,30 +12,21 @@
 #include "shuffle/tables/key_owners.h"
 #include "shuffle/tables/member_table.h"
 
-static bool is_direct(const struct shuffle_instream *in)
-{
-    return shuffle_placement_is_direct(in->placement_id);
-}
-
 bool shuffle_sink_has_placed_stream(const struct shuffle_sink *sink)
 {
-    const struct shuffle_instream *in = sink->streams;
-
-    while (in != NULL && is_direct(in)) {
-        in = in->next;
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (!shuffle_placement_is_direct(in->placement_id)) {
+            return true;
+        }
     }
-    return in != NULL;
+    return false;
 }
 
-/* Returns a stream of the sink that uses its placement and is not lost, or NULL. */
-static const struct shuffle_instream *find_live_stream(const struct shuffle_sink *sink)
+bool shuffle_sink_is_placed(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    const struct shuffle_instream *in = sink->streams;
+    const struct shuffle_wire_sinks sinks = shuffle_sink_placement(sink);
 
-    while (in != NULL && (in->state == SHUFFLE_IN_LOST || is_direct(in))) {
-        in = in->next;
-    }
-    return in;
+    return shuffle_sink_is_in(st, sink, &sinks);
 }
 
 void shuffle_sink_set_placement(
@@ -70,11 +61,17 @@ static bool is_without_dead_sinks(const struct shuffle_streams *st, const struct
     return kept == shuffle_wire_sinks_count(other) && other->epoch == sink->placement.epoch;
 }
 
-/* True if the sink's job keeps its placement between sources, which ends if a sink is lost. */
-static bool keeps_placement(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+/* True if a stream that is not lost uses the sink's placement. A job also keeps its placement
+ * between sources, which ends if a sink is lost. */
+static bool is_in_use(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     const struct shuffle_wire_sinks all = shuffle_sink_placement(sink);
 
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state != SHUFFLE_IN_LOST && !shuffle_placement_is_direct(in->placement_id)) {
+            return true;
+        }
+    }
     for (size_t i = 0; shuffle_sink_uses_keys(sink) && i < shuffle_wire_sinks_count(&all); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(&all, i);
         const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id.node);
@@ -92,35 +89,33 @@ static bool keeps_placement(const struct shuffle_streams *st, const struct shuff
 struct shuffle_wire_sinks shuffle_sink_in_force(
         const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (find_live_stream(sink) != NULL || keeps_placement(st, sink)) {
-        return shuffle_sink_placement(sink);
-    }
-    if (sink->placement.adopted_epoch != 0 && !shuffle_sink_uses_keys(sink)) {
+    if (is_in_use(st, sink) ||
+            (sink->placement.adopted_epoch != 0 && !shuffle_sink_uses_keys(sink))) {
         return shuffle_sink_placement(sink);
     }
     return (struct shuffle_wire_sinks){0};
 }
 
-bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_wire_open *open)
+enum shuffle_opened_code shuffle_sink_admit(const struct shuffle_streams *st,
+        struct shuffle_sink *sink, const struct shuffle_wire_open *open)
 {
     assert(!sink->mode->is_placed_by_epochs);
     if (shuffle_placement_is_direct(open->placement_id)) {
-        return true;
+        return SHUFFLE_OPENED_OK;
     }
-    if (find_live_stream(sink) != NULL || keeps_placement(st, sink)) {
+    if (is_in_use(st, sink)) {
         if (sink->placement.id == open->placement_id) {
-            return true;
+            return SHUFFLE_OPENED_OK;
         }
         if (!is_without_dead_sinks(st, sink, &open->sinks)) {
-            return false;
+            return SHUFFLE_OPENED_OTHER_PLACEMENT;
         }
     }
     if (open->sinks.epoch < sink->placement.adopted_epoch && !shuffle_sink_uses_keys(sink)) {
-        return false; /* OPENs with the adopted placement will follow */
+        return SHUFFLE_OPENED_OTHER_PLACEMENT; /* OPENs with the adopted placement will follow */
     }
     shuffle_sink_set_placement(sink, &open->sinks, open->placement_id);
-    return true;
+    return SHUFFLE_OPENED_OK;
 }
 
 /* True if the placement contains a former sink of this node, which means that it was decided before
@@ -142,8 +137,7 @@ static bool contains_former_sink(const struct shuffle_streams *st, const struct 
 void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks, bool is_in_time)
 {
-    const struct shuffle_wire_sinks before = shuffle_sink_placement(sink);
-    bool was_in = sink->placement.packed != NULL && shuffle_sink_is_in(st, sink, &before);
+    bool was_in = shuffle_sink_is_placed(st, sink);
     bool is_in = shuffle_sink_is_in(st, sink, sinks);
 
     assert(!sink->mode->is_placed_by_epochs);

@@ -11,13 +11,6 @@ static bool is_spare(const struct shuffle_sink *sink)
     return (sink->number & SHUFFLE_SINK_SPARE) != 0;
 }
 
-static bool is_placed(const struct shuffle_streams *st, const struct shuffle_sink *sink)
-{
-    const struct shuffle_wire_sinks sinks = shuffle_sink_placement(sink);
-
-    return shuffle_sink_is_in(st, sink, &sinks);
-}
-
 uint64_t shuffle_spare_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach)
 {
@@ -68,10 +61,10 @@ bool shuffle_spare_is_required(const struct shuffle_streams *st, struct shuffle_
         return is_spare(sink);
     }
     if (sink->mode->is_exactly_once && (sink->number & SHUFFLE_SINK_NEW) != 0 &&
-            !is_placed(st, sink)) {
+            !shuffle_sink_is_placed(st, sink)) {
         return shuffle_latest_placement_is_published(st, sink->stage);
     }
-    if (!sink->mode->is_exactly_once && !(is_spare(sink) && is_placed(st, sink))) {
+    if (!sink->mode->is_exactly_once && !(is_spare(sink) && shuffle_sink_is_placed(st, sink))) {
         return shuffle_sink_is_late(st, sink);
     }
     return is_spare(sink);
@@ -79,7 +72,7 @@ bool shuffle_spare_is_required(const struct shuffle_streams *st, struct shuffle_
 
 bool shuffle_spare_may_offer(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    return !sink->keys.are_kept || is_spare(sink) || is_placed(st, sink);
+    return !sink->keys.are_kept || is_spare(sink) || shuffle_sink_is_placed(st, sink);
 }
 
 bool shuffle_spare_adds_new_sink(
@@ -102,7 +95,8 @@ bool shuffle_spare_lacks_keys(const struct shuffle_streams *st, const struct shu
 {
     const struct shuffle_wire_sinks sinks = shuffle_sink_placement(sink);
 
-    return is_spare(sink) && is_placed(st, sink) && !shuffle_placement_has_only_spares(&sinks);
+    return is_spare(sink) && shuffle_sink_is_placed(st, sink) &&
+           !shuffle_placement_has_only_spares(&sinks);
 }
 
 bool shuffle_spare_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
