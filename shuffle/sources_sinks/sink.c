@@ -209,26 +209,16 @@ void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instre
 
 /* ---- the end ---- */
 
-static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+/* Ends all streams, sends the result to the sources that are not lost, and frees the sink. */
+static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+        enum shuffle_instream_state state, enum shuffle_fail_code code)
 {
     const struct shuffle_stage *stage = sink->stage;
     bool has_published = sink->keys.published_id != 0;
 
-    assert(sink->streams == NULL);
-    if (sink->state == SHUFFLE_SINK_RUNNING || shuffle_sink_has_partitions(sink)) {
-        publish_sinks(st, sink);
+    if (state == SHUFFLE_IN_FAILED) {
+        sink->mode->sink_left(st, sink);
     }
-    st->must_recheck = true;
-    shuffle_sink_close(st, sink);
-    if (has_published) {
-        shuffle_open_send_publish(st, stage);
-    }
-}
-
-/* Ends all streams, and sends the result to the sources that are not lost. */
-static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
-        enum shuffle_instream_state state, enum shuffle_fail_code code)
-{
     shuffle_ack_page_read(st, sink);
     shuffle_spare_end(sink);
     if (sink->mode->sink_detached != NULL) {
@@ -240,6 +230,14 @@ static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
         } else {
             shuffle_instream_end(st, sink->streams, state, code);
         }
+    }
+    if (sink->state == SHUFFLE_SINK_RUNNING || shuffle_sink_has_partitions(sink)) {
+        publish_sinks(st, sink);
+    }
+    st->must_recheck = true;
+    shuffle_sink_close(st, sink);
+    if (has_published) {
+        shuffle_open_send_publish(st, stage);
     }
 }
 
@@ -297,17 +295,14 @@ bool shuffle_sink_done(
         return false;
     }
     (void)shuffle_sink_on_ack(st, sink, done->taken);
-    end_streams(st, sink, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
     shuffle_notify_close(st, sink->program.client);
-    detach_sink(st, sink);
+    detach_sink(st, sink, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
     return true;
 }
 
 void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    sink->mode->sink_left(st, sink);
-    end_streams(st, sink, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
-    detach_sink(st, sink);
+    detach_sink(st, sink, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
 }
 
 /* Sends FAIL to the client and to all sources, and frees the sink. */
@@ -316,19 +311,7 @@ static void fail_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
 {
     shuffle_notify_fail(st, sink->program.client, sink->output.acked_records, code, text);
     shuffle_notify_close(st, sink->program.client);
-    sink->mode->sink_left(st, sink);
-    end_streams(st, sink, SHUFFLE_IN_FAILED, code);
-    detach_sink(st, sink);
-}
-
-static void fail_for_leaving(struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    char text[SHUFFLE_MESSAGE_BYTES];
-
-    (void)snprintf(text, sizeof(text), "node %llu is shutting down, which stops its %s of %s",
-            (unsigned long long)st->options.id, shuffle_sink_is_handle(sink) ? "peer" : "sink",
-            sink->stage->name);
-    fail_sink(st, sink, SHUFFLE_FAIL_DRAINING, text);
+    detach_sink(st, sink, SHUFFLE_IN_FAILED, code);
 }
 
 void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why)
@@ -407,14 +390,13 @@ void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, b
         report_undelivered(st, sink);
     }
     if (is_grace_over || is_idle || may_release_partitions(sink)) {
-        fail_for_leaving(st, sink);
-    }
-}
+        char text[SHUFFLE_MESSAGE_BYTES];
 
-static const char *loss_reason(const struct shuffle_instream *in)
-{
-    return in->header.has_other_columns ? ", because it has different columns from an older source"
-                                        : "";
+        (void)snprintf(text, sizeof(text), "node %llu is shutting down, which stops its %s of %s",
+                (unsigned long long)st->options.id, shuffle_sink_is_handle(sink) ? "peer" : "sink",
+                sink->stage->name);
+        fail_sink(st, sink, SHUFFLE_FAIL_DRAINING, text);
+    }
 }
 
 void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -425,6 +407,9 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
 
     if (sink->mode->reports_loss != NULL && !sink->mode->reports_loss(sink, in)) {
         return;
+    }
+    if (in->header.has_other_columns) {
+        why = ", because it has different columns from an older source";
     }
     if (shuffle_sink_is_handle(sink)) {
         shuffle_pairs_touch(&sink->stage->pairs, in->source.node, st->now_ms)->gaps++;
@@ -439,16 +424,6 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
                 shuffle_records_word(in->received_records), why);
     }
     shuffle_sink_notify_gap(st, sink, in, text);
-}
-
-void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->state == SHUFFLE_IN_LOST) {
-            shuffle_sink_notify_lost(st, sink, in, loss_reason(in));
-        }
-    }
-    shuffle_sink_evict(st, sink, "rolled back to the last commit, because a source was lost");
 }
 
 void shuffle_sink_fail_streams(
@@ -492,7 +467,7 @@ static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
         if (in->state == SHUFFLE_IN_LOST && in->waiting.blocks.head == NULL) {
             if (in->predecessors == 0 &&
                     (sink->mode->is_loss_settled == NULL || sink->mode->is_loss_settled(in))) {
-                shuffle_sink_notify_lost(st, sink, in, loss_reason(in));
+                shuffle_sink_notify_lost(st, sink, in, "");
                 shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
             }
         } else if (shuffle_instream_is_delivered(in) && !shuffle_leave_withholds_receipt(in)) {

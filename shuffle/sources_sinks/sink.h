@@ -51,7 +51,8 @@ void shuffle_sink_set_placement(
  * its program attaches again. `why` completes the sentence "the sink of words on node 2 …". */
 void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why);
 
-/* Reports a lost source to the client, after that source's last record. `why` ends the sentence. */
+/* Reports a lost source to the client, after that source's last record. `why` ends the sentence,
+ * unless the source was stopped because of its CSV columns. */
 void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, const char *why);
 
@@ -59,10 +60,6 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
  * sender. */
 void shuffle_sink_notify_gap(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, const char *text);
-
-/* Rolls an exactly-once sink back to the last commit by evicting it, because it has uncommitted
- * records of a lost source. */
-void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called when a worker of an at-most-once sink has exited. Fails the streams with unacknowledged
  * records, which may have gone to that worker. If `fails_open_streams` is set, it also fails the
