@@ -79,7 +79,6 @@ struct shuffle_workers {
     bool needs_keys; /* the sink has had more than one worker, or partition, at some time */
     uint8_t *header; /* the CSV header for workers that join later, or NULL */
     size_t header_bytes;
-    uint64_t acked_records; /* the sink's records in fully acknowledged spans */
     struct shuffle_worker_span spans[SHUFFLE_WORKER_SPANS]; /* a ring */
     size_t spans_head;
     size_t spans_count;
