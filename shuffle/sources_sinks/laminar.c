@@ -187,18 +187,6 @@ bool shuffle_streams_on_laminar_data(struct shuffle_streams *st, uint64_t now_ms
     return true;
 }
 
-/* Resumes reading once there is memory for everything that may arrive before the next pause. */
-static void check_memory(struct shuffle_streams *st, struct shuffle_laminar *laminar)
-{
-    const struct budget *budget = st->options.budget;
-
-    if (budget->max_bytes - budget->used_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
-        laminar->is_out_of_memory = false;
-    } else {
-        shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
-    }
-}
-
 /* ---- sending: from sources to LaminarDB nodes ---- */
 
 static void remove_source(struct shuffle_laminar *laminar, struct shuffle_laminar_source *source)
@@ -238,34 +226,16 @@ static void next_record(struct shuffle_laminar_source *source)
     block_skip(block, SHUFFLE_LAMINAR_HEAD_BYTES);
 }
 
-/* Asks the node whether everything for the latest remote is written. */
-static void request_flush(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+/* Asks the node to send the offered record, or to report when everything for the latest remote is
+ * written. */
+static void ask_node(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        enum shuffle_streams_action_type type)
 {
-    struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_LAMINAR_FLUSH, .client = source->client, .node = source->node};
+    const struct shuffle_streams_action action = {
+            .type = type, .client = source->client, .node = source->node};
 
     source->awaits_result = true;
-    source->is_flushing = true;
-    shuffle_streams_emit(st, &action);
-}
-
-/* Offers the first record to the node, possibly for a second time. A record for another remote
- * waits until everything for the previous remote is written, because losses are counted for one
- * remote only. */
-static void offer_record(struct shuffle_streams *st, struct shuffle_laminar_source *source)
-{
-    struct shuffle_streams_action action = {
-            .type = SHUFFLE_STREAMS_LAMINAR, .client = source->client};
-
-    if (source->offered_bytes == 0) {
-        next_record(source);
-    }
-    if (source->offered_node != source->node && source->node_records > 0 && !source->is_written) {
-        request_flush(st, source);
-        return;
-    }
-    source->awaits_result = true;
-    source->is_flushing = false;
+    source->is_flushing = type == SHUFFLE_STREAMS_LAMINAR_FLUSH;
     shuffle_streams_emit(st, &action);
 }
 
@@ -284,31 +254,31 @@ bool shuffle_laminar_fill_offer(
     return true;
 }
 
-/* Offers the next record, finishes the source, or resumes reading its client. Returns true if the
- * source has finished and was freed. */
+/* Offers the next record, possibly for a second time, finishes the source, or resumes reading its
+ * client. Returns true if the source has finished and was freed. A record for another remote waits
+ * until everything for the previous remote is written, because losses are counted for one remote
+ * only. */
 static bool advance_source(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
-    uint32_t client = source->client;
+    bool is_unwritten = source->node_records > 0 && !source->is_written;
 
     if (source->awaits_result) {
         return false;
     }
-    if (source->offered_bytes > 0 || source->records.head != NULL) {
-        offer_record(st, source);
-        return false;
+    if (source->offered == NULL && source->records.head != NULL) {
+        next_record(source);
     }
-    if (source->is_drained && source->sent_records > 0 && !source->is_written) {
-        request_flush(st, source);
-        return false;
-    }
-    if (source->is_drained) {
-        shuffle_notify_done(st, client, source->sent_records);
+    if (source->offered != NULL && (source->offered_node == source->node || !is_unwritten)) {
+        ask_node(st, source, SHUFFLE_STREAMS_LAMINAR);
+    } else if (is_unwritten && (source->offered != NULL || source->is_drained)) {
+        ask_node(st, source, SHUFFLE_STREAMS_LAMINAR_FLUSH);
+    } else if (source->is_drained) {
+        shuffle_notify_done(st, source->client, source->sent_records);
         remove_source(st->laminar, source);
         return true;
-    }
-    if (!source->is_reading) {
+    } else if (!source->is_reading) {
         source->is_reading = true;
-        shuffle_notify_read(st, client, true);
+        shuffle_notify_read(st, source->client, true);
     }
     return false;
 }
@@ -415,76 +385,67 @@ static size_t body_max(const struct shuffle_streams *st)
     return st->options.max_frame_bytes - SHUFFLE_VNODE_HEAD_BYTES;
 }
 
-static int refuse_long(const struct shuffle_streams *st,
-        const struct shuffle_laminar_source *source, struct error *err)
+static void fail_too_long(struct shuffle_streams *st, struct shuffle_laminar_source *source)
 {
     char number[FORMAT_TEXT_BYTES];
     char most[FORMAT_TEXT_BYTES];
+    char text[SHUFFLE_MESSAGE_BYTES];
 
-    return error_set(err, ERR_FULL,
+    (void)snprintf(text, sizeof(text),
             "record %s is longer than the %s bytes that shuffle.max_frame allows on this node",
             format_count(source->read_records + 1, number), format_count(body_max(st), most));
+    fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
-static int refuse_weft(uint64_t node, struct error *err)
+/* Queues the record in a block of its own, and sets `own` to NULL if it is used for that. Returns
+ * false if the record is refused, which fails and frees the source. */
+static bool keep_record(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        const struct shuffle_record *record, struct block **own)
 {
-    return error_set(err, ERR_FULL,
-            "node %llu is a Weft node, and the stage laminar is only for LaminarDB servers; send "
-            "to another stage",
-            (unsigned long long)node);
-}
+    const struct shuffle_member_entry *known = shuffle_members_find(&st->members, record->node);
+    char text[SHUFFLE_MESSAGE_BYTES];
+    struct block *block;
 
-static bool is_weft(const struct shuffle_streams *st, uint64_t node)
-{
-    const struct shuffle_member_entry *known = shuffle_members_find(&st->members, node);
-
-    return node == st->options.id || (known != NULL && known->facts.speaks_weft);
-}
-
-/* Queues the records, each in a block of its own, and sets `own` to NULL if it is used for one.
- * Returns ERR_INVALID if they are malformed, or ERR_FULL with a reason if one is refused. */
-static int keep_records(struct shuffle_streams *st, struct shuffle_laminar_source *source,
-        const struct shuffle_wire_data *data, struct block **own, struct error *err)
-{
-    struct shuffle_records records =
-            shuffle_records_of(data->records, SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
-    struct shuffle_record record;
-
-    while (shuffle_records_next(&records, &record)) {
-        struct block *block;
-
-        if (record.body.size > body_max(st)) {
-            return refuse_long(st, source, err);
-        }
-        if (is_weft(st, record.node)) {
-            return refuse_weft(record.node, err);
-        }
-        block = block_of_part(st, record.whole, own);
-        if (block == NULL) {
-            return error_set(err, ERR_FULL, "the node's memory budget has no room for a record");
-        }
-        block_list_push(&source->records, block);
-        source->read_records++;
+    if (record->body.size > body_max(st)) {
+        fail_too_long(st, source);
+        return false;
     }
-    return records.failed ? ERR_INVALID : 0;
+    if (record->node == st->options.id || (known != NULL && known->facts.speaks_weft)) {
+        (void)snprintf(text, sizeof(text),
+                "node %llu is a Weft node, and the stage laminar is only for LaminarDB servers; "
+                "send to another stage",
+                (unsigned long long)record->node);
+        fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, text);
+        return false;
+    }
+    block = block_of_part(st, record->whole, own);
+    if (block == NULL) {
+        fail_source(st, source, SHUFFLE_FAIL_NODE_LOST,
+                "the node's memory budget has no room for a record");
+        return false;
+    }
+    block_list_push(&source->records, block);
+    source->read_records++;
+    return true;
 }
 
 static bool accept_data(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         const struct shuffle_wire_data *data, struct block **own)
 {
-    struct error err;
-    int code;
+    struct shuffle_records records =
+            shuffle_records_of(data->records, SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
+    struct shuffle_record record;
 
     if (data->first != source->read_records || source->is_drained) {
         return false;
     }
-    code = keep_records(st, source, data, own, &err);
-    if (code == ERR_INVALID) {
-        return false;
+    while (shuffle_records_next(&records, &record)) {
+        if (!keep_record(st, source, &record, own)) {
+            return true;
+        }
     }
-    if (code != 0) {
-        fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, err.text);
-        return true;
+    if (records.failed) {
+        return false;
     }
     if (source->is_reading) {
         source->is_reading = false;
@@ -529,14 +490,12 @@ bool shuffle_laminar_client(struct shuffle_streams *st, struct shuffle_laminar_s
 bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
 {
     struct shuffle_laminar_source *source = shuffle_laminar_find(st->laminar, client);
-    struct error err;
 
     st->now_ms = now_ms;
     if (source == NULL) {
         return false;
     }
-    (void)refuse_long(st, source, &err);
-    fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, err.text);
+    fail_too_long(st, source);
     return true;
 }
 
@@ -554,13 +513,16 @@ void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client)
 void shuffle_laminar_flush(struct shuffle_streams *st)
 {
     struct shuffle_laminar *laminar = st->laminar;
+    const struct budget *budget = st->options.budget;
     size_t i = 0;
 
-    if (laminar->is_out_of_memory) {
-        check_memory(st, laminar);
+    /* Reading resumes once there is memory for everything that may arrive before the next pause. */
+    if (budget->max_bytes - budget->used_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
+        laminar->is_out_of_memory = false;
     }
-    if (laminar->waiting_bytes - laminar->held_bytes <= SHUFFLE_LAMINAR_WAITING_BYTES / 2 &&
-            !laminar->is_out_of_memory) {
+    if (laminar->is_out_of_memory) {
+        shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
+    } else if (laminar->waiting_bytes - laminar->held_bytes <= SHUFFLE_LAMINAR_WAITING_BYTES / 2) {
         set_paused(st, laminar, false);
     }
     while (i < laminar->sources_count) {
