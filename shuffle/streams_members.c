@@ -18,7 +18,6 @@
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/source.h"
 #include "shuffle/streams.h"
-#include "shuffle/tables/key_owners.h"
 #include "shuffle/tables/member_table.h"
 
 void shuffle_streams_recheck(struct shuffle_streams *st)
@@ -93,9 +92,12 @@ static void streams_up(struct shuffle_streams *st, uint64_t node)
     }
 }
 
-/* Tells the outgoing streams on the link that it has ended. */
-static void streams_down(struct shuffle_streams *st, uint32_t link)
+/* Handles the end or replacement of our link to the member. */
+static void lose_link(struct shuffle_streams *st, struct shuffle_member_entry *entry)
 {
+    uint32_t link = entry->link;
+
+    entry->link = 0;
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             if (s->streams[i]->link == link) {
@@ -103,17 +105,7 @@ static void streams_down(struct shuffle_streams *st, uint32_t link)
             }
         }
     }
-}
-
-/* Handles the end or replacement of our link to the member. */
-static void lose_link(struct shuffle_streams *st, struct shuffle_member_entry *entry)
-{
-    uint32_t link = entry->link;
-    uint64_t node = entry->facts.id;
-
-    entry->link = 0;
-    streams_down(st, link);
-    shuffle_barriers_on_link_down(st, node);
+    shuffle_barriers_on_link_down(st, entry->facts.id);
 }
 
 void shuffle_streams_on_link_up(
@@ -161,24 +153,12 @@ void shuffle_streams_on_link_down(struct shuffle_streams *st, uint64_t now_ms, u
     st->must_recheck = true;
 }
 
-/* Returns the source's stream to that node, or NULL. */
-static struct shuffle_outstream *stream_to(const struct shuffle_source *s, uint64_t node)
-{
-    size_t at = shuffle_placement_find(&s->placement, node);
-
-    return at < s->placement.sinks_count ? s->streams[at] : NULL;
-}
-
 void shuffle_streams_on_connecting(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t node, const char *to)
 {
     shuffle_streams_enter(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        struct shuffle_outstream *out = stream_to(s, node);
-
-        if (out != NULL) {
-            shuffle_open_send_on_connecting(st, out, to);
-        }
+        shuffle_open_send_on_connecting(st, s, node, to);
     }
 }
 
@@ -187,11 +167,7 @@ void shuffle_streams_on_unreachable(
 {
     shuffle_streams_enter(st, now_ms);
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        struct shuffle_outstream *out = stream_to(s, node);
-
-        if (out != NULL) {
-            shuffle_source_unreachable(st, out, text);
-        }
+        shuffle_open_send_on_unreachable(st, s, node, text);
     }
 }
 

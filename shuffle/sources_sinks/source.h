@@ -62,10 +62,6 @@ void shuffle_source_fail_excluded(struct shuffle_streams *st, struct shuffle_out
  * its OPENs. */
 void shuffle_source_link_down(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Handles a failed attempt to connect to the stream's node. */
-void shuffle_source_unreachable(
-        struct shuffle_streams *st, struct shuffle_outstream *out, const char *why);
-
 /* Checks the source's timeouts and the nodes of its sinks. Returns true if it had to act, in which
  * case the source may have been freed. */
 bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source);
