@@ -67,23 +67,16 @@ static bool owes_frame(const struct shuffle_instream *in)
            shuffle_instream_is_delivered(in);
 }
 
-static bool has_busy_stream(const struct shuffle_sink *sink)
-{
-    const struct shuffle_instream *in = sink->due;
-
-    while (in != NULL && !owes_frame(in)) {
-        in = in->lists.next_due;
-    }
-    return in != NULL;
-}
-
 static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    bool is_ending = sink->state == SHUFFLE_SINK_ENDING;
-
-    if (st->drain_at_ms != 0 || sink->cut.state != SHUFFLE_SINK_CUT_NONE || is_ending ||
-            has_busy_stream(sink)) {
+    if (st->drain_at_ms != 0 || sink->cut.state != SHUFFLE_SINK_CUT_NONE ||
+            sink->state == SHUFFLE_SINK_ENDING) {
         return false;
+    }
+    for (const struct shuffle_instream *in = sink->due; in != NULL; in = in->lists.next_due) {
+        if (owes_frame(in)) {
+            return false;
+        }
     }
     return !sink->mode->retains_records ||
            (sink->due == NULL && sink->pace.state == SHUFFLE_SINK_PROMPT &&
@@ -152,40 +145,27 @@ static void flush_sinks(struct shuffle_streams *st)
     }
 }
 
-/* Applies what has changed since the previous turn. A failed cut goes first, because removing it
- * releases records and OPENs that the other steps then handle. */
-static void apply_changes(struct shuffle_streams *st)
-{
-    shuffle_barriers_clear_failed(st);
-    if (st->must_recheck) {
-        shuffle_streams_recheck(st);
-    }
-}
-
-/* Moves records from the sources to the sinks. The checkpoint is aligned in between, so that the
- * sinks of a node that has just become aligned are sent their MARK in the same turn. */
-static void move_records(struct shuffle_streams *st)
-{
-    flush_sources(st);
-    shuffle_barriers_align(st);
-    flush_sinks(st);
-    shuffle_laminar_flush(st);
-}
-
-/* Reports the cuts that all sinks have written by now, and requests epochs. */
-static void report_cuts(struct shuffle_streams *st)
-{
-    shuffle_barriers_finish(st);
-    shuffle_commit_end_turn(st);
-}
-
 void shuffle_streams_flush(struct shuffle_streams *st, uint64_t now_ms)
 {
     st->now_ms = now_ms;
     st->is_unsettled = false;
     st->turn_ms = UINT64_MAX;
-    apply_changes(st);
-    move_records(st);
-    report_cuts(st);
+
+    /* A failed cut goes first, because removing it releases records and OPENs that the other steps
+     * then handle. */
+    shuffle_barriers_clear_failed(st);
+    if (st->must_recheck) {
+        shuffle_streams_recheck(st);
+    }
+
+    /* The checkpoint is aligned between the sources and the sinks, so that the sinks of a node that
+     * has just become aligned are sent their MARK in the same turn. */
+    flush_sources(st);
+    shuffle_barriers_align(st);
+    flush_sinks(st);
+    shuffle_laminar_flush(st);
+
+    shuffle_barriers_finish(st);
+    shuffle_commit_end_turn(st);
     unschedule_idle_programs(st);
 }
