@@ -2,6 +2,7 @@
  * each end. Connections do not compete for bandwidth, unless a test gives their nodes uplinks. */
 #include "sim/internal.h"
 
+#include "base/list.h"
 #include "base/macros.h"
 #include "shuffle/link/congestion.h"
 
@@ -278,14 +279,7 @@ void world_consume_input(struct world *w, struct world_endpoint *end, size_t byt
 
 static void remove_end(struct world *w, struct world_endpoint *end)
 {
-    struct world_endpoint **at = &w->nodes[end->node]->ends;
-
-    while (*at != NULL && *at != end) {
-        at = &(*at)->next;
-    }
-    if (*at == end) {
-        *at = end->next;
-    }
+    LIST_UNLINK(world_endpoint, &w->nodes[end->node]->ends, end, next);
     if (end->state == WORLD_END_CONNECTING) {
         world_peer_endpoint(end)->state = WORLD_END_CLOSED;
     }

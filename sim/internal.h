@@ -536,8 +536,6 @@ struct world_program *world_add_program(
 struct world_program *world_add_source(
         struct world *w, uint64_t node, const char *stage, uint64_t pace_us, size_t record_bytes);
 void world_schedule(struct world *w, struct world_program *c, uint64_t at_us);
-/* Removes the program from its node's clients. */
-void world_disconnect(struct world *w, struct world_program *c);
 /* Reports that the node has closed its side of the program's connection. */
 void world_cut_off(struct world *w, struct world_program *c);
 /* Makes the program exit, which closes its socket. */

@@ -6,6 +6,7 @@
 #include "sim/internal.h"
 
 #include "base/array.h"
+#include "base/list.h"
 #include "base/macros.h"
 
 enum {
@@ -174,7 +175,7 @@ static void feed_client(struct world *w, struct world_node *n, void *about)
     struct bytes bytes = byte_queue_peek(&c->to_node);
 
     if (bytes.size == 0 || !c->is_read) {
-        world_disconnect(w, c);
+        LIST_UNLINK(world_program, &n->first_client, c, next);
         node_client_gone(&n->core, world_clock_ms(n), c->client);
         return;
     }

@@ -1,6 +1,7 @@
 /* Programs at the local sockets of simulated nodes: the protocol of `weft send`,
  * `weft recv` and `weft barrier`, as the node sees it. */
 #include "base/hash.h"
+#include "base/list.h"
 #include "base/macros.h"
 #include "shuffle/wire/record.h"
 #include "sim/internal.h"
@@ -109,22 +110,10 @@ void world_exit_program(
     }
 }
 
-void world_disconnect(struct world *w, struct world_program *c)
-{
-    struct world_program **at = &w->nodes[c->node]->first_client;
-
-    while (*at != NULL && *at != c) {
-        at = &(*at)->next;
-    }
-    if (*at == c) {
-        *at = c->next;
-    }
-}
-
 /* The program can still read the data that has already arrived. */
 void world_cut_off(struct world *w, struct world_program *c)
 {
-    world_disconnect(w, c);
+    LIST_UNLINK(world_program, &w->nodes[c->node]->first_client, c, next);
     c->is_cut_off = true;
     world_schedule(w, c, w->now_us + world_random(w, WORLD_DELAY_US));
 }

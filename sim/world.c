@@ -57,8 +57,6 @@ void world_free(struct world *w)
     world_free_events(w);
     for (struct world_conn *c = w->conns; c != NULL; c = c->next) {
         c->events = 0;
-        world_discard_endpoint(w, &c->ends[0]);
-        world_discard_endpoint(w, &c->ends[1]);
     }
     world_free_conns(w);
     world_free_programs(w);
