@@ -103,36 +103,25 @@ uint64_t world_now_ms(const struct world *w)
     return (w->now_us - WORLD_BEGIN_US) / 1000;
 }
 
-/* Performs the next event, unless it is due after `end_us`. */
-static bool perform_next_event(struct world *w, uint64_t end_us)
-{
-    struct world_event event;
-
-    if (w->heap_count == 0 || w->heap[0].due_us > end_us) {
-        return false;
-    }
-    event = take_first(w);
-    w->now_us = MAX(event.due_us, w->now_us);
-    if (event.end != NULL) {
-        event.end->conn->events--;
-    }
-    event.handler(w, &event);
-    return true;
-}
-
 void world_run(struct world *w, uint64_t ms)
 {
     const size_t most = STEPS_PER_MOMENT_MAX * w->options.nodes;
     uint64_t end_us = w->now_us + ms * 1000;
-    uint64_t moment_us = w->now_us;
     size_t steps = 0;
 
-    while (perform_next_event(w, end_us)) {
-        steps = w->now_us == moment_us ? steps + 1 : 0;
-        moment_us = w->now_us;
-        if (steps > most) {
+    while (w->heap_count > 0 && w->heap[0].due_us <= end_us) {
+        const struct world_event event = take_first(w);
+
+        if (event.due_us > w->now_us) {
+            w->now_us = event.due_us;
+            steps = 0;
+        } else if (++steps > most) {
             world_fail(w, 0, "time stands still: a node or event is always due");
         }
+        if (event.end != NULL) {
+            event.end->conn->events--;
+        }
+        event.handler(w, &event);
     }
     w->now_us = end_us;
     world_free_conns(w);
