@@ -1,4 +1,5 @@
 /* The simulated network: links, cuts, and datagrams. */
+#include "base/macros.h"
 #include "sim/internal.h"
 
 enum {
@@ -65,54 +66,43 @@ void world_end_faults(struct world *w)
 
 /* --- what a link does to a datagram -------------------------------------------------- */
 
-static uint64_t delay_us(struct world *w, const struct world_link *link)
-{
-    return link->delay_us + world_random(w, link->jitter_us);
-}
-
 uint64_t world_delay_us(struct world *w, uint64_t from, uint64_t to)
 {
-    return delay_us(w, world_link_of(w, from, to));
+    const struct world_link *link = world_link_of(w, from, to);
+
+    return link->delay_us + world_random(w, link->jitter_us);
 }
 
 /* Gilbert's loss model: all datagrams inside a burst are lost, and none outside. A burst ends
  * with probability 1/burst, and begins with the probability that yields the average `loss`. */
-static bool is_lost_in_burst(struct world *w, const struct world_link *link, bool *is_in_burst)
+static bool is_lost(struct world *w, const struct world_link *link, struct world_pair *pair)
 {
-    double switch_probability =
-            *is_in_burst ? 1.0 / link->burst : link->loss / ((1.0 - link->loss) * link->burst);
+    double switch_probability;
 
-    if (world_random_bool(w, switch_probability)) {
-        *is_in_burst = !*is_in_burst;
+    if (link->burst <= 1.0 || link->loss >= 1.0) {
+        return world_random_bool(w, link->loss);
     }
-    return *is_in_burst;
+    switch_probability =
+            pair->is_in_burst ? 1.0 / link->burst : link->loss / ((1.0 - link->loss) * link->burst);
+    if (world_random_bool(w, switch_probability)) {
+        pair->is_in_burst = !pair->is_in_burst;
+    }
+    return pair->is_in_burst;
 }
 
-static bool is_lost(struct world *w, const struct world_link *link, bool *is_in_burst)
-{
-    return link->burst > 1.0 && link->loss < 1.0 ? is_lost_in_burst(w, link, is_in_burst)
-                                                 : world_random_bool(w, link->loss);
-}
-
-/* Queues a datagram on a link with limited bandwidth, and sets `from_us` to when it has been
- * sent. Returns false if the queue is full. */
-static bool enqueue_datagram(const struct world *w, const struct world_link *link,
-        uint64_t *free_us, size_t size, uint64_t *from_us)
+/* Queues a datagram on a link with limited bandwidth. It has been sent at the pair's new `free_us`.
+ * Returns false if the queue is full. */
+static bool enqueue_datagram(
+        const struct world *w, const struct world_link *link, struct world_pair *pair, size_t size)
 {
     uint64_t most = link->queue_bytes > 0 ? link->queue_bytes : (uint64_t)WORLD_QUEUE_BYTES;
-    uint64_t waiting;
+    uint64_t from_us = MAX(pair->free_us, w->now_us);
+    uint64_t waiting = (from_us - w->now_us) * link->datagram_bytes_per_s / 1000000;
 
-    *from_us = w->now_us;
-    if (link->datagram_bytes_per_s == 0) {
-        return true;
-    }
-    *free_us = *free_us > w->now_us ? *free_us : w->now_us;
-    waiting = (*free_us - w->now_us) * link->datagram_bytes_per_s / 1000000;
     if (waiting > 0 && waiting + size > most) {
         return false;
     }
-    *free_us += size * 1000000 / link->datagram_bytes_per_s;
-    *from_us = *free_us;
+    pair->free_us = from_us + size * 1000000 / link->datagram_bytes_per_s;
     return true;
 }
 
@@ -121,22 +111,27 @@ bool world_plan_delivery(struct world *w, uint64_t from, uint64_t to, size_t siz
 {
     const struct world_link *link = world_link_of(w, from, to);
     struct world_pair *pair = pair_of(w, from, to);
-    uint64_t from_us;
+    uint64_t from_us = w->now_us;
 
     if ((w->hooks.queue_datagram != NULL && !w->hooks.queue_datagram(w, from, size)) ||
             (link->datagram_max_bytes > 0 && size > link->datagram_max_bytes) ||
-            is_lost(w, link, &pair->is_in_burst) ||
-            !enqueue_datagram(w, link, &pair->free_us, size, &from_us)) {
+            is_lost(w, link, pair)) {
         return false;
+    }
+    if (link->datagram_bytes_per_s > 0) {
+        if (!enqueue_datagram(w, link, pair, size)) {
+            return false;
+        }
+        from_us = pair->free_us;
     }
     if (w->hooks.queue_delay_us != NULL) {
         from_us += w->hooks.queue_delay_us(w, from);
     }
-    *due_us = from_us + delay_us(w, link);
+    *due_us = from_us + world_delay_us(w, from, to);
     if (world_random_bool(w, link->reordered)) {
         *due_us += link->reorder_us;
     }
-    *again_us = world_random_bool(w, link->doubled) ? from_us + delay_us(w, link) : 0;
+    *again_us = world_random_bool(w, link->doubled) ? from_us + world_delay_us(w, from, to) : 0;
     return true;
 }
 
