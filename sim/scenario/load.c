@@ -153,8 +153,7 @@ static void start_load_program(struct run *r, struct run_program *p)
         c = world_add_source(w, p->node, stage->name, stage->pace_us, (size_t)stage->record_bytes);
         world_put_attach(w, c, SHUFFLE_ROLE_SOURCE, 1, bytes_text(""));
     }
-    p->program = c->number;
-    p->is_running = true;
+    p->running = c;
     p->life = w->nodes[p->node]->life;
 }
 
@@ -171,7 +170,7 @@ static bool may_start(const struct run *r, const struct run_program *p)
  * node died. */
 static void count_source(struct run *r, const struct run_program *p)
 {
-    const struct world_program *program = world_program(r->world, p->program);
+    const struct world_program *program = p->running;
     struct run_failures *f = &r->records.failures[p->stage - r->scenario->stages];
     const struct world_node *node = r->world->nodes[p->node];
     uint64_t lost = program->sent - program->taken;
@@ -210,17 +209,14 @@ static void report_failures(struct run *r, size_t stage)
 
 static void observe_program(struct run *r, struct run_program *p)
 {
-    if (p->is_running) {
-        if (!world_program_has_ended(r->world, p->program)) {
-            return;
-        }
+    if (p->running != NULL && world_has_ended(p->running)) {
         if (!p->is_sink) {
             count_source(r, p);
         }
-        p->is_running = false;
+        p->running = NULL;
         p->next_ms = run_now_ms(r) + RESTART_MS;
     }
-    if (may_start(r, p)) {
+    if (p->running == NULL && may_start(r, p)) {
         start_load_program(r, p);
     }
 }
@@ -234,19 +230,18 @@ static void end_sources(struct run *r)
     for (size_t i = 0; i < records->programs_count; i++) {
         const struct run_program *p = &records->programs[i];
 
-        if (!p->is_sink && p->is_running &&
-                world_program(r->world, p->program)->state == WORLD_RUNNING) {
-            world_end_source(r->world, p->program);
+        if (!p->is_sink && p->running != NULL && p->running->state == WORLD_RUNNING) {
+            world_end_source(r->world, p->running->number);
         }
     }
     for (size_t i = 0; i < records->programs_count; i++) {
         const struct run_program *p = &records->programs[i];
 
-        if (p->is_sink || !p->is_running) {
+        if (p->is_sink || p->running == NULL) {
             continue;
         }
-        if (world_program(r->world, p->program)->state == WORLD_RUNNING) {
-            (void)world_within(r->world, world_program_has_ended, p->program, DRAIN_MS);
+        if (p->running->state == WORLD_RUNNING) {
+            (void)world_within(r->world, world_program_has_ended, p->running->number, DRAIN_MS);
         }
         count_source(r, p);
     }

@@ -76,8 +76,7 @@ struct run_program {
     const struct scenario_stage *stage;
     uint64_t node;
     bool is_sink;
-    bool is_running;
-    size_t program;
+    const struct world_program *running; /* NULL while the program waits for its next start. */
     uint64_t life; /* Its node's `life` when the program started. */
     uint64_t next_ms; /* The earliest time at which it may restart. */
 };
