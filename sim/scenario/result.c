@@ -3,6 +3,7 @@
 #include <stdarg.h>
 
 #include "base/macros.h"
+#include "base/sort.h"
 #include "base/text/format.h"
 #include "base/text/write_json.h"
 #include "sim/scenario/run_internal.h"
@@ -40,25 +41,24 @@ const char *run_nodes_text(const struct scenario_nodes *nodes, char text[static 
     enum {
         SPARE_BYTES = 24, /* Room for one more range, or for three dots. */
     };
-    size_t used = (size_t)snprintf(
-            text, RUN_NODES_BYTES, "node%s", scenario_count_nodes(nodes) == 1 ? "" : "s");
     char comma = ' ';
-    uint64_t last;
 
-    for (uint64_t node = 1; node <= SCENARIO_NODES_MAX; node = last + 1) {
-        last = node;
+    (void)snprintf(text, RUN_NODES_BYTES, "node%s", scenario_count_nodes(nodes) == 1 ? "" : "s");
+    for (uint64_t node = 1; node <= SCENARIO_NODES_MAX; node++) {
+        uint64_t first = node;
+
         if (!nodes->has[node]) {
             continue;
         }
-        while (last < SCENARIO_NODES_MAX && nodes->has[last + 1]) {
-            last++;
+        while (node < SCENARIO_NODES_MAX && nodes->has[node + 1]) {
+            node++;
         }
-        if (used + SPARE_BYTES > RUN_NODES_BYTES) {
-            (void)snprintf(text + used, RUN_NODES_BYTES - used, ",...");
+        if (strlen(text) + SPARE_BYTES > RUN_NODES_BYTES) {
+            format_append(text, RUN_NODES_BYTES, ",...");
             break;
         }
-        used += (size_t)snprintf(text + used, RUN_NODES_BYTES - used,
-                last == node ? "%c%" PRIu64 : "%c%" PRIu64 "-%" PRIu64, comma, node, last);
+        format_append(text, RUN_NODES_BYTES,
+                first == node ? "%c%" PRIu64 : "%c%" PRIu64 "-%" PRIu64, comma, first, node);
         comma = ',';
     }
     return text;
@@ -141,14 +141,6 @@ static const struct {
     size_t percent;
 } percentiles[PERCENTILES] = {{"p50", 50}, {"p99", 99}, {"max", 100}};
 
-static int compare(const void *a, const void *b)
-{
-    int64_t x = *(const int64_t *)a;
-    int64_t y = *(const int64_t *)b;
-
-    return x < y ? -1 : x > y;
-}
-
 struct statistics {
     size_t count;
     size_t never;
@@ -160,7 +152,7 @@ static struct statistics statistics_of(const struct scenario_samples *samples)
     struct statistics found = {.count = samples->count};
 
     if (found.count > 0) {
-        qsort(samples->values, found.count, sizeof(int64_t), compare);
+        qsort(samples->values, found.count, sizeof(int64_t), sort_compare_id);
     }
     while (found.never < found.count &&
             samples->values[found.count - 1 - found.never] == SCENARIO_NEVER) {
@@ -225,7 +217,8 @@ static void print_moment(const struct scenario_moment *m, FILE *out)
 void scenario_result_print(struct scenario_result *all, const struct scenario *s,
         const struct columns_style *style, FILE *out)
 {
-    size_t more = all->moments_left_out;
+    size_t printed = MIN(all->moments_count, LINES_MAX);
+    size_t more = all->moments_count - printed + all->moments_left_out;
     char texts[3][FORMAT_TEXT_BYTES];
 
     columns_put_text(bytes_text(s->conf->file), out);
@@ -240,12 +233,8 @@ void scenario_result_print(struct scenario_result *all, const struct scenario *s
                 "\n\nEvents of the first run:\n\n",
                 s->runs, s->seed, s->seed + s->runs - 1);
     }
-    for (size_t i = 0; i < all->moments_count; i++) {
-        if (i < LINES_MAX) {
-            print_moment(&all->moments[i], out);
-        } else {
-            more++;
-        }
+    for (size_t i = 0; i < printed; i++) {
+        print_moment(&all->moments[i], out);
     }
     if (more > 0) {
         (void)fprintf(out, "%12s  and %zu more: -o json has %s\n", "", more,
