@@ -9,6 +9,7 @@
  * refused streams. It keeps repeating their OPENs, which tells it when such a sink has exited. */
 #include <stdlib.h>
 
+#include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
@@ -77,66 +78,41 @@ static struct shuffle_wire_mark stream_mark(
 
 /* ---- the first placement ---- */
 
-/* A stage with exactly-once sinks ignores its at-most-once sinks. Tells the client about any such
- * sinks, because the user probably expects them to be used. */
-static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source *source)
+/* Describes the wait of a source whose stage has too few exactly-once sinks. `placed` lists them,
+ * and is NULL if the stage has no placement. */
+static void explain_missing_sinks(const struct shuffle_streams *st,
+        const struct shuffle_source *source, const struct shuffle_wire_sinks *placed,
+        struct shuffle_reason *why)
 {
-    const struct shuffle_excluded none = {0};
-    struct shuffle_wire_sinks ignored =
-            shuffle_open_send_list_sinks(st, bytes_text(source->stage->name), &none);
+    const struct shuffle_wire_sinks ignored = shuffle_open_send_list_sinks(
+            st, bytes_text(source->stage->name), &(struct shuffle_excluded){.count = 0});
     char nodes[SHUFFLE_MESSAGE_BYTES];
-    struct shuffle_reason why;
 
-    if (shuffle_wire_sinks_count(&ignored) == 0) {
-        return false;
-    }
-    (void)shuffle_reason_set(&why, SHUFFLE_WAIT_MORE_SINKS, shuffle_open_send_only_node(&ignored),
-            "waiting for %u exactly-once sinks of stage %s: at-most-once sinks on %s do not count; "
-            "restart them with --commit-to",
-            source->want, source->stage->name, shuffle_nodes_text(&ignored, nodes));
-    shuffle_open_send_notify(st, source, &why);
-    return true;
-}
-
-/* Tells the client that its stage has too few exactly-once sinks. `live` lists the placed sinks, or
- * the at-most-once sinks if there is no placement. */
-static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_source *source,
-        const struct shuffle_wire_sinks *live)
-{
-    struct shuffle_reason why = {.code = SHUFFLE_WAIT_MORE_SINKS,
-            .text = "waiting for an exactly-once sink, which a named source needs; the stage's "
-                    "sinks are at-most-once (no --commit-to)"};
-
-    if (shuffle_wire_sinks_count(live) < source->want) {
-        shuffle_open_send_explain_missing(st, source, live, &why);
-    }
-    if (source->name != NULL && source->name->base_ended != 0 &&
-            (why.code == SHUFFLE_WAIT_NO_SINK || why.code == SHUFFLE_WAIT_MORE_SINKS)) {
-        const struct shuffle_reason plain = why;
-
-        (void)shuffle_reason_set(&why, plain.code, plain.node,
-                "%s; the name \"%s\" had already finished, so the sinks of its job may have exited",
-                plain.text, source->name->text);
-    }
-    shuffle_open_send_notify(st, source, &why);
-}
-
-/* A source of a stage with fixed partitions waits for all of them, however many sinks it wants, and
- * never falls back to at-most-once sinks. */
-static void open_partitions(struct shuffle_streams *st, struct shuffle_source *source,
-        const struct shuffle_wire_sinks *placed)
-{
-    struct shuffle_reason why;
-
-    if (placed != NULL) {
-        shuffle_open_send_begin(st, source, placed);
+    /* A stage with exactly-once sinks ignores its at-most-once sinks. The client is told about any
+     * such sinks, because the user probably expects them to be used. */
+    if (placed != NULL && shuffle_wire_sinks_count(&ignored) > 0) {
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SINKS,
+                shuffle_open_send_only_node(&ignored),
+                "waiting for %u exactly-once sinks of stage %s: at-most-once sinks on %s do not "
+                "count; restart them with --commit-to",
+                source->want, source->stage->name, shuffle_nodes_text(&ignored, nodes));
         return;
     }
-    if (!shuffle_claims_why_stage_waits(st, source->stage, &why)) {
-        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING, 0,
-                "waiting for the cluster to place the partitions of stage %s", source->stage->name);
+    if (placed != NULL) {
+        shuffle_open_send_explain_missing(st, source, placed, why);
+    } else if (shuffle_wire_sinks_count(&ignored) < source->want) {
+        shuffle_open_send_explain_missing(st, source, &ignored, why);
+    } else {
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SINKS, 0,
+                "waiting for an exactly-once sink, which a named source needs; the stage's "
+                "sinks are at-most-once (no --commit-to)");
     }
-    shuffle_open_send_notify(st, source, &why);
+    if (source->name != NULL && source->name->base_ended != 0 &&
+            (why->code == SHUFFLE_WAIT_NO_SINK || why->code == SHUFFLE_WAIT_MORE_SINKS)) {
+        format_append(why->text, sizeof(why->text),
+                "; the name \"%s\" had already finished, so the sinks of its job may have exited",
+                source->name->text);
+    }
 }
 
 /* The leader usually takes an idle node back within a round trip, so the client is told of the wait
@@ -152,11 +128,14 @@ static void wait_for_return(struct shuffle_streams *st, struct shuffle_source *s
     }
 }
 
+/* A source of a stage with fixed partitions waits for all of them, however many sinks it wants, and
+ * never falls back to at-most-once sinks. */
 static bool open_source(struct shuffle_streams *st, struct shuffle_source *source)
 {
     struct bytes stage = bytes_text(source->stage->name);
     const struct shuffle_wire_sinks *placed = shuffle_placements_in_force(st, stage);
     bool has_enough = placed != NULL && shuffle_wire_sinks_count(placed) >= source->want;
+    bool has_partitions = shuffle_partitions_of(&st->commit->partitions, stage) != NULL;
     struct shuffle_reason why;
 
     if (!shuffle_named_may_open(st, source)) {
@@ -174,19 +153,18 @@ static bool open_source(struct shuffle_streams *st, struct shuffle_source *sourc
     shuffle_open_send_set_mode(source, placed != NULL ? st->exactly_once : st->at_most_once);
     if (placed != NULL && st->is_aside) {
         wait_for_return(st, source);
-    } else if (shuffle_partitions_of(&st->commit->partitions, stage) != NULL) {
-        open_partitions(st, source, placed);
-    } else if (has_enough) {
+    } else if (has_enough || (placed != NULL && has_partitions)) {
         shuffle_open_send_begin(st, source, placed);
-    } else if (placed != NULL) {
-        if (!notify_mixed_sinks(st, source)) {
-            notify_missing_sinks(st, source, placed);
+    } else if (has_partitions) {
+        if (!shuffle_claims_why_stage_waits(st, source->stage, &why)) {
+            (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING, 0,
+                    "waiting for the cluster to place the partitions of stage %s",
+                    source->stage->name);
         }
-    } else if (source->name != NULL) {
-        const struct shuffle_wire_sinks live =
-                shuffle_open_send_list_sinks(st, stage, &(struct shuffle_excluded){.count = 0});
-
-        notify_missing_sinks(st, source, &live);
+        shuffle_open_send_notify(st, source, &why);
+    } else if (placed != NULL || source->name != NULL) {
+        explain_missing_sinks(st, source, placed, &why);
+        shuffle_open_send_notify(st, source, &why);
     } else {
         return false;
     }
