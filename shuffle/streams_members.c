@@ -80,18 +80,6 @@ void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t no
     }
 }
 
-/* Tells the outgoing streams to the node that a link is up. */
-static void streams_up(struct shuffle_streams *st, uint64_t node)
-{
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        for (size_t i = 0; i < s->streams_count; i++) {
-            if (s->streams[i]->sink.node == node) {
-                shuffle_open_send_on_link_up(st, s->streams[i]);
-            }
-        }
-    }
-}
-
 /* Handles the end or replacement of our link to the member. */
 static void lose_link(struct shuffle_streams *st, struct shuffle_member_entry *entry)
 {
@@ -121,7 +109,9 @@ void shuffle_streams_on_link_up(
             lose_link(st, entry);
         }
         entry->link = link;
-        streams_up(st, node);
+        for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+            shuffle_open_send_on_link_up(st, s, node);
+        }
     }
     entry = shuffle_members_find(&st->members, node);
     if (entry != NULL) { /* Gossip may not know the node yet. */
