@@ -22,13 +22,6 @@ static uint64_t bytes_in(const struct block_list *list)
     return bytes;
 }
 
-/* Moves the records that arrived after the link's barrier to the common queue. */
-static void requeue_held(struct shuffle_laminar *laminar, struct shuffle_laminar_link *link)
-{
-    laminar->held_bytes -= bytes_in(&link->after_cut);
-    block_list_move(shuffle_laminar_open_queue(laminar), &link->after_cut);
-}
-
 /* Stops (`on`) or resumes reading the link. */
 static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *link, bool on)
 {
@@ -41,11 +34,13 @@ static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *li
     link->has_barrier = on;
 }
 
-/* Resumes reading a link that was held after its barrier. */
+/* Resumes reading a link that was held after its barrier, and moves the records that arrived after
+ * the barrier to the common queue. */
 static void release_link(struct shuffle_streams *st, struct shuffle_laminar_link *link)
 {
     set_held(st, link, false);
-    requeue_held(st->laminar, link);
+    st->laminar->held_bytes -= bytes_in(&link->after_cut);
+    block_list_move(shuffle_laminar_open_queue(st->laminar), &link->after_cut);
 }
 
 /* True if the link is held because the Barrier of this cut has arrived on it. */
@@ -71,13 +66,12 @@ void shuffle_laminar_on_link_down(struct shuffle_streams *st, uint32_t link)
     if (gone == NULL) {
         return;
     }
-    if (is_held_for_current_cut(st, gone)) {
-        gone->link = 0;
-        gone->has_data = false;
-        return;
+    gone->link = 0;
+    gone->has_data = false;
+    if (!is_held_for_current_cut(st, gone)) {
+        release_link(st, gone);
+        *gone = laminar->links[--laminar->links_count];
     }
-    requeue_held(laminar, gone);
-    *gone = laminar->links[--laminar->links_count];
 }
 
 /* ---- barriers ---- */
@@ -113,10 +107,7 @@ void shuffle_laminar_on_barrier(struct shuffle_streams *st, uint32_t link, uint6
         return; /* The barrier is too late, because its cut is aligned or finished. */
     }
     from = shuffle_laminar_link_of(st->laminar, link, node);
-    if (from->has_barrier) {
-        /* The node has abandoned the earlier checkpoint. */
-        release_link(st, from);
-    }
+    release_link(st, from); /* If it is held, the node has abandoned the earlier checkpoint. */
     from->cut_id = barrier->cut_id;
     from->epoch = barrier->epoch;
     from->since_ms = st->now_ms;
