@@ -505,19 +505,15 @@ void shuffle_streams_apply_checkpoint_outcome(
     const struct shuffle_cut *cut = &st->barriers->cut;
     const struct shuffle_wire_outcome wire = {
             outcome->cut_id, outcome->epoch, (uint8_t)outcome->code, bytes_text(outcome->text)};
-    bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
     bool is_current = shuffle_cut_is_current(cut, outcome->cut_id);
     bool is_new = !is_current && shuffle_cut_find_finished(cut, outcome->cut_id) == NULL;
 
     shuffle_streams_enter(st, now_ms);
     notify_clients(st, &wire, is_new);
     if (is_current) {
-        end_cut(st, is_committed);
+        end_cut(st, outcome->code == SHUFFLE_OUTCOME_COMMITTED);
     } else {
         note_outcome(st, outcome);
-    }
-    for (size_t i = 0; is_committed && i < outcome->placements_count; i++) {
-        shuffle_rotate_stage(st, &outcome->placements[i], is_current);
     }
     shuffle_rotate_on_outcome(st, outcome, is_current);
     if (cut->phase == SHUFFLE_PHASE_NONE) {

@@ -63,7 +63,7 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
 
 /* ---- stages ---- */
 
-void shuffle_rotate_stage(
+static void move_stage(
         struct shuffle_streams *st, const struct shuffle_cut_placement *placement, bool is_in_time)
 {
     struct shuffle_stage *stage = shuffle_stage_find(st, placement->stage);
@@ -75,9 +75,9 @@ void shuffle_rotate_stage(
     if (stage->sink != NULL && !stage->sink->mode->is_exactly_once) {
         shuffle_sink_adopt(st, stage->sink, &placement->sinks, is_in_time);
     }
-    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
-        next = s->next;
-        if (s->stage == stage && follows_rotations(s)) {
+    for (struct shuffle_source *s = stage->sources; s != NULL; s = next) {
+        next = s->next_of_stage;
+        if (follows_rotations(s)) {
             move_source(st, s, &placement->sinks, is_in_time);
         }
     }
@@ -90,10 +90,13 @@ void shuffle_rotate_on_outcome(
         struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome, bool is_in_time)
 {
     bool is_final = outcome->code != SHUFFLE_OUTCOME_UNKNOWN;
-    bool is_missed = outcome->code == SHUFFLE_OUTCOME_COMMITTED && !is_in_time &&
-                     outcome->placements_count == 0;
+    bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
+    bool is_missed = is_committed && !is_in_time && outcome->placements_count == 0;
     struct shuffle_source *next;
 
+    for (size_t i = 0; is_committed && i < outcome->placements_count; i++) {
+        move_stage(st, &outcome->placements[i], is_in_time);
+    }
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         bool was_held = shuffle_cut_take_hold(s, outcome->cut_id, is_final);
 

@@ -19,9 +19,6 @@
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/tables/cut.h"
 
-struct shuffle_source;
-struct shuffle_streams;
-
 /* Finds up to `max` stages whose placement differs from their present sinks, and returns their
  * number. The names are borrowed until the next call into the streams. `due` is set to a hash of
  * the stages that have sinks without a share of the keys, or to 0 if there are none. A stage with a
@@ -30,13 +27,8 @@ struct shuffle_streams;
 size_t shuffle_rotate_find_stale_stages(const struct shuffle_streams *st,
         const struct shuffle_excluded *excluded, struct bytes stages[], size_t max, uint64_t *due);
 
-/* Applies the stage's new placement. `is_in_time` is true if the local sources are being held for
- * this same cut. */
-void shuffle_rotate_stage(
-        struct shuffle_streams *st, const struct shuffle_cut_placement *placement, bool is_in_time);
-
-/* Called for every outcome, after its placements were applied. If a commit becomes known late and
- * without its placements, the sources that it had held fail, because their stages may have
- * moved. */
+/* Applies the placements of a commit, and is called for every outcome. `is_in_time` is true if the
+ * local sources are being held for this same cut. If a commit becomes known late and without its
+ * placements, the sources that it had held fail, because their stages may have moved. */
 void shuffle_rotate_on_outcome(
         struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome, bool is_in_time);
