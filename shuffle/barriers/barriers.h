@@ -73,13 +73,7 @@ void shuffle_barriers_align(struct shuffle_streams *st);
 /* Enters WRITTEN if all sinks have written their part and all our Barriers are sent. */
 void shuffle_barriers_finish(struct shuffle_streams *st);
 
-/* --- marks at the sinks: shuffle/barriers/barriers_marks.c --- */
-
-/* Returns the record of what the node has sent for an unannounced cut, and creates it if necessary.
- * Any other early cut of that node is discarded. */
-struct shuffle_early_cut *shuffle_barriers_find_or_add_early(
-        struct shuffle_streams *st, uint64_t cut_id, uint64_t node);
-void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t cut_id);
+/* --- marks at the sinks --- */
 
 /* Fails the cut with that number. An early cut remembers the failure until it is announced. */
 void shuffle_barriers_fail_cut(
