@@ -65,16 +65,11 @@ static void check_source(struct shuffle_streams *st, const struct shuffle_source
 
 /* ---- sinks ---- */
 
-static void block_slow_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
-{
-    shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
-}
-
 /* Blocks the sink's stage if the sink is slow, or if one of its streams cannot carry a mark. */
 static void check_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (shuffle_pace_is_blocking(st, sink)) {
-        block_slow_sink(st, sink);
+        shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state == SHUFFLE_IN_OPEN) {
@@ -95,13 +90,12 @@ static const struct shuffle_instream *find_unmarked(
     return in;
 }
 
-/* Returns a stream whose part of the cut is still crossing a connection that moves, or NULL. If
- * records are queued in the stream's window, the sink is the bottleneck instead. */
-static const struct shuffle_instream *find_arriving(
-        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+/* Notes whether a stream's part of the cut is still crossing a connection that moves. If records
+ * are queued in the stream's window, the sink is the bottleneck instead. */
+static void note_arrival(const struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (!sink->mode->is_exactly_once || sink->cut.state != SHUFFLE_SINK_CUT_PENDING) {
-        return NULL;
+        return;
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         bool is_incomplete = !shuffle_cut_is_aligned(&st->commit->cut, in) ||
@@ -109,19 +103,8 @@ static const struct shuffle_instream *find_arriving(
 
         if (is_incomplete && in->waiting.blocks.head == NULL &&
                 shuffle_streams_condition(st, in->source.node).is_arriving) {
-            return in;
-        }
-    }
-    return NULL;
-}
-
-static void note_arrivals(struct shuffle_streams *st)
-{
-    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
-        const struct shuffle_instream *in = find_arriving(st, sink);
-
-        if (in != NULL) {
             sink->arrival = (struct shuffle_sink_arrival){in->source.node, st->now_ms};
+            return;
         }
     }
 }
@@ -142,14 +125,12 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
         }
         if (2 * shuffle_blocked_network_ms(st, sink) > st->now_ms - st->commit->begun_ms) {
             shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_NETWORK_FULL, sink->arrival.node);
-            continue;
-        }
-        if (in != NULL) {
+        } else if (in != NULL) {
             shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SOURCE_UNMARKED, in->source.node);
-            continue;
+        } else {
+            shuffle_pace_on_sink_late(st, sink);
+            shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
         }
-        shuffle_pace_on_sink_late(st, sink);
-        block_slow_sink(st, sink);
     }
 }
 
@@ -208,7 +189,9 @@ void shuffle_blocked_report_if_due(struct shuffle_streams *st)
         return;
     }
     if (st->now_ms >= commit->checked_ms + CHECK_MS) {
-        note_arrivals(st);
+        for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+            note_arrival(st, sink);
+        }
         if (shuffle_blocked_rebuild(st) || st->now_ms >= commit->reported_ms + REPORT_MS) {
             shuffle_blocked_report(st);
         }
