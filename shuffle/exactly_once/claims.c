@@ -13,7 +13,6 @@
 #include "shuffle/exactly_once/job.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/sink.h"
-#include "shuffle/tables/actions.h"
 
 static_assert((int)SHUFFLE_PARTITIONS_MAX <= (int)SHUFFLE_WORKERS_MAX &&
                       SHUFFLE_PARTITIONS_MAX <= UINT8_MAX + 1,
@@ -24,12 +23,6 @@ enum {
 };
 
 /* ---- the list of claims ---- */
-
-static void publish_claims(struct shuffle_streams *st)
-{
-    shuffle_streams_emit(
-            st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_PUBLISH_SINKS});
-}
 
 static struct shuffle_partition claim_of(
         const struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t index)
@@ -207,21 +200,7 @@ void shuffle_claims_add(struct shuffle_streams *st, struct shuffle_worker *worke
     if (all->claims->is_held[options->partition]) {
         notify_standbys(st, worker->sink, options->partition);
     }
-    publish_claims(st);
-}
-
-/* Returns the sink that has made the claim, or NULL if that sink has ended. */
-static struct shuffle_sink *find_claimant(
-        const struct shuffle_streams *st, const struct shuffle_partition *claim)
-{
-    const struct shuffle_stage *stage = shuffle_stage_find(st, bytes_text(claim->stage));
-    struct shuffle_sink_id id;
-
-    if (stage == NULL || stage->sink == NULL || shuffle_claims_of(stage->sink) == NULL) {
-        return NULL;
-    }
-    id = shuffle_sink_id(st, stage->sink);
-    return shuffle_wire_is_same_sink(&id, &claim->holder) ? stage->sink : NULL;
+    shuffle_sink_publish(st, worker->sink);
 }
 
 /* Removing a waiting worker frees the sink only if no other worker is left, so `next` stays
@@ -229,12 +208,16 @@ static struct shuffle_sink *find_claimant(
 void shuffle_streams_explain_claim(struct shuffle_streams *st, uint64_t now_ms,
         const struct shuffle_partition *claim, const struct shuffle_reason *why)
 {
-    const struct shuffle_sink *sink = find_claimant(st, claim);
+    const struct shuffle_stage *stage = shuffle_stage_find(st, bytes_text(claim->stage));
     struct shuffle_worker *next;
 
     st->now_ms = now_ms;
-    for (struct shuffle_worker *w = sink == NULL ? NULL : sink->workers->first; w != NULL;
-            w = next) {
+    if (claim->holder.node != st->options.id ||
+            !shuffle_sink_is_committing(st, bytes_text(claim->stage), &claim->holder) ||
+            !shuffle_sink_has_partitions(stage->sink)) {
+        return; /* The sink that has made the claim has ended. */
+    }
+    for (struct shuffle_worker *w = stage->sink->workers->first; w != NULL; w = next) {
         next = w->next;
         if (w->is_active || w->partition != claim->index) {
             continue;
@@ -412,7 +395,7 @@ void shuffle_claims_remove(struct shuffle_streams *st, struct shuffle_worker *wo
         shuffle_shares_remove_partition(worker);
     }
     shuffle_worker_free(st, worker);
-    publish_claims(st);
+    shuffle_sink_publish(st, sink);
     if (was_active && sink->state != SHUFFLE_SINK_END_SENT) {
         shuffle_sink_evict(st, sink, "was detached, because one of its workers exited");
     } else if (sink->workers->first == NULL ||

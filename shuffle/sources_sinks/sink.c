@@ -36,8 +36,7 @@ enum {
     LATE_NOTIFY_MS = 2000,
 };
 
-/* Asks the node to publish its list of sinks again. The sink of `laminar` is never published. */
-static void publish_sinks(struct shuffle_streams *st, const struct shuffle_sink *sink)
+void shuffle_sink_publish(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PUBLISH_SINKS};
 
@@ -67,7 +66,7 @@ static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *s
 {
     if (sink->state == SHUFFLE_SINK_GATHERING && shuffle_workers_missing(sink) == 0) {
         sink->state = SHUFFLE_SINK_RUNNING;
-        publish_sinks(st, sink);
+        shuffle_sink_publish(st, sink);
         st->must_recheck = true;
     }
 }
@@ -77,7 +76,7 @@ static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *s
 void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (!sink->mode->is_input_over(sink)) {
-        publish_sinks(st, sink);
+        shuffle_sink_publish(st, sink);
         sink->state = SHUFFLE_SINK_GATHERING;
         shuffle_sink_clear_placement(sink);
     }
@@ -148,7 +147,7 @@ static void review_spare(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (shuffle_spare_is_required(st, sink) != ((sink->number & SHUFFLE_SINK_SPARE) != 0)) {
         sink->number ^= SHUFFLE_SINK_SPARE;
-        publish_sinks(st, sink);
+        shuffle_sink_publish(st, sink);
     }
 }
 
@@ -193,7 +192,7 @@ void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instre
 
     shuffle_credit_on_stream_added(in);
     if (sink->keys.are_kept && !sink->mode->is_exactly_once) {
-        publish_sinks(st, sink); /* Checkpoints may now keep the sink in the placement. */
+        shuffle_sink_publish(st, sink); /* Checkpoints may now keep the sink in the placement. */
     }
     if (sink->workers != NULL && sink->workers->needs_keys) {
         shuffle_window_keep_keys(in);
@@ -232,7 +231,7 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         }
     }
     if (sink->state == SHUFFLE_SINK_RUNNING || shuffle_sink_has_partitions(sink)) {
-        publish_sinks(st, sink);
+        shuffle_sink_publish(st, sink);
     }
     st->must_recheck = true;
     shuffle_sink_close(st, sink);
@@ -243,7 +242,7 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
 
 static void begin_end(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    publish_sinks(st, sink);
+    shuffle_sink_publish(st, sink);
     sink->state = SHUFFLE_SINK_ENDING;
 }
 

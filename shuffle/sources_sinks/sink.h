@@ -39,6 +39,9 @@ bool shuffle_sink_handle_granted(struct shuffle_streams *st, struct shuffle_sink
  * the sink. */
 void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink);
 
+/* Asks the node to publish its list of sinks again. The sink of `laminar` is never published. */
+void shuffle_sink_publish(struct shuffle_streams *st, const struct shuffle_sink *sink);
+
 /* Called for each new stream. The client is told about the first one, which may never bring a
  * record. */
 void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instream *in);
