@@ -138,29 +138,24 @@ bool shuffle_named_position(struct shuffle_source *source, struct bytes payload)
            shuffle_positions_add(&source->name->positions, &position, routed);
 }
 
-static void add_cut_position(const struct shuffle_source *source, struct shuffle_name *name)
-{
-    const struct shuffle_position *position =
-            shuffle_positions_find(&source->name->positions, source->cut.records);
-
-    if (position != NULL) {
-        name->position = bytes_of(position->data, position->size);
-        name->position_at = source->name->base_records + position->records;
-    }
-}
-
 struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
         const struct shuffle_source *source, bool is_cut, uint64_t epoch)
 {
+    const struct shuffle_position *position =
+            shuffle_positions_find(&source->name->positions, source->cut.records);
     struct shuffle_name name = name_of(st, source);
 
     assert(source->name->is_granted);
-    name.records = source->name->base_records +
-                   (is_cut ? source->cut.records : shuffle_source_confirmed_records(source));
-    if (is_cut) {
-        add_cut_position(source, &name);
+    if (!is_cut) {
+        name.records = source->name->base_records + shuffle_source_confirmed_records(source);
+        return name;
     }
-    if (is_cut && source->cut.is_final) {
+    name.records = source->name->base_records + source->cut.records;
+    if (position != NULL) {
+        name.position = bytes_of(position->data, position->size);
+        name.position_at = source->name->base_records + position->records;
+    }
+    if (source->cut.is_final) {
         name.node = 0;
         name.ended = source->input.state != SHUFFLE_INPUT_ABANDONED ? epoch : 0;
     }
@@ -189,28 +184,24 @@ bool shuffle_named_rerun_request(
 static void grant_name(
         struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
 {
-    if (!source->name->is_granted) {
-        source->name->is_granted = true;
-        source->name->is_standby = false;
-        source->name->base_records = name->records;
-        source->name->base_ended = name->ended;
-        source->name->request_ms = 0;
-        if (name->ended != 0 || name->is_reopened) {
-            source->name->rerun = SHUFFLE_RERUN_OFFERED;
-            shuffle_route_expect_early_end(st, source);
-        }
-        shuffle_open_send_reset_status(st, source);
-        shuffle_notify(st, source->program.client, SHUFFLE_TAG_POSITION,
-                &(struct shuffle_wire_position){
-                        .records = name->position_at, .position = name->position});
-        shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT,
-                &(struct shuffle_wire_grant){.taken = name->records,
-                        .has_ended = name->ended != 0,
-                        .flags = source->name->rerun == SHUFFLE_RERUN_OFFERED
-                                         ? SHUFFLE_GRANT_REPORTS_END
-                                         : 0});
-        shuffle_open_send_try(st, source);
+    struct shuffle_wire_grant grant = {.taken = name->records, .has_ended = name->ended != 0};
+
+    source->name->is_granted = true;
+    source->name->is_standby = false;
+    source->name->base_records = name->records;
+    source->name->base_ended = name->ended;
+    source->name->request_ms = 0;
+    if (name->ended != 0 || name->is_reopened) {
+        source->name->rerun = SHUFFLE_RERUN_OFFERED;
+        grant.flags = SHUFFLE_GRANT_REPORTS_END;
+        shuffle_route_expect_early_end(st, source);
     }
+    shuffle_open_send_reset_status(st, source);
+    shuffle_notify(st, source->program.client, SHUFFLE_TAG_POSITION,
+            &(struct shuffle_wire_position){
+                    .records = name->position_at, .position = name->position});
+    shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT, &grant);
+    shuffle_open_send_try(st, source);
 }
 
 /* Fails a source whose name has been released or has passed to another source. */
@@ -252,9 +243,10 @@ void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms
                 !bytes_equal_text(name->stage, s->stage->name)) {
             continue;
         }
-        if (shuffle_name_is_held_by(name, &id)) {
+        if (!s->name->is_granted && shuffle_name_is_held_by(name, &id)) {
             grant_name(st, s, name);
-        } else if (s->name->is_granted && !shuffle_source_is_lingering(s)) {
+        } else if (s->name->is_granted && !shuffle_name_is_held_by(name, &id) &&
+                   !shuffle_source_is_lingering(s)) {
             fail_former_holder(st, s, name);
         }
     }

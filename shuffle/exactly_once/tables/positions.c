@@ -16,21 +16,10 @@ const struct shuffle_position *shuffle_positions_find(
     return NULL;
 }
 
-/* Drops the positions before the newest one that `routed` has reached. No later cut can select
- * them. */
-static void drop_superseded(struct shuffle_positions *positions, uint64_t routed)
-{
-    const struct shuffle_position *needed = shuffle_positions_find(positions, routed);
-
-    if (needed != NULL) {
-        array_remove(positions->items, &positions->count, 0, (size_t)(needed - positions->items),
-                sizeof(*positions->items));
-    }
-}
-
 bool shuffle_positions_add(struct shuffle_positions *positions,
         const struct shuffle_wire_position *position, uint64_t routed)
 {
+    const struct shuffle_position *needed = shuffle_positions_find(positions, routed);
     struct shuffle_position *added;
 
     assert(position->position.size <= SHUFFLE_POSITION_MAX);
@@ -39,7 +28,11 @@ bool shuffle_positions_add(struct shuffle_positions *positions,
                     position->records < positions->items[positions->count - 1].records)) {
         return false;
     }
-    drop_superseded(positions, routed);
+    /* No later cut can select a position before the newest one that `routed` has reached. */
+    if (needed != NULL) {
+        array_remove(positions->items, &positions->count, 0, (size_t)(needed - positions->items),
+                sizeof(*positions->items));
+    }
     if (positions->count == 0 ||
             (positions->count < SHUFFLE_POSITIONS_MAX &&
                     positions->items[positions->count - 1].records < position->records)) {
