@@ -46,15 +46,6 @@ static void add_wait(const struct shuffle_streams *st, struct stage_reasons *fou
     stage_reasons_add(found, bytes_text(stage->name), &why);
 }
 
-static bool describe_peer_wait(
-        enum shuffle_reason_code code, uint64_t node, struct shuffle_reason *why)
-{
-    return shuffle_reason_set(why, code, node, "waiting for the peer on node %" PRIu64 ", which %s",
-            node,
-            code == SHUFFLE_WAIT_SINK_UNREACHABLE ? "cannot be reached"
-                                                  : "has not read its earlier messages");
-}
-
 /* ---- sources ---- */
 
 /* True if the source is waiting for this stream, which has no credit or link, or is ending. */
@@ -101,19 +92,6 @@ static bool find_connection(const struct shuffle_streams *st, const struct shuff
     return false;
 }
 
-/* A stage that has lost its last sink is not cut, so no epoch would report the loss. */
-static bool find_lost_sink(const struct shuffle_streams *st, const struct shuffle_source *source,
-        struct shuffle_reason *why)
-{
-    const struct shuffle_outstream *lost = shuffle_source_find_lost_stream(source);
-
-    if (lost == NULL) {
-        return false;
-    }
-    return shuffle_stage_describe_wait(
-            st, source->stage, SHUFFLE_WAIT_SINK_LOST, lost->sink.node, why);
-}
-
 /* Finds what an established at-most-once source is waiting for. */
 static bool find_stall(const struct shuffle_streams *st, const struct shuffle_source *source,
         struct shuffle_reason *why)
@@ -129,7 +107,10 @@ static bool find_stall(const struct shuffle_streams *st, const struct shuffle_so
             return true;
         }
         if (source->is_handle) {
-            return describe_peer_wait(code, out->sink.node, why);
+            return shuffle_reason_set(why, code, out->sink.node,
+                    "waiting for the peer on node %" PRIu64 ", which %s", out->sink.node,
+                    code == SHUFFLE_WAIT_SINK_UNREACHABLE ? "cannot be reached"
+                                                          : "has not read its earlier messages");
         }
         return shuffle_stage_describe_wait(st, source->stage, code, out->sink.node, why);
     }
@@ -197,18 +178,27 @@ static bool find_stuck_connection(const struct shuffle_streams *st,
 static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle_source *source,
         struct shuffle_reason *why)
 {
+    const struct shuffle_outstream *lost = shuffle_source_find_lost_stream(source);
+
     if (find_stuck_connection(st, source, why)) {
         return true;
     }
-    if (source->mode->is_exactly_once) {
-        return shuffle_claims_why_stage_waits(st, source->stage, why) ||
-               find_lost_sink(st, source, why) ||
-               (shuffle_source_is_unlisted(source) &&
-                       source->mode->explain_unlisted(st, source, why)) ||
-               find_overdue_commit(st, source, why);
+    if (!source->mode->is_exactly_once) {
+        return find_stall(st, source, why) ||
+               (source->is_handle && find_connection(st, source, SHUFFLE_PATH_FULL, why));
     }
-    return find_stall(st, source, why) ||
-           (source->is_handle && find_connection(st, source, SHUFFLE_PATH_FULL, why));
+    if (shuffle_claims_why_stage_waits(st, source->stage, why)) {
+        return true;
+    }
+    /* A stage that has lost its last sink is not cut, so no epoch would report the loss. */
+    if (lost != NULL) {
+        return shuffle_stage_describe_wait(
+                st, source->stage, SHUFFLE_WAIT_SINK_LOST, lost->sink.node, why);
+    }
+    if (shuffle_source_is_unlisted(source)) {
+        return source->mode->explain_unlisted(st, source, why);
+    }
+    return find_overdue_commit(st, source, why);
 }
 
 /* Ends the stall of a source whose records move again. If the stall was reported, they must first
@@ -360,8 +350,7 @@ static void update_sink(
         if (shuffle_job_why_waiting(st, sink, &why) && why.code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
             stage_reasons_add(found, bytes_text(sink->stage->name), &why);
         }
-    } else if (sink->state == SHUFFLE_SINK_GATHERING) {
-        (void)shuffle_workers_why_waiting(st, sink, &why);
+    } else if (shuffle_workers_why_waiting(st, sink, &why)) {
         stage_reasons_add(found, bytes_text(sink->stage->name), &why);
     } else if (shuffle_sink_is_handle(sink)) {
         /* A peer may put off reading. Only its senders' nodes know whether that delays them. */

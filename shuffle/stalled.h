@@ -11,8 +11,6 @@
 
 #include "shuffle/tables/stage_reasons.h"
 
-struct shuffle_source;
-struct shuffle_stage;
 struct shuffle_streams;
 
 /* Rebuilds the list of stalled stages, and notifies the programs. The node calls it once a
