@@ -1,4 +1,3 @@
-/* Finds the stages whose records are not moving, and tells their programs why. See stalled.h. */
 #include "shuffle/stalled.h"
 
 #include <inttypes.h>

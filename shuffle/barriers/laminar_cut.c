@@ -1,4 +1,3 @@
-/* Aligns checkpoints on the links of LaminarDB nodes. See laminar_cut.h. */
 #include "shuffle/barriers/laminar_cut.h"
 
 #include "shuffle/barriers/barriers.h"

@@ -1,5 +1,3 @@
-/* Moves at-most-once stages to new placements, and finds the placements that are stale. See
- * rotate.h. */
 #include "shuffle/barriers/rotate.h"
 
 #include "base/array.h"

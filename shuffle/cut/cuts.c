@@ -1,5 +1,3 @@
-/* The steps that checkpoints and epochs share: marking the streams of sources, parking the records
- * after a mark, and collecting the echoes of sinks. See cuts.h. */
 #include "shuffle/cut/cuts.h"
 
 #include <assert.h>

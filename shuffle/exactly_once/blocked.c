@@ -1,4 +1,3 @@
-/* Finds and reports the exactly-once stages that cannot be cut at present. See blocked.h. */
 #include "shuffle/exactly_once/blocked.h"
 
 #include "base/macros.h"

@@ -1,4 +1,3 @@
-/* Attaches, activates and removes the workers of fixed partitions. See claims.h. */
 #include "shuffle/exactly_once/claims.h"
 
 #include <assert.h>

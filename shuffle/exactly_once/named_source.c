@@ -1,4 +1,3 @@
-/* Requests names for sources, and tracks what is committed under each name. */
 #include "shuffle/exactly_once/named_source.h"
 
 #include <assert.h>

@@ -1,4 +1,3 @@
-/* The state machine that throttles slow exactly-once sinks. pace.h lists its states. */
 #include "shuffle/exactly_once/pace.h"
 
 #include "base/hash.h"

@@ -1,4 +1,3 @@
-/* Exchanges records with LaminarDB nodes through the stage `laminar`. See laminar.h. */
 #include "shuffle/sources_sinks/laminar.h"
 
 #include <assert.h>
