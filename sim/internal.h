@@ -490,10 +490,10 @@ void world_free_conns(struct world *w);
 /* --- nodes.c --- */
 
 struct world_node *world_node_at(const struct world *w, uint64_t node);
+/* Creates a node, which starts at a random time within the first gossip interval. */
 void world_create_node(struct world *w, uint64_t number);
 /* Returns the number of the node that was created with this id. */
 uint64_t world_number_of(const struct world *w, uint64_t id);
-void world_start_first(struct world *w, const struct world_event *event);
 /* Starts a process with the current generation on a node that is down. */
 void world_start_process(struct world *w, struct world_node *n);
 /* Gives a node the seeds of its options. */

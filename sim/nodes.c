@@ -32,35 +32,6 @@ static void on_gossip(void *owner, const struct gossip_action *event)
     }
 }
 
-void world_create_node(struct world *w, uint64_t number)
-{
-    struct world_node *n = xcalloc(1, sizeof(*n));
-    struct node_options *o = &n->settings;
-
-    n->world = w;
-    n->number = number;
-    n->address = number;
-    n->first_seed = 1;
-    n->seeds_count = w->options.seeds;
-    n->is_starting = true;
-    n->wake_us = UINT64_MAX;
-    *o = *w->options.node_template;
-    o->id = number;
-    o->name = "loom";
-    o->cluster = "weft";
-    o->version = "0";
-    o->cores = 2;
-    o->memory_bytes = 1 << 30;
-    o->trace = on_gossip;
-    o->trace_owner = n;
-    o->pool.vnodes = o->streams.vnodes;
-    o->pool.reserve_bytes = 8 * 1024 * 1024;
-    o->pool.links_max = 256;
-    o->checkpoint.has_disk = w->options.has_disk;
-    w->nodes[number] = n;
-    w->at[number] = number;
-}
-
 /* --- starting --------------------------------------------------------------------- */
 
 /* A node whose number lies among or next to those of its seeds is in the list itself, as if all
@@ -143,11 +114,41 @@ static void start_node(struct world *w, struct world_node *n)
     world_start_process(w, n);
 }
 
-void world_start_first(struct world *w, const struct world_event *event)
+static void on_first_start(struct world *w, const struct world_event *event)
 {
     if (w->nodes[event->node]->is_starting) {
         start_node(w, w->nodes[event->node]);
     }
+}
+
+void world_create_node(struct world *w, uint64_t number)
+{
+    struct world_node *n = xcalloc(1, sizeof(*n));
+    struct node_options *o = &n->settings;
+
+    n->world = w;
+    n->number = number;
+    n->address = number;
+    n->first_seed = 1;
+    n->seeds_count = w->options.seeds;
+    n->is_starting = true;
+    n->wake_us = UINT64_MAX;
+    *o = *w->options.node_template;
+    o->id = number;
+    o->name = "loom";
+    o->cluster = "weft";
+    o->version = "0";
+    o->cores = 2;
+    o->memory_bytes = 1 << 30;
+    o->trace = on_gossip;
+    o->trace_owner = n;
+    o->pool.vnodes = o->streams.vnodes;
+    o->pool.reserve_bytes = 8 * 1024 * 1024;
+    o->pool.links_max = 256;
+    o->checkpoint.has_disk = w->options.has_disk;
+    w->nodes[number] = n;
+    w->at[number] = number;
+    world_at(w, w->now_us + world_random(w, w->interval_ms * 1000), on_first_start)->node = number;
 }
 
 void world_restart(struct world *w, uint64_t node, bool with_data)
@@ -275,12 +276,11 @@ void world_apply(struct world *w, uint64_t node, enum world_fault fault)
         world_wake(w, n);
         break;
     case WORLD_FREEZE:
-        n->frozen_us = n->is_frozen ? n->frozen_us : w->now_us;
-        n->is_frozen = true;
-        n->is_paused = true;
-        w->was_split = true;
-        break;
     case WORLD_PAUSE:
+        if (fault == WORLD_FREEZE && !n->is_frozen) {
+            n->frozen_us = w->now_us;
+            n->is_frozen = true;
+        }
         n->is_paused = true;
         w->was_split = true;
         break;

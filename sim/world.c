@@ -38,11 +38,6 @@ struct world *world_new(const struct world_options *options)
     control_memory_init(&w->control);
     w->facts_count = nodes <= WORLD_SMALL_NODES ? FACTS_SMALL : FACTS;
     w->facts = xcalloc(w->facts_count, sizeof(w->facts[0]));
-    for (uint64_t i = 1; i <= nodes; i++) {
-        uint64_t after_us = world_random(w, w->interval_ms * 1000);
-
-        world_at(w, w->now_us + after_us, world_start_first)->node = i;
-    }
     return w;
 }
 
