@@ -2,8 +2,6 @@
  * record them. */
 #include "sim/internal.h"
 
-#include <string.h>
-
 #include "base/macros.h"
 
 enum {
@@ -107,14 +105,12 @@ static void check_epoch_is_unique(const struct world *w, const struct world_atte
 
 static void on_commit(struct world *w, const struct world_attempt *a)
 {
-    uint64_t checkpoint = a->checkpoint;
-
     w->commits++;
     w->committed_epoch = MAX(w->committed_epoch, a->epoch);
     check_quorum(w, a);
     check_epoch_is_unique(w, a);
     for (size_t i = 0; i < w->programs_count; i++) {
-        world_check_cut(w, w->programs[i], checkpoint);
+        world_check_cut(w, w->programs[i], a->checkpoint);
     }
 }
 
@@ -209,32 +205,38 @@ static bool was_replaced(const struct world_attempt *a)
     return a != NULL && a->number == 0 && a->outcome == SHUFFLE_OUTCOME_ABORTED;
 }
 
-static void on_ack(struct world *w, struct world_node *n, const struct control_ack *ack)
+static void read_ack(struct world *w, struct world_node *n, struct bytes text)
 {
-    struct world_attempt *a = find_attempt(w, ack->checkpoint_id);
     struct world_listed *me = NULL;
+    struct world_attempt *a;
+    struct control_ack ack;
 
+    if (!control_read_ack(&w->control, text, &ack) || !ack.is_weft) {
+        world_fail(w, n->number, "publishes a malformed ack: %.*s", (int)text.size,
+                (const char *)text.data);
+    }
+    a = find_attempt(w, ack.checkpoint_id);
     if (was_replaced(a)) {
         return;
     }
     if (a == NULL || a->number == 0) {
-        world_fail(w, n->number, "acks %" PRIx64 ", which has no Prepare", ack->checkpoint_id);
+        world_fail(w, n->number, "acks %" PRIx64 ", which has no Prepare", ack.checkpoint_id);
     }
     for (size_t i = 0; i < a->members_count; i++) {
         if (a->members[i].id == n->settings.id) {
             me = &a->members[i];
         }
     }
-    if (!ack->ok || (me != NULL && me->has_acked)) {
+    if (!ack.ok || (me != NULL && me->has_acked)) {
         return;
     }
     /* The node may have raised its generation since it decided on the ack. */
     if (me == NULL || me->generation < n->first_generation ||
             me->generation > n->core.options.generation) {
         world_fail(w, n->number, "acks epoch %" PRIu64 ", which does not list its generation",
-                ack->epoch);
+                ack.epoch);
     }
-    check_epoch(w, n, me->generation, ack);
+    check_epoch(w, n, me->generation, &ack);
     me->has_acked = true;
 }
 
@@ -255,17 +257,6 @@ static void read_announcement(struct world *w, const struct world_node *n, struc
                 a.phase == CHECKPOINT_COMMIT ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED,
                 "an announcement", n->number);
     }
-}
-
-static void read_ack(struct world *w, struct world_node *n, struct bytes text)
-{
-    struct control_ack ack;
-
-    if (!control_read_ack(&w->control, text, &ack) || !ack.is_weft) {
-        world_fail(w, n->number, "publishes a malformed ack: %.*s", (int)text.size,
-                (const char *)text.data);
-    }
-    on_ack(w, n, &ack);
 }
 
 void world_check_key(struct world *w, struct world_node *n, const struct kv_entry *e)
