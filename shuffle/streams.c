@@ -413,7 +413,7 @@ void shuffle_streams_on_declared_dead(struct shuffle_streams *st, uint64_t now_m
     (void)snprintf(
             reason, sizeof(reason), "node %llu %s", (unsigned long long)st->options.id, fate);
     while (st->sources != NULL) {
-        shuffle_source_fail(st, st->sources, reason);
+        shuffle_source_fail(st, st->sources, "%s", reason);
     }
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;

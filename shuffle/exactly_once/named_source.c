@@ -207,12 +207,12 @@ static void grant_name(
 static void fail_former_holder(
         struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
 {
-    char reason[SHUFFLE_MESSAGE_BYTES];
-
-    (void)snprintf(reason, sizeof(reason), "a source on node %llu has taken over the name \"%s\"",
-            (unsigned long long)name->node, source->name->text);
-    shuffle_source_fail(st, source,
-            name->node != 0 ? reason : "its name was released while its node was considered dead");
+    if (name->node == 0) {
+        shuffle_source_fail(st, source, "its name was released while its node was considered dead");
+    } else {
+        shuffle_source_fail(st, source, "a source on node %llu has taken over the name \"%s\"",
+                (unsigned long long)name->node, source->name->text);
+    }
 }
 
 /* Aborts the streams of the name's former source, so that the sinks drop its uncommitted

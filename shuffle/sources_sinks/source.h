@@ -49,10 +49,10 @@ bool shuffle_source_is_spent(const struct shuffle_source *source);
 /* Ends the stream. Returns true if it was the last one, in which case the source is freed. */
 bool shuffle_source_finish_stream(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Fails and frees the source. The message consists of `reason` and the number of records that were
- * read but not confirmed. */
-void shuffle_source_fail(
-        struct shuffle_streams *st, struct shuffle_source *source, const char *reason);
+/* Fails and frees the source. The message consists of the formatted reason and the number of
+ * records that were read but not confirmed. */
+void shuffle_source_fail(struct shuffle_streams *st, struct shuffle_source *source,
+        const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 /* Fails the source because the stream's node is excluded from a checkpoint, and has not
  * acknowledged all records before the cut. */
