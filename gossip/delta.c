@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/error.h"
 #include "base/sort.h"
+#include "base/xmalloc.h"
 
 /* The classes of candidates, in the order in which they are sent. */
 enum {
@@ -15,11 +15,9 @@ enum {
     CLASS_LAST,
 };
 
-int gossip_ranking_init(struct gossip_ranking *r, size_t capacity)
+void gossip_ranking_init(struct gossip_ranking *r, size_t capacity)
 {
-    *r = (struct gossip_ranking){.capacity = capacity};
-    r->list = calloc(capacity, sizeof(r->list[0]));
-    return r->list != NULL ? 0 : ERR_FULL;
+    *r = (struct gossip_ranking){.list = xcalloc(capacity, sizeof(*r->list)), .capacity = capacity};
 }
 
 void gossip_ranking_close(struct gossip_ranking *r)

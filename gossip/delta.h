@@ -75,8 +75,7 @@ struct gossip_ranking {
     bool prefers_fewest_entries;
 };
 
-/* Returns 0, or ERR_FULL if memory runs out. */
-int gossip_ranking_init(struct gossip_ranking *r, size_t capacity);
+void gossip_ranking_init(struct gossip_ranking *r, size_t capacity);
 void gossip_ranking_close(struct gossip_ranking *r);
 
 /* Clears the ranking, and selects the sort order for a message of this type. */

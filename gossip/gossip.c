@@ -6,6 +6,7 @@
 #include "base/deadline.h"
 #include "base/hash.h"
 #include "base/macros.h"
+#include "base/xmalloc.h"
 
 struct gossip_options gossip_options_default(uint64_t interval_ms)
 {
@@ -41,20 +42,20 @@ static void assert_bounds(const struct gossip_options *o)
     assert(o->value_max_bytes <= 65000);
 }
 
-static int init_components(struct gossip *g)
+static void init_components(struct gossip *g)
 {
     const struct gossip_options *o = &g->options;
 
-    if (gossip_members_init(&g->members, o->members_max, &o->phi) ||
-            gossip_removed_init(&g->removed, GOSSIP_REMOVED_MAX) ||
-            gossip_versions_init(&g->versions, o->protocol, o->members_max + GOSSIP_SEEDS_MAX) ||
-            gossip_ranking_init(&g->ranking, o->members_max + 1) ||
-            gossip_targets_init(&g->targets, o->members_max) || gossip_decoder_init(&g->decoder) ||
-            gossip_encoder_init(&g->encoder) || gossip_sending_init(&g->sending)) {
-        return ERR_FULL;
-    }
-    g->self = gossip_members_add(&g->members, &o->self, &g->own_budget);
-    return g->self != NULL ? 0 : ERR_FULL;
+    gossip_members_init(&g->members, o->members_max, &o->phi);
+    gossip_removed_init(&g->removed, GOSSIP_REMOVED_MAX);
+    gossip_versions_init(&g->versions, o->protocol, o->members_max + GOSSIP_SEEDS_MAX);
+    gossip_ranking_init(&g->ranking, o->members_max + 1);
+    gossip_targets_init(&g->targets, o->members_max);
+    gossip_decoder_init(&g->decoder);
+    gossip_encoder_init(&g->encoder);
+    gossip_sending_init(&g->sending);
+    gossip_suspects_init(&g->suspects);
+    gossip_early_init(&g->early);
 }
 
 int gossip_init(
@@ -79,11 +80,8 @@ int gossip_init(
     g->own_budget.max_bytes = options->node_state_max_bytes + options->self.node_id.size +
                               GOSSIP_PUBLISH_RESERVE_BYTES;
     g->remote_budget.max_bytes = options->remote_max_bytes;
-    if (init_components(g) != 0) {
-        gossip_close(g);
-        return error_set(err, ERR_FULL, "not enough memory for a gossip table of %zu members",
-                options->members_max);
-    }
+    init_components(g);
+    g->self = xmalloc_check(gossip_members_add(&g->members, &options->self, &g->own_budget));
     memcpy(g->cluster, options->cluster.data, options->cluster.size);
     g->options.cluster = bytes_of(g->cluster, options->cluster.size);
     g->cluster_hash = hash_xxh3(g->options.cluster);
@@ -91,8 +89,6 @@ int gossip_init(
     g->self->is_self = true;
     g->self->is_hidden = options->is_passive;
     gossip_reach_start(&g->reach, now_ms);
-    gossip_suspects_init(&g->suspects);
-    gossip_early_init(&g->early);
     g->self->heartbeat++;
     return 0;
 }

@@ -190,9 +190,9 @@ struct gossip {
  * and `seed`. */
 struct gossip_options gossip_options_default(uint64_t interval_ms);
 
-/* Returns 0 on success, ERR_FULL if memory runs out, or ERR_INVALID if this node's address is not a
- * valid destination for datagrams. The options must be within their bounds. The first round is due
- * immediately. The struct must not be moved until gossip_close. */
+/* Returns ERR_INVALID if this node's address is not a valid destination for datagrams. The options
+ * must be within their bounds. The first round is due immediately. The struct must not be moved
+ * until gossip_close. */
 int gossip_init(
         struct gossip *g, const struct gossip_options *options, uint64_t now_ms, struct error *err);
 

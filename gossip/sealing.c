@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "base/reader.h"
+#include "base/xmalloc.h"
 
 enum {
     SECOND_MS = 1000,
@@ -22,22 +23,16 @@ static uint64_t generate_token(void)
     return token;
 }
 
-int gossip_sealing_init(struct gossip_sealing *s, const struct keyring *ring, struct error *err)
+void gossip_sealing_init(struct gossip_sealing *s, const struct keyring *ring)
 {
     *s = (struct gossip_sealing){
             .ring = ring,
             .token = generate_token(),
-            .windows.slots = calloc(GOSSIP_SEALING_SLOTS, SLOT_BYTES),
-            .receivers.slots = calloc(GOSSIP_SEALING_SLOTS, SLOT_BYTES),
-            .datagram = malloc(GOSSIP_DATAGRAM_BYTES),
-            .plain = malloc(GOSSIP_DATAGRAM_BYTES),
+            .windows.slots = xcalloc(GOSSIP_SEALING_SLOTS, SLOT_BYTES),
+            .receivers.slots = xcalloc(GOSSIP_SEALING_SLOTS, SLOT_BYTES),
+            .datagram = xmalloc(GOSSIP_DATAGRAM_BYTES),
+            .plain = xmalloc(GOSSIP_DATAGRAM_BYTES),
     };
-    if (s->windows.slots == NULL || s->receivers.slots == NULL || s->datagram == NULL ||
-            s->plain == NULL) {
-        gossip_sealing_close(s);
-        return error_set(err, ERR_FULL, "not enough memory for encrypted gossip");
-    }
-    return 0;
 }
 
 void gossip_sealing_close(struct gossip_sealing *s)

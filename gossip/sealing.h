@@ -65,8 +65,8 @@ struct gossip_sealing {
     uint8_t *plain;
 };
 
-/* `ring` is borrowed until gossip_sealing_close. Returns ERR_FULL if memory runs out. */
-int gossip_sealing_init(struct gossip_sealing *s, const struct keyring *ring, struct error *err);
+/* `ring` is borrowed until gossip_sealing_close. */
+void gossip_sealing_init(struct gossip_sealing *s, const struct keyring *ring);
 void gossip_sealing_close(struct gossip_sealing *s);
 
 /* Encrypts a message, and returns a datagram that is valid until the next call. The result is empty

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/xmalloc.h"
 #include "gossip/digest.h"
 #include "gossip/gossip.h"
 
@@ -14,11 +15,10 @@ enum {
     EMPTY_MESSAGE_BYTES = GOSSIP_HEADER_BYTES + 1 + 2 + GOSSIP_TRAILER_MAX_BYTES,
 };
 
-int gossip_sending_init(struct gossip_sending *s)
+void gossip_sending_init(struct gossip_sending *s)
 {
-    *s = (struct gossip_sending){.datagram = malloc(GOSSIP_DATAGRAM_BYTES),
+    *s = (struct gossip_sending){.datagram = xmalloc(GOSSIP_DATAGRAM_BYTES),
             .span_bytes = {GOSSIP_SMALL_BYTES, 2 * (size_t)GOSSIP_SMALL_BYTES}};
-    return s->datagram != NULL ? 0 : ERR_FULL;
 }
 
 void gossip_sending_close(struct gossip_sending *s)

@@ -95,8 +95,7 @@ struct gossip_sending {
     uint8_t *datagram; /* The buffer in which messages are encoded, of GOSSIP_DATAGRAM_BYTES. */
 };
 
-/* Returns 0, or ERR_FULL if memory runs out. */
-int gossip_sending_init(struct gossip_sending *s);
+void gossip_sending_init(struct gossip_sending *s);
 void gossip_sending_close(struct gossip_sending *s);
 
 /* Queues a Syn. Returns 0, or ERR_FULL if GOSSIP_PENDING_MAX exchanges are already waiting. */

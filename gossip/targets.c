@@ -4,17 +4,13 @@
 #include <stdlib.h>
 
 #include "base/macros.h"
-#include "base/error.h"
+#include "base/xmalloc.h"
 
-int gossip_targets_init(struct gossip_targets *t, size_t members_max)
+void gossip_targets_init(struct gossip_targets *t, size_t members_max)
 {
-    t->live.addrs = calloc(3 * members_max, sizeof(struct addr));
-    if (t->live.addrs == NULL) {
-        return ERR_FULL;
-    }
+    t->live.addrs = xcalloc(3 * members_max, sizeof(struct addr));
     t->dead.addrs = t->live.addrs + members_max;
     t->known.addrs = t->dead.addrs + members_max;
-    return 0;
 }
 
 void gossip_targets_close(struct gossip_targets *t)

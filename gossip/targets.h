@@ -32,8 +32,8 @@ struct gossip_targets {
     struct gossip_addr_set known;
 };
 
-/* Allocates room for `members_max` addresses in each set. Returns 0 or ERR_FULL. */
-int gossip_targets_init(struct gossip_targets *t, size_t members_max);
+/* Allocates room for `members_max` addresses in each set. */
+void gossip_targets_init(struct gossip_targets *t, size_t members_max);
 void gossip_targets_close(struct gossip_targets *t);
 
 bool gossip_addrs_contain(const struct addr *addrs, size_t count, const struct addr *addr);

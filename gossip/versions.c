@@ -3,18 +3,17 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/error.h"
+#include "base/xmalloc.h"
 #include "gossip/targets.h"
 #include "kv/node_keys.h"
 
 /* --- records ------------------------------------------------------------ */
 
-int gossip_versions_init(struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity)
+void gossip_versions_init(struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity)
 {
     assert(capacity > 0);
     *v = (struct gossip_versions){.protocol = protocol, .capacity = capacity};
-    v->records = calloc(capacity, sizeof(v->records[0]));
-    return v->records != NULL ? 0 : ERR_FULL;
+    v->records = xcalloc(capacity, sizeof(v->records[0]));
 }
 
 void gossip_versions_close(struct gossip_versions *v)

@@ -105,8 +105,9 @@ struct gossip_versions {
     uint64_t full_until_ms; /* After a mismatch, all Syns carry full digests until this time. */
 };
 
-/* Allocates room for `capacity` records, which must be at least 1. Returns 0 or ERR_FULL. */
-int gossip_versions_init(struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity);
+/* Allocates room for `capacity` records, which must be at least 1. */
+void gossip_versions_init(
+        struct gossip_versions *v, enum gossip_protocol protocol, size_t capacity);
 
 /* Frees all memory. It is safe to call this twice. */
 void gossip_versions_close(struct gossip_versions *v);

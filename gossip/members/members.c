@@ -6,9 +6,9 @@
 
 #include "base/array.h"
 #include "base/deadline.h"
-#include "base/error.h"
 #include "base/macros.h"
 #include "base/sort.h"
+#include "base/xmalloc.h"
 
 enum {
     /* How long digests keep listing a dead member that was never seen alive, in multiples of
@@ -65,16 +65,15 @@ bool gossip_member_node_id(const struct gossip_member *m, uint64_t *node_id)
 
 /* --- table -------------------------------------------------------------- */
 
-int gossip_members_init(
+void gossip_members_init(
         struct gossip_members *t, size_t members_max, const struct gossip_phi_options *phi_options)
 {
     t->capacity = members_max + 1;
     t->phi_options = phi_options;
     t->next_check_ms = DEADLINE_NEVER;
     t->suspended_until_ms = t->now_ms;
-    t->list = calloc(t->capacity, sizeof(struct gossip_member *));
-    t->newest = calloc(1, sizeof(struct gossip_member *));
-    return t->list != NULL && t->newest != NULL ? 0 : ERR_FULL;
+    t->list = xcalloc(t->capacity, sizeof(struct gossip_member *));
+    t->newest = xcalloc(1, sizeof(struct gossip_member *));
 }
 
 static void destroy(struct gossip_member *member)

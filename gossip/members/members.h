@@ -170,8 +170,8 @@ struct gossip_members {
 
 /* Allocates room for this node and `members_max` others. The caller must first zero the struct and
  * set `now_ms`, `dead_grace_ms` and `counters`. `phi_options` is borrowed until the table is
- * closed. Returns 0, or ERR_FULL if memory runs out. */
-int gossip_members_init(
+ * closed. */
+void gossip_members_init(
         struct gossip_members *t, size_t members_max, const struct gossip_phi_options *phi_options);
 void gossip_members_close(struct gossip_members *t);
 

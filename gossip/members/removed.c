@@ -3,14 +3,13 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/error.h"
+#include "base/xmalloc.h"
 
-int gossip_removed_init(struct gossip_removed *r, size_t capacity)
+void gossip_removed_init(struct gossip_removed *r, size_t capacity)
 {
     assert(capacity > 0);
     *r = (struct gossip_removed){.capacity = capacity};
-    r->entries = calloc(capacity, sizeof(r->entries[0]));
-    return r->entries != NULL ? 0 : ERR_FULL;
+    r->entries = xcalloc(capacity, sizeof(r->entries[0]));
 }
 
 void gossip_removed_close(struct gossip_removed *r)

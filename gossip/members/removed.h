@@ -31,8 +31,8 @@ struct gossip_removed {
     struct kv_tree by_hash;
 };
 
-/* Allocates room for `capacity` entries, which must be at least 1. Returns 0 or ERR_FULL. */
-int gossip_removed_init(struct gossip_removed *r, size_t capacity);
+/* Allocates room for `capacity` entries, which must be at least 1. */
+void gossip_removed_init(struct gossip_removed *r, size_t capacity);
 void gossip_removed_close(struct gossip_removed *r);
 
 /* Records that a member was removed when it had this heartbeat. */

@@ -9,8 +9,8 @@
 #include <zstd_errors.h>
 
 #include "base/array.h"
-#include "base/error.h"
 #include "base/macros.h"
+#include "base/xmalloc.h"
 
 enum {
     DEFAULT_LEVEL = 3,
@@ -20,18 +20,13 @@ enum {
     PENDING_MAX_BYTES = GOSSIP_BLOCK_BYTES + GOSSIP_BLOCKS_MAX_BYTES,
 };
 
-int gossip_blocks_reader_init(struct gossip_blocks_reader *b, size_t plain_max_bytes)
+void gossip_blocks_reader_init(struct gossip_blocks_reader *b, size_t plain_max_bytes)
 {
     *b = (struct gossip_blocks_reader){
-            .zstd = ZSTD_createDCtx(),
-            .plain = malloc(plain_max_bytes + GOSSIP_BLOCK_PLAIN_MAX_BYTES),
+            .zstd = xmalloc_check(ZSTD_createDCtx()),
+            .plain = xmalloc(plain_max_bytes + GOSSIP_BLOCK_PLAIN_MAX_BYTES),
             .plain_max_bytes = plain_max_bytes,
     };
-    if (b->zstd == NULL || b->plain == NULL) {
-        gossip_blocks_reader_close(b);
-        return ERR_FULL;
-    }
-    return 0;
 }
 
 void gossip_blocks_reader_close(struct gossip_blocks_reader *b)
@@ -100,23 +95,16 @@ enum gossip_drop gossip_blocks_read(
 /* The zstd context is placed in memory that is allocated once. By default, zstd frees its workspace
  * after 128 consecutive small blocks, and allocates it again for the next large block. Gossip mixes
  * small and large messages, so that would happen constantly. */
-int gossip_blocks_writer_init(struct gossip_blocks_writer *b)
+void gossip_blocks_writer_init(struct gossip_blocks_writer *b)
 {
     size_t zstd_bytes = ZSTD_estimateCCtxSize_usingCParams(
             ZSTD_getCParams(DEFAULT_LEVEL, GOSSIP_BLOCK_BYTES, 0));
 
     *b = (struct gossip_blocks_writer){
-            .zstd_memory = malloc(zstd_bytes),
-            .pending = malloc(PENDING_MAX_BYTES),
+            .zstd_memory = xmalloc(zstd_bytes),
+            .pending = xmalloc(PENDING_MAX_BYTES),
     };
-    if (b->zstd_memory != NULL) {
-        b->zstd = ZSTD_initStaticCCtx(b->zstd_memory, zstd_bytes);
-    }
-    if (b->zstd == NULL || b->pending == NULL) {
-        gossip_blocks_writer_close(b);
-        return ERR_FULL;
-    }
-    return 0;
+    b->zstd = xmalloc_check(ZSTD_initStaticCCtx(b->zstd_memory, zstd_bytes));
 }
 
 void gossip_blocks_writer_close(struct gossip_blocks_writer *b)

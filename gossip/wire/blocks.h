@@ -47,8 +47,8 @@ struct gossip_blocks_reader {
     size_t plain_max_bytes;
 };
 
-/* Allocates the buffer and a zstd context of about 160 KiB. Returns 0 or ERR_FULL. */
-int gossip_blocks_reader_init(struct gossip_blocks_reader *b, size_t plain_max_bytes);
+/* Allocates the buffer and a zstd context of about 160 KiB. */
+void gossip_blocks_reader_init(struct gossip_blocks_reader *b, size_t plain_max_bytes);
 
 void gossip_blocks_reader_close(struct gossip_blocks_reader *b);
 
@@ -73,8 +73,8 @@ struct gossip_blocks_writer {
     struct writer out; /* The finished blocks. Its capacity is the size limit of the stream. */
 };
 
-/* Allocates an 80 KiB buffer and a zstd context of about 280 KiB. Returns 0 or ERR_FULL. */
-int gossip_blocks_writer_init(struct gossip_blocks_writer *b);
+/* Allocates an 80 KiB buffer and a zstd context of about 280 KiB. */
+void gossip_blocks_writer_init(struct gossip_blocks_writer *b);
 
 void gossip_blocks_writer_close(struct gossip_blocks_writer *b);
 

@@ -5,6 +5,7 @@
 
 #include "base/error.h"
 #include "base/sort.h"
+#include "base/xmalloc.h"
 #include "gossip/wire/message.h"
 
 static_assert(GOSSIP_DIGEST_MAX == 25575, "the digest's bound in entries");
@@ -15,21 +16,16 @@ static_assert((size_t)GOSSIP_DATAGRAM_BYTES / GOSSIP_DIGEST_ENTRY_MIN_BYTES <= G
 
 /* Three of the arrays have a spare element, because the decoder writes an item into its array
  * before it can tell that the item is truncated. */
-int gossip_decoder_init(struct gossip_decoder *d)
+void gossip_decoder_init(struct gossip_decoder *d)
 {
     *d = (struct gossip_decoder){
-            .digest = malloc((GOSSIP_DIGEST_MAX + 1) * sizeof(*d->digest)),
-            .nodes = malloc((GOSSIP_NODES_MAX + 1) * sizeof(*d->nodes)),
-            .node_hashes = malloc(GOSSIP_NODES_MAX * sizeof(*d->node_hashes)),
-            .entries = malloc((GOSSIP_ENTRIES_MAX + 1) * sizeof(*d->entries)),
+            .digest = xmalloc((GOSSIP_DIGEST_MAX + 1) * sizeof(*d->digest)),
+            .nodes = xmalloc((GOSSIP_NODES_MAX + 1) * sizeof(*d->nodes)),
+            .node_hashes = xmalloc(GOSSIP_NODES_MAX * sizeof(*d->node_hashes)),
+            .entries = xmalloc((GOSSIP_ENTRIES_MAX + 1) * sizeof(*d->entries)),
     };
-    if (gossip_blocks_reader_init(&d->digest_blocks, GOSSIP_PLAIN_MAX_BYTES) != 0 ||
-            gossip_blocks_reader_init(&d->delta_blocks, GOSSIP_PLAIN_MAX_BYTES) != 0 ||
-            d->digest == NULL || d->nodes == NULL || d->node_hashes == NULL || d->entries == NULL) {
-        gossip_decoder_close(d);
-        return ERR_FULL;
-    }
-    return 0;
+    gossip_blocks_reader_init(&d->digest_blocks, GOSSIP_PLAIN_MAX_BYTES);
+    gossip_blocks_reader_init(&d->delta_blocks, GOSSIP_PLAIN_MAX_BYTES);
 }
 
 void gossip_decoder_close(struct gossip_decoder *d)

@@ -41,8 +41,7 @@ struct gossip_decoder {
     enum gossip_drop why; /* The first error in the current datagram. */
 };
 
-/* Returns 0, or ERR_FULL if memory runs out. */
-int gossip_decoder_init(struct gossip_decoder *d);
+void gossip_decoder_init(struct gossip_decoder *d);
 
 /* Frees all memory. It is safe to call this twice. */
 void gossip_decoder_close(struct gossip_decoder *d);

@@ -2,10 +2,10 @@
 
 #include <assert.h>
 
-int gossip_encoder_init(struct gossip_encoder *e)
+void gossip_encoder_init(struct gossip_encoder *e)
 {
     *e = (struct gossip_encoder){.limit_bytes = GOSSIP_DATAGRAM_BYTES};
-    return gossip_blocks_writer_init(&e->blocks);
+    gossip_blocks_writer_init(&e->blocks);
 }
 
 void gossip_encoder_close(struct gossip_encoder *e)

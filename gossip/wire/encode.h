@@ -53,8 +53,7 @@ struct gossip_encoder {
     bool is_node_held; /* The Node operation of `node` will be written with the next operation. */
 };
 
-/* Returns 0, or ERR_FULL if memory runs out. */
-int gossip_encoder_init(struct gossip_encoder *e);
+void gossip_encoder_init(struct gossip_encoder *e);
 void gossip_encoder_close(struct gossip_encoder *e);
 
 /* Begins a message, and discards any unfinished message. `cluster` is used only in a Syn, and must

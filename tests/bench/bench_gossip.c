@@ -10,9 +10,7 @@
 
 void bench_teacher_init(struct bench_teacher *t)
 {
-    if (gossip_encoder_init(&t->encoder) != 0) {
-        bench_die("an encoder");
-    }
+    gossip_encoder_init(&t->encoder);
 }
 
 void bench_teacher_close(struct bench_teacher *t)

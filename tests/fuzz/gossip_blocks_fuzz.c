@@ -38,9 +38,9 @@ static struct fuzz *fuzz_of_process(void)
     if (fuzz == NULL) {
         fuzz = malloc(sizeof(*fuzz));
         assert(fuzz != NULL);
-        assert(gossip_blocks_writer_init(&fuzz->writer) == 0);
+        gossip_blocks_writer_init(&fuzz->writer);
         for (size_t i = 0; i < BOUNDS; i++) {
-            assert(gossip_blocks_reader_init(&fuzz->readers[i], bounds[i]) == 0);
+            gossip_blocks_reader_init(&fuzz->readers[i], bounds[i]);
         }
     }
     return fuzz;

@@ -570,7 +570,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct fuzz *f = calloc(1, sizeof(*f));
 
-    assert(f != NULL && gossip_encoder_init(&f->encoder) == 0);
+    assert(f != NULL);
+    gossip_encoder_init(&f->encoder);
     f->r = reader_of(bytes_of(data, size));
     f->has_stranger = fuzz_is(&f->r);
     f->now_ms = 1000;

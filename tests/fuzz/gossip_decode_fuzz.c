@@ -34,10 +34,10 @@ static struct fuzz *fuzz_of_process(void)
     if (fuzz == NULL) {
         fuzz = malloc(sizeof(*fuzz));
         assert(fuzz != NULL);
-        assert(gossip_decoder_init(&fuzz->first) == 0);
-        assert(gossip_decoder_init(&fuzz->second) == 0);
-        assert(gossip_encoder_init(&fuzz->encoder) == 0);
-        assert(gossip_blocks_writer_init(&fuzz->blocks) == 0);
+        gossip_decoder_init(&fuzz->first);
+        gossip_decoder_init(&fuzz->second);
+        gossip_encoder_init(&fuzz->encoder);
+        gossip_blocks_writer_init(&fuzz->blocks);
     }
     return fuzz;
 }

@@ -89,7 +89,7 @@ static void act(struct fuzz *f, struct reader *r)
     switch (fuzz_below(r, 8)) {
     case 0:
         gossip_sealing_close(&f->sides[side]);
-        assert(gossip_sealing_init(&f->sides[side], &f->ring, NULL) == 0);
+        gossip_sealing_init(&f->sides[side], &f->ring);
         break;
     case 1:
         any = fuzz_expand(fuzz_bytes(r, MESSAGE_MAX), EXPANDED_MAX);
@@ -118,7 +118,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     assert(keyring_init(&f->ring, bytes_of("weft", 4), NULL) == 0);
     assert(keyring_add(&f->ring, secret, NULL) == 0);
     for (int i = 0; i < 2; i++) {
-        assert(gossip_sealing_init(&f->sides[i], &f->ring, NULL) == 0);
+        gossip_sealing_init(&f->sides[i], &f->ring);
         f->addrs[i] = addr_ipv4(10, 0, 0, (uint8_t)(i + 1), 7741);
     }
     while (fuzz_continues(&r)) {

@@ -989,7 +989,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct fuzz *f = calloc(1, sizeof(*f));
 
-    assert(f != NULL && gossip_encoder_init(&f->encoder) == 0);
+    assert(f != NULL);
+    gossip_encoder_init(&f->encoder);
     f->nowhere = fopen("/dev/null", "w");
     assert(f->nowhere != NULL);
     f->r = reader_of(bytes_of(data, size));

@@ -39,7 +39,8 @@ int node_keys_init(struct node *n, struct error *err)
     for (size_t i = 0; i < given->count && code == 0; i++) {
         code = keyring_add(&n->keys, given->keys[i].secret, err);
     }
-    return code == 0 ? gossip_sealing_init(&n->sealing, &n->keys, err) : code;
+    gossip_sealing_init(&n->sealing, &n->keys);
+    return code;
 }
 
 void node_keys_close(struct node *n)

@@ -428,9 +428,8 @@ int main(void)
     size_t capacity = 0;
 
     twin->datagram = must(malloc(GOSSIP_DATAGRAM_BYTES));
-    if (gossip_decoder_init(&twin->decoder) != 0 || gossip_encoder_init(&twin->encoder) != 0) {
-        fail("there is no memory", "");
-    }
+    gossip_decoder_init(&twin->decoder);
+    gossip_encoder_init(&twin->encoder);
     while (getline(&line, &capacity, stdin) > 0) {
         obey(twin, line);
         fflush(stdout);

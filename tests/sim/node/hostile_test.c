@@ -22,7 +22,7 @@ static struct fixture *begin(void)
 
     assert_non_null(f);
     f->w = story_begin(1, NULL);
-    assert_int_equal(gossip_encoder_init(&f->encoder), 0);
+    gossip_encoder_init(&f->encoder);
     f->line = (struct gossip_digest_entry){
             .id = {.node_id = bytes_text("node-99"),
                     .generation = 1,

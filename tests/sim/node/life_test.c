@@ -205,7 +205,7 @@ TEST(merely_mentioned_generation_has_no_effect)
                 .heartbeat = 5};
         struct gossip_encoder encoder;
 
-        assert_int_equal(gossip_encoder_init(&encoder), 0);
+        gossip_encoder_init(&encoder);
         gossip_encode_begin(
                 &encoder, GOSSIP_V0, GOSSIP_SYN, n->core.gossip.options.cluster, datagram);
         assert_true(gossip_encode_digest_entry(&encoder, &line));

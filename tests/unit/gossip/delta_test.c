@@ -31,11 +31,11 @@ static int setup(void **context)
     prng_init(&t->prng, 3);
     t->members.now_ms = 10000;
     t->members.dead_grace_ms = GRACE_MS;
-    assert_int_equal(gossip_members_init(&t->members, 100, &t->phi), 0);
-    assert_int_equal(gossip_ranking_init(&t->ranking, 101), 0);
+    gossip_members_init(&t->members, 100, &t->phi);
+    gossip_ranking_init(&t->ranking, 101);
     gossip_ranking_begin(&t->ranking, GOSSIP_SYN_ACK);
-    assert_int_equal(gossip_encoder_init(&t->encoder), 0);
-    assert_int_equal(gossip_decoder_init(&t->decoder), 0);
+    gossip_encoder_init(&t->encoder);
+    gossip_decoder_init(&t->decoder);
     *context = t;
     return 0;
 }

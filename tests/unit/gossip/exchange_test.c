@@ -638,7 +638,7 @@ static void assert_sent(struct node *node, const char *hex)
     struct gossip_message ours;
     enum gossip_drop why;
 
-    assert_int_equal(gossip_decoder_init(&decoder), 0);
+    gossip_decoder_init(&decoder);
     assert_int_equal(
             gossip_decode(&decoder, hex_decode(hex, bytes, sizeof(bytes)), &golden, &why), 0);
     ours = last_sent(node);

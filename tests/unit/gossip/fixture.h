@@ -84,7 +84,7 @@ static inline struct gossip *world_add(
     if (gossip_init(&node->g, &options, w->now_ms, &err) != 0) {
         fail_msg("%s", err.text);
     }
-    assert_int_equal(gossip_decoder_init(&node->decoder), 0);
+    gossip_decoder_init(&node->decoder);
     w->nodes[w->count++] = node;
     return &node->g;
 }
@@ -270,7 +270,7 @@ static inline struct script *script_begin(enum gossip_version version, enum goss
     struct script *s = calloc(1, sizeof(*s));
 
     assert_non_null(s);
-    assert_int_equal(gossip_encoder_init(&s->encoder), 0);
+    gossip_encoder_init(&s->encoder);
     gossip_encode_begin(&s->encoder, version, type,
             type == GOSSIP_SYN ? bytes_text("weft") : bytes_of(NULL, 0), s->datagram);
     return s;

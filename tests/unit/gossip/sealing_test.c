@@ -21,7 +21,7 @@ static void begin(struct side *side, uint8_t host, const char *cluster, const ch
 
     assert_int_equal(keyring_init(&side->ring, bytes_text(cluster), &err), 0);
     assert_int_equal(keyring_parse(&side->ring, bytes_text(keys), &err), 0);
-    assert_int_equal(gossip_sealing_init(&side->s, &side->ring, &err), 0);
+    gossip_sealing_init(&side->s, &side->ring);
     side->addr = addr_ipv4(10, 0, 0, host, 7741);
 }
 
@@ -155,7 +155,7 @@ PAIR_TEST(a_restart_and_a_full_table_make_old_datagrams_worthless)
     assert_int_equal(deliver(&b, &a, &old).message.size, 0);
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_TOKEN], 2);
     gossip_sealing_close(&b.s);
-    assert_int_equal(gossip_sealing_init(&b.s, &b.ring, NULL), 0);
+    gossip_sealing_init(&b.s, &b.ring);
     assert_int_equal(deliver(&b, &a, &old).message.size, 0);
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_TOKEN], 1);
 }

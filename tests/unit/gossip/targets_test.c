@@ -55,7 +55,7 @@ static int setup(void **context)
 
     assert_non_null(d);
     prng_init(&d->prng, 11);
-    assert_int_equal(gossip_targets_init(&d->round, 16), 0);
+    gossip_targets_init(&d->round, 16);
     *context = d;
     return 0;
 }

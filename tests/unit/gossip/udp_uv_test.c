@@ -166,7 +166,7 @@ UV_TEST(invalid_datagram_does_not_block_the_next)
     struct gossip_message m;
     enum gossip_drop why;
 
-    assert_int_equal(gossip_decoder_init(&decoder), 0);
+    gossip_decoder_init(&decoder);
     open_node(&f->a, "127.0.0.1:0");
     open_node(&f->b, "127.0.0.1:0");
     send_text(&f->a, &f->b, "junk");

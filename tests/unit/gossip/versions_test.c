@@ -726,7 +726,7 @@ static struct both *new_both(enum gossip_protocol protocol, uint64_t seed)
 
     assert_non_null(b);
     prng_init(&b->prng, seed);
-    assert_int_equal(gossip_versions_init(&b->table, protocol, PLACES), 0);
+    gossip_versions_init(&b->table, protocol, PLACES);
     for (size_t i = 0; i < PLACES; i++) {
         b->addrs[i] = addr_of_node(1 + i / 2);
         b->addrs[i].port = (uint16_t)(7946 + i % 2);

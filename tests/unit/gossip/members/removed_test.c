@@ -17,7 +17,7 @@ static int setup(void **context)
 {
     static struct gossip_removed removed;
 
-    assert_int_equal(gossip_removed_init(&removed, 3), 0);
+    gossip_removed_init(&removed, 3);
     *context = &removed;
     return 0;
 }

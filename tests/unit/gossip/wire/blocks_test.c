@@ -24,8 +24,8 @@ static int setup(void **state)
     struct fixture *f = malloc(sizeof(*f));
 
     assert_non_null(f);
-    assert_int_equal(gossip_blocks_reader_init(&f->reader, TEST_PLAIN_MAX_BYTES), 0);
-    assert_int_equal(gossip_blocks_writer_init(&f->writer), 0);
+    gossip_blocks_reader_init(&f->reader, TEST_PLAIN_MAX_BYTES);
+    gossip_blocks_writer_init(&f->writer);
     *state = f;
     return 0;
 }

@@ -40,7 +40,7 @@ static int setup(void **state)
     struct fixture *f = malloc(sizeof(*f));
 
     assert_non_null(f);
-    assert_int_equal(gossip_decoder_init(&f->decoder), 0);
+    gossip_decoder_init(&f->decoder);
     *state = f;
     return 0;
 }

@@ -25,8 +25,8 @@ static int setup(void **state)
     struct prng prng;
 
     assert_non_null(f);
-    assert_int_equal(gossip_decoder_init(&f->decoder), 0);
-    assert_int_equal(gossip_encoder_init(&f->encoder), 0);
+    gossip_decoder_init(&f->decoder);
+    gossip_encoder_init(&f->encoder);
     prng_init(&prng, 1);
     for (size_t i = 0; i < VALUES_BYTES; i++) {
         f->values[i] = (uint8_t)(' ' + prng_below(&prng, 95));

@@ -30,9 +30,9 @@ static int setup(void **state)
     struct fixture *f = malloc(sizeof(*f));
 
     assert_non_null(f);
-    assert_int_equal(gossip_decoder_init(&f->decoder), 0);
-    assert_int_equal(gossip_encoder_init(&f->encoder), 0);
-    assert_int_equal(gossip_blocks_reader_init(&f->blocks, GOSSIP_PLAIN_MAX_BYTES), 0);
+    gossip_decoder_init(&f->decoder);
+    gossip_encoder_init(&f->encoder);
+    gossip_blocks_reader_init(&f->blocks, GOSSIP_PLAIN_MAX_BYTES);
     *state = f;
     return 0;
 }
