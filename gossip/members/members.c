@@ -72,6 +72,7 @@ void gossip_members_init(
     t->phi_options = phi_options;
     t->next_check_ms = DEADLINE_NEVER;
     t->suspended_until_ms = t->now_ms;
+    ring_init(&t->queue);
     t->list = xcalloc(t->capacity, sizeof(struct gossip_member *));
     t->newest = xcalloc(1, sizeof(struct gossip_member *));
 }
@@ -94,10 +95,10 @@ static void free_removed(struct gossip_members *t)
 /* Frees the members that have been removed from the table but are still in the event queue. */
 static void destroy_queued(struct gossip_members *t)
 {
-    while (t->first_event != NULL) {
-        struct gossip_member *member = t->first_event;
+    while (t->list != NULL && !ring_is_empty(&t->queue)) {
+        struct gossip_member *member = RING_ITEM(t->queue.next, gossip_member, queue_link);
 
-        t->first_event = member->next_event;
+        ring_remove(&member->queue_link);
         if ((member->events & 1U << GOSSIP_REMOVED) != 0) {
             destroy(member);
         }
@@ -322,26 +323,9 @@ void gossip_members_add_event(
         member->events &= ~(1U << GOSSIP_LIVE | 1U << GOSSIP_DEAD);
     }
     member->events |= 1U << event;
-    if (member->is_queued) {
-        return;
+    if (member->queue_link.next == NULL) {
+        ring_append(&t->queue, &member->queue_link);
     }
-    member->is_queued = true;
-    member->next_event = NULL;
-    if (t->last_event != NULL) {
-        t->last_event->next_event = member;
-    } else {
-        t->first_event = member;
-    }
-    t->last_event = member;
-}
-
-static void dequeue(struct gossip_members *t, struct gossip_member *member)
-{
-    t->first_event = member->next_event;
-    if (t->first_event == NULL) {
-        t->last_event = NULL;
-    }
-    member->is_queued = false;
 }
 
 static enum gossip_event first_of(unsigned events)
@@ -356,12 +340,12 @@ static enum gossip_event first_of(unsigned events)
 
 bool gossip_members_next_event(struct gossip_members *t, struct gossip_action *action)
 {
-    struct gossip_member *m;
-
     free_removed(t);
-    while ((m = t->first_event) != NULL) {
+    while (!ring_is_empty(&t->queue)) {
+        struct gossip_member *m = RING_ITEM(t->queue.next, gossip_member, queue_link);
+
         if (m->events == 0) {
-            dequeue(t, m);
+            ring_remove(&m->queue_link);
             continue;
         }
         *action = (struct gossip_action){.kind = first_of(m->events), .member = m};
@@ -375,7 +359,7 @@ bool gossip_members_next_event(struct gossip_members *t, struct gossip_action *a
         }
         m->events &= ~(1U << action->kind);
         if (action->kind == GOSSIP_REMOVED) {
-            dequeue(t, m);
+            ring_remove(&m->queue_link);
             t->removed = m;
         }
         if (action->kind != GOSSIP_KEY && action->kind != GOSSIP_KEY_DROPPED) {
@@ -394,7 +378,7 @@ void gossip_members_check(const struct gossip_members *t)
         assert(i == 0 || gossip_id_compare(&t->list[i - 1]->id, &m->id) < 0);
         assert(!(m->is_live && m->is_dead));
         assert(m->is_beating || !m->is_live);
-        assert(m->events == 0 || m->is_queued);
+        assert(m->events == 0 || m->queue_link.next != NULL);
         kv_state_check(&m->state);
     }
 }

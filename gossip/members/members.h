@@ -28,6 +28,7 @@
  * charged to a budget. */
 #pragma once
 
+#include "base/ring.h"
 #include "gossip/members/phi.h"
 #include "gossip/wire/counters.h"
 #include "gossip/wire/id.h"
@@ -105,14 +106,13 @@ struct gossip_member {
      * the member returns, it can thus be told that it was declared dead. */
     bool was_declared_dead;
     bool is_selected; /* The member belongs in the digest that is being written. */
-    bool is_queued; /* The member is in the event queue. */
     struct gossip_phi phi;
     struct kv_state state;
     uint64_t added_ms;
     uint64_t dead_since_ms; /* Valid only while the member is dead. */
 
     unsigned events; /* One bit for each enum gossip_event that has not been fetched yet. */
-    struct gossip_member *next_event; /* The next member in the event queue. */
+    struct ring queue_link;
 };
 
 /* True if the failure detector considers the member live. Always true for this node. */
@@ -154,8 +154,7 @@ struct gossip_members {
     uint64_t next_check_ms;
     /* After a pause of this node, the failure detector is suspended until this time. */
     uint64_t suspended_until_ms;
-    struct gossip_member *first_event;
-    struct gossip_member *last_event;
+    struct ring queue; /* The members that may have events. */
     /* The member whose removal was reported last. The next gossip_members_next_event frees it. */
     struct gossip_member *removed;
     /* A cache for gossip/digest.c: the table position at which the latest compact digest began. */
