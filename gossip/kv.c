@@ -148,27 +148,14 @@ bool gossip_kv_read(const struct gossip *g, uint64_t node_id, struct bytes key, 
     return entry != NULL;
 }
 
-/* Returns the current generation of the node at table position `*index`, or NULL if that generation
- * is not live. Advances `*index` to the next node. */
-static const struct gossip_member *next_node(const struct gossip *g, size_t *index)
-{
-    struct bytes name = g->members.list[*index]->id.node_id;
-    const struct gossip_member *newest = gossip_members_newest(&g->members, name);
-
-    while (*index < g->members.count && bytes_equal(g->members.list[*index]->id.node_id, name)) {
-        (*index)++;
-    }
-    return newest != NULL && gossip_member_is_live(newest) ? newest : NULL;
-}
-
 bool gossip_kv_scan(const struct gossip *g, struct bytes key, struct gossip_kv_cursor *cursor,
         uint64_t *node_id)
 {
     while (cursor->index < g->members.count) {
-        const struct gossip_member *m = next_node(g, &cursor->index);
-        const struct kv_entry *entry = m != NULL ? kv_state_get(&m->state, key) : NULL;
+        const struct gossip_member *m = g->members.list[cursor->index++];
 
-        if (entry != NULL && gossip_member_node_id(m, node_id)) {
+        if (gossip_member_is_live(m) && gossip_members_newest(&g->members, m->id.node_id) == m &&
+                kv_state_get(&m->state, key) != NULL && gossip_member_node_id(m, node_id)) {
             return true;
         }
     }

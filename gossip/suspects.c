@@ -151,19 +151,16 @@ void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_i
 
 void gossip_suspects_asked(struct gossip *g, struct bytes name, const struct addr *from)
 {
-    struct gossip_member *m = NULL;
-    const struct gossip_suspect *suspect;
-    const struct gossip_member *newest;
+    const struct gossip_member *m;
 
     if (name.size == 0) {
         return;
     }
-    newest = gossip_members_newest(&g->members, name);
-    if (newest != NULL && !newest->is_self && !addr_equal(&newest->id.addr, from)) {
-        m = gossip_members_find(&g->members, &newest->id);
-    }
-    if (is_eligible(g, m) && find_suspect(g, m) == NULL) {
-        suspect = add_suspect(g, m);
+    m = gossip_members_newest(&g->members, name);
+    if (is_eligible(g, m) && !addr_equal(&m->id.addr, from) && find_suspect(g, m) == NULL) {
+        const struct gossip_suspect *suspect =
+                add_suspect(g, gossip_members_find(&g->members, &m->id));
+
         if (suspect != NULL) {
             probe_suspect(g, suspect);
         }
