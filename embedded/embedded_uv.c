@@ -110,7 +110,7 @@ static void on_event(void *owner, enum process_event event)
 
     if (event == PROCESS_LISTENING) {
         e->id = p->store.id;
-        (void)addr_format(gossip_udp_uv_bound(&p->gossip_udp_uv), e->gossip_address);
+        (void)addr_format(&p->udp.bound, e->gossip_address);
         (void)addr_format(&p->shuffle_bound, e->shuffle_address);
         embedded_ports_init(e);
     } else if (event == PROCESS_MAY_RAISE_SIGPIPE) {

@@ -14,7 +14,7 @@ void gossip_udp_uv_init(struct gossip_udp_uv *self, uv_loop_t *loop)
     int code = uv_udp_init(loop, &self->socket);
 
     assert(code == 0); /* Cannot fail, because no socket is created yet. */
-    assert(self->on_datagram != NULL && self->on_closed != NULL);
+    assert(self->on_datagram != NULL);
     self->socket.data = self;
     self->counters = (struct gossip_udp_uv_counters){.sent = 0};
     self->bound.family = ADDR_NONE;
@@ -96,20 +96,14 @@ int gossip_udp_uv_open(struct gossip_udp_uv *self, const struct addr *at, struct
     return 0;
 }
 
-const struct addr *gossip_udp_uv_bound(const struct gossip_udp_uv *self)
-{
-    assert(self->bound.family != ADDR_NONE);
-    return &self->bound;
-}
-
 void gossip_udp_uv_send(struct gossip_udp_uv *self, const struct addr *to, struct bytes datagram)
 {
     struct sockaddr_storage storage;
-    bool is_ipv6 = gossip_udp_uv_bound(self)->family == ADDR_IPV6;
-    struct addr there = is_ipv6 ? addr_map(to) : *to;
+    struct addr there = self->bound.family == ADDR_IPV6 ? addr_map(to) : *to;
     uv_buf_t buffer = uv_buf_init((char *)datagram.data, (unsigned)datagram.size);
     int code;
 
+    assert(self->bound.family != ADDR_NONE);
     (void)addr_posix_to_sockaddr(&there, &storage);
     code = uv_udp_try_send(&self->socket, &buffer, 1, (struct sockaddr *)&storage);
     if (code >= 0) {
@@ -121,16 +115,9 @@ void gossip_udp_uv_send(struct gossip_udp_uv *self, const struct addr *to, struc
     }
 }
 
-static void on_closed(uv_handle_t *handle)
-{
-    struct gossip_udp_uv *self = handle->data;
-
-    self->on_closed(self->owner);
-}
-
 void gossip_udp_uv_close(struct gossip_udp_uv *self)
 {
     if (!uv_is_closing((uv_handle_t *)&self->socket)) {
-        uv_close((uv_handle_t *)&self->socket, on_closed);
+        uv_close((uv_handle_t *)&self->socket, NULL);
     }
 }

@@ -31,36 +31,30 @@ struct gossip_udp_uv_counters {
 };
 
 struct gossip_udp_uv {
-    void *owner; /* The first argument of the callbacks. */
+    void *owner; /* The first argument of the callback. */
 
     /* Called for each datagram. `from` and `datagram` are valid only during the call. The callback
      * may send, and may close the socket. */
     void (*on_datagram)(void *owner, const struct addr *from, struct bytes datagram);
 
-    /* Called once the handle is closed. The owner may then free this struct. */
-    void (*on_closed)(void *owner);
-
     struct gossip_udp_uv_counters counters;
 
     uv_udp_t socket;
-    struct addr bound; /* The bound address, or ADDR_NONE until the socket is open. */
+    struct addr bound; /* With its actual port, or ADDR_NONE until the socket is open. */
     /* When the socket began to read the current batch of datagrams, or 0 between batches. */
     uint64_t turn_began_ns;
     uint8_t datagram[64 * 1024];
 };
 
-/* Initializes the handle. The caller must first set `owner` and the callbacks. */
+/* Initializes the handle. The caller must first set `owner` and `on_datagram`. */
 void gossip_udp_uv_init(struct gossip_udp_uv *self, uv_loop_t *loop);
 
 /* Binds to `at` and starts receiving. Port 0 selects a free port. Call this only once. Returns 0,
  * or ERR_IO if, for example, the port is in use. */
 int gossip_udp_uv_open(struct gossip_udp_uv *self, const struct addr *at, struct error *err);
 
-/* Returns the bound address with its actual port. The socket must be open. */
-const struct addr *gossip_udp_uv_bound(const struct gossip_udp_uv *self);
-
 /* Sends the datagram immediately, or drops it if that is not possible. The socket must be open. */
 void gossip_udp_uv_send(struct gossip_udp_uv *self, const struct addr *to, struct bytes datagram);
 
-/* Closes the socket, unless it is already closing. The event loop calls `on_closed` later. */
+/* Closes the socket, unless it is already closing. The loop must run before `self` is freed. */
 void gossip_udp_uv_close(struct gossip_udp_uv *self);

@@ -17,7 +17,7 @@ enum {
 struct advertise_choice process_gossip_address(const struct process *p)
 {
     const struct addr *setting = &p->conf->gossip.advertise;
-    const struct addr *bound = gossip_udp_uv_bound(&p->gossip_udp_uv);
+    const struct addr *bound = &p->udp.bound;
     struct addr seeds[SEEDS_ADDRS_MAX];
     struct advertise_choice choice = {.host = *setting, .rank = ADVERTISE_SEED};
 
@@ -77,7 +77,7 @@ void process_log_address(struct process *p)
     char pending[ADDR_TEXT_BYTES];
 
     (void)warn_of_ipv4_bind(p, "shuffle.bind", &p->shuffle_bound);
-    if (warn_of_ipv4_bind(p, "gossip.bind", gossip_udp_uv_bound(&p->gossip_udp_uv))) {
+    if (warn_of_ipv4_bind(p, "gossip.bind", &p->udp.bound)) {
         return;
     }
     (void)addr_format(&p->node.options.gossip_addr, gossip);
@@ -109,7 +109,7 @@ static void change_address(struct process *p, const struct advertise_choice *cho
     }
     process_drain(p);
     now_ms = uv_now(&p->loop);
-    if (p->gossip_udp_uv.counters.sent == 0) {
+    if (p->udp.counters.sent == 0) {
         node_set_address(&p->node, now_ms, &choice->host, &shuffle_addr);
     } else {
         node_address_changed(&p->node, now_ms, &choice->host, &shuffle_addr);
@@ -153,8 +153,8 @@ static void learn_address(struct process *p)
     size_t count = gossip_reach_peers(
             &p->node.gossip.reach, now_ms > recent_ms ? now_ms - recent_ms : 0, peers);
 
-    if (advertise_towards_peers(gossip_udp_uv_bound(&p->gossip_udp_uv),
-                &p->node.options.gossip_addr, peers, count, &choice.host)) {
+    if (advertise_towards_peers(
+                &p->udp.bound, &p->node.options.gossip_addr, peers, count, &choice.host)) {
         change_address(p, &choice);
     }
 }
@@ -188,8 +188,7 @@ static void on_check_address(uv_timer_t *timer)
 
 void process_watch_address(struct process *p)
 {
-    if (p->conf->gossip.advertise.family == ADDR_NONE &&
-            addr_is_wildcard(gossip_udp_uv_bound(&p->gossip_udp_uv))) {
+    if (p->conf->gossip.advertise.family == ADDR_NONE && addr_is_wildcard(&p->udp.bound)) {
         uv_timer_start(&p->retry, on_check_address, ADDRESS_CHECK_MS, ADDRESS_CHECK_MS);
     }
 }
@@ -207,7 +206,7 @@ static bool can_reach(const struct addr *bound, const struct addr *seed)
 
 void process_check_seeds(struct process *p)
 {
-    const struct addr *bound = gossip_udp_uv_bound(&p->gossip_udp_uv);
+    const struct addr *bound = &p->udp.bound;
     char own[ADDR_TEXT_BYTES];
     char seed[ADDR_TEXT_BYTES];
 
@@ -247,8 +246,8 @@ void process_log_silent_seeds(struct process *p)
         char seed[CONF_VALUE_BYTES];
         char addr[ADDR_TEXT_BYTES];
 
-        if (advertise_has_other_seeds(gossip_udp_uv_bound(&p->gossip_udp_uv), &p->advertised.host,
-                    name->addrs, name->addr_count)) {
+        if (advertise_has_other_seeds(
+                    &p->udp.bound, &p->advertised.host, name->addrs, name->addr_count)) {
             (void)conf_value_format(p->conf, conf_find("cluster", "seed"), i, seed);
             log_line(&p->log, LOG_WARN, "seed \"%s\" has not answered; %s %s%s", seed,
                     name->addr_count == 0 ? "its name" : "tried UDP to",

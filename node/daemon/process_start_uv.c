@@ -144,8 +144,7 @@ static bool has_other_seeds(const struct process *p)
 
     return p->conf->cluster.seed.count > 0 &&
            (!seeds_uv_all_resolved(&p->seeds) ||
-                   advertise_has_other_seeds(gossip_udp_uv_bound(&p->gossip_udp_uv),
-                           &p->advertised.host, seeds, count));
+                   advertise_has_other_seeds(&p->udp.bound, &p->advertised.host, seeds, count));
 }
 
 static void pass_seed_entries_to_node(struct process *p)
@@ -156,8 +155,7 @@ static void pass_seed_entries_to_node(struct process *p)
 
         *entry = (struct node_seed){.addrs = name->addrs,
                 .addrs_count = name->addr_count,
-                .is_own = advertise_has_own_seed(
-                        gossip_udp_uv_bound(&p->gossip_udp_uv), name->addrs, name->addr_count)};
+                .is_own = advertise_has_own_seed(&p->udp.bound, name->addrs, name->addr_count)};
         (void)snprintf(entry->text, sizeof(entry->text),
                 strchr(name->seed->host, ':') != NULL ? "[%s]:%u" : "%s:%u", name->seed->host,
                 (unsigned)name->seed->port);
@@ -170,7 +168,7 @@ static void pass_seeds_to_node(struct process *p)
     struct addr seeds[SEEDS_ADDRS_MAX];
     size_t count = seeds_uv_addrs(&p->seeds, seeds);
 
-    count = advertise_remove_own_seeds(gossip_udp_uv_bound(&p->gossip_udp_uv), seeds, count);
+    count = advertise_remove_own_seeds(&p->udp.bound, seeds, count);
     node_seeds(&p->node, seeds, count);
     pass_seed_entries_to_node(p);
     process_check_seeds(p);
@@ -324,8 +322,7 @@ static void log_start(struct process *p)
             "weft %s, node %" PRIu64 " (%s), generation %" PRIu64
             ", cluster %s; bound to %s UDP, %s TCP and %s",
             version_text(), p->store.id, p->name, p->store.generation, conf->cluster.name,
-            addr_format(gossip_udp_uv_bound(&p->gossip_udp_uv), gossip),
-            addr_format(&p->shuffle_bound, shuffle), p->socket);
+            addr_format(&p->udp.bound, gossip), addr_format(&p->shuffle_bound, shuffle), p->socket);
     log_memory(p);
     log_keys(p);
 }
@@ -334,8 +331,7 @@ static void log_start(struct process *p)
  * one. */
 static void log_alone(struct process *p)
 {
-    if (p->conf->cluster.seed.count == 0 &&
-            addr_is_loopback(gossip_udp_uv_bound(&p->gossip_udp_uv))) {
+    if (p->conf->cluster.seed.count == 0 && addr_is_loopback(&p->udp.bound)) {
         log_line(&p->log, LOG_INFO,
                 "this node has no seeds and listens only on loopback; to join other machines, set "
                 "cluster.seed to one of their nodes, gossip.bind and shuffle.bind to an address "
@@ -391,19 +387,6 @@ static int start_node(struct process *p, const struct advertise_choice *choice, 
     return code;
 }
 
-static int open_gossip(struct process *p, struct error *err)
-{
-    int code;
-
-    p->gossip_udp_uv.owner = p;
-    p->gossip_udp_uv.on_datagram = process_on_datagram;
-    p->gossip_udp_uv.on_closed = process_on_adaptor_closed;
-    gossip_udp_uv_init(&p->gossip_udp_uv, &p->loop);
-    p->has_gossip = true;
-    code = gossip_udp_uv_open(&p->gossip_udp_uv, &p->conf->gossip.bind, err);
-    return code == 0 ? 0 : error_prefix(err, code, "gossip.bind: ");
-}
-
 static void try_to_start(struct process *p);
 
 static void on_retry(uv_timer_t *timer)
@@ -449,13 +432,15 @@ static bool waits_for_bind_address(struct process *p)
  * a better address to advertise. */
 static void try_to_start(struct process *p)
 {
+    bool is_bound = p->udp.bound.family != ADDR_NONE;
     struct advertise_choice choice;
     struct error err = {.text = ""};
 
-    if (p->phase != RESOLVING || (!p->has_gossip && waits_for_bind_address(p))) {
+    if (p->phase != RESOLVING || (!is_bound && waits_for_bind_address(p))) {
         return;
     }
-    if (!p->has_gossip && open_gossip(p, &err) != 0) {
+    if (!is_bound && gossip_udp_uv_open(&p->udp, &p->conf->gossip.bind, &err) != 0) {
+        (void)error_prefix(&err, ERR_IO, "gossip.bind: ");
         process_fail(p, &err);
         return;
     }
@@ -506,6 +491,9 @@ static int init_loop(struct process *p, struct error *err)
     uv_timer_init(&p->loop, &p->retry);
     p->deadline.data = p;
     p->retry.data = p;
+    p->udp.owner = p;
+    p->udp.on_datagram = process_on_datagram;
+    gossip_udp_uv_init(&p->udp, &p->loop);
     seeds_uv_init(&p->seeds, &p->loop, &p->conf->cluster.seed);
     p->seeds.owner = p;
     p->seeds.on_resolved = on_seeds_resolved;

@@ -31,7 +31,7 @@ static void log_untrusted(struct process *p, const struct error *who)
 
 static bool may_gossip_with(struct process *p, const struct addr *peer, bool is_outgoing)
 {
-    const struct addr *own = gossip_udp_uv_bound(&p->gossip_udp_uv);
+    const struct addr *own = &p->udp.bound;
     struct error who;
     int code = p->checks_users ? trust_check_datagram(&p->trust, own, peer, is_outgoing, &who) : 0;
 
@@ -104,14 +104,12 @@ static void stop_process(struct process *p, int exit_code)
  * up. */
 static void send_gossip(struct process *p, const struct node_action *action)
 {
-    uint16_t own_port = gossip_udp_uv_bound(&p->gossip_udp_uv)->port;
-
     if (p->advertised.rank == ADVERTISE_LOOPBACK &&
-            (!addr_is_loopback(&action->to) || action->to.port == own_port)) {
+            (!addr_is_loopback(&action->to) || action->to.port == p->udp.bound.port)) {
         return;
     }
     if (p->unsaved_generation == 0 && may_gossip_with(p, &action->to, true)) {
-        gossip_udp_uv_send(&p->gossip_udp_uv, &action->to, action->datagram);
+        gossip_udp_uv_send(&p->udp, &action->to, action->datagram);
     }
 }
 
@@ -308,7 +306,7 @@ void process_count_turn(struct process *p)
 
 static void copy_counters(struct process *p)
 {
-    const struct gossip_udp_uv_counters *udp = &p->gossip_udp_uv.counters;
+    const struct gossip_udp_uv_counters *udp = &p->udp.counters;
     struct node_loop_stats *facts = &p->node.loop;
 
     facts->udp_receive = udp->receive_errors;
@@ -429,12 +427,6 @@ void process_on_stored(void *owner, enum node_action_type kind, const char *why)
     process_drain(p);
 }
 
-/* There is nothing to do here, because the loop runs until all handles are closed. */
-void process_on_adaptor_closed(void *owner)
-{
-    (void)owner;
-}
-
 /* --- shutdown --- */
 
 void process_stop(struct process *p)
@@ -457,9 +449,7 @@ static void on_close_timeout(uv_timer_t *timer)
 static void close_handles(struct process *p)
 {
     admin_http_close(&p->http);
-    if (p->has_gossip) {
-        gossip_udp_uv_close(&p->gossip_udp_uv);
-    }
+    gossip_udp_uv_close(&p->udp);
     if (p->has_local) {
         local_uv_close(&p->local_uv);
     }

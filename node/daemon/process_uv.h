@@ -89,7 +89,6 @@ struct process {
     uv_timer_t deadline;
     uv_timer_t retry; /* Drives the search for an address, and later the shutdown timeout. */
     bool has_loop; /* The has_ flags record which parts must be closed. */
-    bool has_gossip;
     bool has_node; /* This also covers the shuffle and the store writer. */
     bool has_local;
     struct advertise_choice advertised; /* The advertised gossip address. */
@@ -105,7 +104,7 @@ struct process {
     struct seeds_uv seeds;
     struct node_seed seed_entries[CONF_SEEDS_MAX]; /* The node borrows these. */
     bool is_seed_unreachable[CONF_SEEDS_MAX]; /* The latest results of process_check_seeds. */
-    struct gossip_udp_uv gossip_udp_uv;
+    struct gossip_udp_uv udp;
     struct shuffle_tcp shuffle_tcp;
     struct addr shuffle_bound;
     struct local_uv local_uv;
@@ -158,7 +157,6 @@ void process_on_http(void *owner);
 void process_on_http_failed(void *owner, const char *why);
 void process_on_path(void *owner, const char *why);
 void process_on_stored(void *owner, enum node_action_type kind, const char *why);
-void process_on_adaptor_closed(void *owner);
 
 /* --- process_start_uv.c: start --- */
 

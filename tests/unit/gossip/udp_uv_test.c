@@ -21,7 +21,6 @@ struct node {
     size_t last_bytes;
     bool closes_at_next; /* the socket closes itself at the next datagram */
     uint64_t work_ms; /* spent on each datagram */
-    bool is_closed;
 };
 
 struct fixture {
@@ -52,13 +51,6 @@ static void on_datagram(void *owner, const struct addr *from, struct bytes datag
     }
 }
 
-static void on_closed(void *owner)
-{
-    struct node *n = owner;
-
-    n->is_closed = true;
-}
-
 static void on_late(uv_timer_t *timer)
 {
     struct fixture *f = timer->data;
@@ -79,7 +71,6 @@ static void init_node(struct fixture *f, struct node *n)
     *n = (struct node){.datagrams = 0};
     n->uv.owner = n;
     n->uv.on_datagram = on_datagram;
-    n->uv.on_closed = on_closed;
     gossip_udp_uv_init(&n->uv, &f->loop);
 }
 
@@ -116,7 +107,6 @@ static int teardown(void **state)
     gossip_udp_uv_close(&f->rejecting.uv);
     uv_close((uv_handle_t *)&f->patience, NULL);
     assert_int_equal(uv_run(&f->loop, UV_RUN_DEFAULT), 0);
-    assert_true(f->a.is_closed && f->b.is_closed);
     assert_int_equal(uv_loop_close(&f->loop), 0);
     free(f);
     return 0;
@@ -134,7 +124,7 @@ static void run_until(struct fixture *f, const size_t *count, size_t wanted)
 
 static void send_text(struct node *from, struct node *to, const char *text)
 {
-    gossip_udp_uv_send(&from->uv, gossip_udp_uv_bound(&to->uv), bytes_text(text));
+    gossip_udp_uv_send(&from->uv, &to->uv.bound, bytes_text(text));
 }
 
 static void assert_last_is(const struct node *n, const char *text)
@@ -148,13 +138,13 @@ UV_TEST(datagram_is_delivered)
 
     open_node(&f->a, "127.0.0.1:0");
     open_node(&f->b, "127.0.0.1:0");
-    assert_int_not_equal(gossip_udp_uv_bound(&f->a.uv)->port, 0);
+    assert_int_not_equal(f->a.uv.bound.port, 0);
     (void)uv_run(&f->loop, UV_RUN_NOWAIT);
     assert_int_equal(f->b.datagrams, 0);
     send_text(&f->a, &f->b, "hello");
     run_until(f, &f->b.datagrams, 1);
     assert_last_is(&f->b, "hello");
-    assert_true(addr_equal(&f->b.last_from, gossip_udp_uv_bound(&f->a.uv)));
+    assert_true(addr_equal(&f->b.last_from, &f->a.uv.bound));
     assert_int_equal(f->a.uv.counters.sent, 1);
 }
 
@@ -173,11 +163,11 @@ UV_TEST(invalid_datagram_does_not_block_the_next)
     run_until(f, &f->b.datagrams, 1);
     assert_int_not_equal(
             gossip_decode(&decoder, bytes_of(f->b.last, f->b.last_bytes), &m, &why), 0);
-    gossip_udp_uv_send(&f->a.uv, gossip_udp_uv_bound(&f->b.uv), bytes_of(syn, sizeof(syn)));
+    gossip_udp_uv_send(&f->a.uv, &f->b.uv.bound, bytes_of(syn, sizeof(syn)));
     run_until(f, &f->b.datagrams, 2);
     assert_int_equal(gossip_decode(&decoder, bytes_of(f->b.last, f->b.last_bytes), &m, &why), 0);
     assert_true(bytes_equal_text(m.cluster, "weft"));
-    assert_true(addr_equal(&f->b.last_from, gossip_udp_uv_bound(&f->a.uv)));
+    assert_true(addr_equal(&f->b.last_from, &f->a.uv.bound));
     gossip_decoder_close(&decoder);
 }
 
@@ -190,20 +180,16 @@ UV_TEST(address_in_use_is_an_error)
     char text[ADDR_TEXT_BYTES];
 
     open_node(&f->a, "127.0.0.1:0");
-    taken = *gossip_udp_uv_bound(&f->a.uv);
+    taken = f->a.uv.bound;
     assert_int_equal(gossip_udp_uv_open(&f->b.uv, &taken, &err), ERR_IO);
     printf("  %s\n", err.text);
     assert_contains(err.text, addr_format(&taken, text));
     gossip_udp_uv_close(&f->a.uv);
-    while (!f->a.is_closed) {
-        (void)uv_run(&f->loop, UV_RUN_ONCE);
-    }
+    (void)uv_run(&f->loop, UV_RUN_NOWAIT);
     init_node(f, &c);
     assert_int_equal(gossip_udp_uv_open(&c.uv, &taken, &err), 0);
     gossip_udp_uv_close(&c.uv);
-    while (!c.is_closed) {
-        (void)uv_run(&f->loop, UV_RUN_ONCE);
-    }
+    (void)uv_run(&f->loop, UV_RUN_NOWAIT);
 }
 
 static void connect_socket(struct node *n, const struct addr *to)
@@ -222,8 +208,8 @@ static void connect_socket(struct node *n, const struct addr *to)
 static struct addr closed_port(struct fixture *f)
 {
     open_node(&f->rejecting, "127.0.0.1:0");
-    connect_socket(&f->rejecting, gossip_udp_uv_bound(&f->rejecting.uv));
-    return *gossip_udp_uv_bound(&f->rejecting.uv);
+    connect_socket(&f->rejecting, &f->rejecting.uv.bound);
+    return f->rejecting.uv.bound;
 }
 
 UV_TEST(sending_to_a_closed_port_is_no_error)
@@ -259,7 +245,7 @@ UV_TEST(receiving_continues_after_an_error)
             (void)uv_run(&f->loop, UV_RUN_ONCE);
         }
         assert_false(f->is_late);
-        connect_socket(&f->a, gossip_udp_uv_bound(&f->b.uv));
+        connect_socket(&f->a, &f->b.uv.bound);
         send_text(&f->b, &f->a, "after the error");
         run_until(f, &f->a.datagrams, errors);
         assert_last_is(&f->a, "after the error");
@@ -273,8 +259,7 @@ UV_TEST(failed_send_is_counted)
 
     open_node(&f->a, "127.0.0.1:0");
     open_node(&f->b, "127.0.0.1:0");
-    gossip_udp_uv_send(
-            &f->a.uv, gossip_udp_uv_bound(&f->b.uv), bytes_of(too_large, sizeof(too_large)));
+    gossip_udp_uv_send(&f->a.uv, &f->b.uv.bound, bytes_of(too_large, sizeof(too_large)));
     assert_int_equal(f->a.uv.counters.send_errors, 1);
     assert_int_equal(f->a.uv.counters.sent, 0);
     send_text(&f->a, &f->b, "smaller");
@@ -291,7 +276,7 @@ UV_TEST(largest_datagram_is_delivered_complete)
     }
     open_node(&f->a, "127.0.0.1:0");
     open_node(&f->b, "127.0.0.1:0");
-    gossip_udp_uv_send(&f->a.uv, gossip_udp_uv_bound(&f->b.uv), bytes_of(large, sizeof(large)));
+    gossip_udp_uv_send(&f->a.uv, &f->b.uv.bound, bytes_of(large, sizeof(large)));
     run_until(f, &f->b.datagrams, 1);
     assert_int_equal(f->b.last_bytes, sizeof(large));
     assert_memory_equal(f->b.last, large, sizeof(large));
@@ -360,7 +345,7 @@ UV_TEST(closing_ends_the_current_turn)
     for (int i = 0; i < 5; i++) {
         send_text(&f->a, &f->b, "one of five");
     }
-    while (!f->b.is_closed && !f->is_late) {
+    while (!uv_is_closing((uv_handle_t *)&f->b.uv.socket) && !f->is_late) {
         (void)uv_run(&f->loop, UV_RUN_ONCE);
     }
     assert_int_equal(f->b.datagrams, 1);
@@ -391,7 +376,7 @@ UV_TEST(IPv6_datagram_is_delivered)
     send_text(&f->a, &f->b, "over six");
     run_until(f, &f->b.datagrams, 1);
     assert_last_is(&f->b, "over six");
-    assert_true(addr_equal(&f->b.last_from, gossip_udp_uv_bound(&f->a.uv)));
+    assert_true(addr_equal(&f->b.last_from, &f->a.uv.bound));
 }
 
 UV_TEST(wildcard_IPv6_socket_reports_IPv4_addresses)
@@ -402,10 +387,10 @@ UV_TEST(wildcard_IPv6_socket_reports_IPv4_addresses)
     skip_unless(has_ipv6(), "IPv6 on the loopback interface");
     open_node(&f->a, "127.0.0.1:0");
     open_node(&f->b, "[::]:0");
-    any = addr_ipv4(127, 0, 0, 1, gossip_udp_uv_bound(&f->b.uv)->port);
+    any = addr_ipv4(127, 0, 0, 1, f->b.uv.bound.port);
     gossip_udp_uv_send(&f->a.uv, &any, bytes_text("four to six"));
     run_until(f, &f->b.datagrams, 1);
-    assert_true(addr_equal(&f->b.last_from, gossip_udp_uv_bound(&f->a.uv)));
+    assert_true(addr_equal(&f->b.last_from, &f->a.uv.bound));
     gossip_udp_uv_send(&f->b.uv, &f->b.last_from, bytes_text("and back"));
     run_until(f, &f->a.datagrams, 1);
     assert_last_is(&f->a, "and back");
