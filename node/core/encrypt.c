@@ -141,7 +141,6 @@ bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagra
     struct gossip_opened opened;
 
     node_end_reply(n);
-    n->encryption.token_answer = bytes_of(NULL, 0);
     if (n->keys.count == 0) {
         note_encrypted(n, from, *datagram);
         return true;
@@ -151,8 +150,10 @@ bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagra
     report_refused(n, from, &opened);
     challenge_sender(n, from, datagram->size, &opened);
     if (opened.answer.size > 0) {
-        n->encryption.token_answer = opened.answer;
-        n->encryption.token_answer_to = *from;
+        struct bytes answer = actions_copy_bytes(&n->own, opened.answer);
+
+        node_queue_action(
+                n, &(struct node_action){.type = NODE_SEND, .to = *from, .datagram = answer});
     }
     if (opened.must_repeat) {
         (void)gossip_send_syn(&n->gossip, &(struct gossip_pending_syn){.to = *from});
@@ -163,18 +164,6 @@ bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagra
     n->encryption.reply_to = *from;
     n->encryption.reply_key = opened.key == NULL ? 0 : opened.key->id;
     *datagram = opened.message;
-    return true;
-}
-
-bool node_next_token_answer(struct node *n, struct node_action *action)
-{
-    if (n->encryption.token_answer.size == 0) {
-        return false;
-    }
-    action->type = NODE_SEND;
-    action->to = n->encryption.token_answer_to;
-    action->datagram = n->encryption.token_answer;
-    n->encryption.token_answer = bytes_of(NULL, 0);
     return true;
 }
 

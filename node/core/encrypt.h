@@ -12,12 +12,9 @@
  * datagram must not be sent. */
 bool node_encrypt(struct node *n, const struct addr *to, struct bytes *datagram);
 
-/* Decrypts a datagram. Returns false if the datagram must be dropped. */
+/* Decrypts a datagram. Returns false if the datagram must be dropped. A datagram that is refused,
+ * for example for lack of a valid token, may get a reply. */
 bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagram);
-
-/* Produces the pending reply to a datagram that was refused, for example for lack of a valid
- * token. Returns false if there is none. */
-bool node_next_token_answer(struct node *n, struct node_action *action);
 
 /* Notes that the next datagrams are not replies to the one that was last received. */
 void node_end_reply(struct node *n);

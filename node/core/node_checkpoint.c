@@ -224,7 +224,8 @@ static void add_unconnected(struct node *n, struct shuffle_cut_blockers *blocker
     }
 }
 
-void node_report_blockers(struct node *n)
+/* Tells the checkpoint core what the current cut is waiting for. */
+static void report_blockers(struct node *n)
 {
     struct shuffle_cut_blockers blockers;
 
@@ -261,8 +262,7 @@ static void log_suspension(struct node *n, const struct checkpoint_action *actio
     }
 }
 
-bool node_perform_checkpoint_action(
-        struct node *n, const struct checkpoint_action *action, struct node_action *for_process)
+static void perform_action(struct node *n, const struct checkpoint_action *action)
 {
     switch (action->type) {
     case CHECKPOINT_PUBLISH:
@@ -286,13 +286,13 @@ bool node_perform_checkpoint_action(
         node_event_checkpoint(n, &action->outcome);
         break;
     case CHECKPOINT_STORE_DECISION:
-        for_process->type = NODE_STORE_DECISION;
-        for_process->decision = action->decision;
-        return true;
+        node_queue_action(n,
+                &(struct node_action){.type = NODE_STORE_DECISION, .decision = action->decision});
+        break;
     case CHECKPOINT_RESERVE_EPOCHS:
-        for_process->type = NODE_STORE_RESERVATION;
-        for_process->epoch = action->epoch;
-        return true;
+        node_queue_action(
+                n, &(struct node_action){.type = NODE_STORE_RESERVATION, .epoch = action->epoch});
+        break;
     case CHECKPOINT_ANSWER:
         node_answer_barrier(n, action);
         break;
@@ -317,5 +317,19 @@ bool node_perform_checkpoint_action(
         node_log(n, action->is_warning ? NODE_WARNING : NODE_NOTICE, "%s", action->text);
         break;
     }
-    return false;
+}
+
+bool node_advance_checkpoint(struct node *n)
+{
+    struct checkpoint_action action;
+
+    if (n->checkpoint.participant.needs_blockers) {
+        report_blockers(n);
+    }
+    if (!checkpoint_next(&n->checkpoint, &action)) {
+        node_check_leader(n);
+        return false;
+    }
+    perform_action(n, &action);
+    return true;
 }

@@ -4,7 +4,7 @@
  *     an event: a datagram, bytes of a connection or a program, the time
  *        │
  *        ▼   asked in this order; after each action that another core got, from the top
- *     own actions   stored keys, log messages, events
+ *     own actions   writes to disk, log messages, events, replies to refused datagrams
  *     connections   frames ─► streams, checkpoints, commits, placements
  *     gossip        changed members and keys ─► all others
  *     streams       frames ─► connections;  answers ─► programs;  cuts ─► checkpoints, commits
@@ -28,9 +28,7 @@
 
 #include <assert.h>
 
-#include "base/macros.h"
 #include "node/core/encrypt.h"
-#include "node/core/requests/events.h"
 #include "node/core/state/output.h"
 #include "node/core/trace.h"
 
@@ -61,11 +59,6 @@ static bool streams_move_only_records(const struct shuffle_streams_action *actio
            action->type == SHUFFLE_STREAMS_CLIENT_READ;
 }
 
-static enum step next_own(struct node *n, struct node_action *action)
-{
-    return node_next_own_action(n, action) ? RETURNED : IDLE;
-}
-
 static enum step next_of_pool(struct node *n, struct node_action *action)
 {
     enum step step = IDLE;
@@ -89,9 +82,6 @@ static enum step next_of_gossip(struct node *n, struct node_action *action)
     struct gossip_action event;
     enum step step = IDLE;
 
-    if (node_next_token_answer(n, action)) {
-        return RETURNED;
-    }
     while (has_room_to_log(n) && gossip_next(&n->gossip, &event)) {
         if (event.kind != GOSSIP_SEND) {
             node_on_gossip(n, &event);
@@ -106,12 +96,12 @@ static enum step next_of_gossip(struct node *n, struct node_action *action)
     return node_flush_member_changes(n) ? PASSED_ON : step;
 }
 
-static enum step next_of_streams(struct node *n, struct node_action *action)
+/* Returns true if the streams had any actions. */
+static bool drain_streams(struct node *n)
 {
     struct shuffle_streams_action next;
-    enum step step = IDLE;
+    bool any = false;
 
-    (void)action;
     if (node_take_placement_changed(n)) {
         node_update_rotation(n);
     }
@@ -120,46 +110,9 @@ static enum step next_of_streams(struct node *n, struct node_action *action)
             node_leave_fast_path(n);
         }
         node_perform_streams_action(n, &next);
-        step = PASSED_ON;
+        any = true;
     }
-    return node_publish_changed_sinks(n) ? PASSED_ON : step;
-}
-
-static enum step next_of_placement(struct node *n, struct node_action *action)
-{
-    (void)action;
-    return node_drain_placement(n) ? PASSED_ON : IDLE;
-}
-
-static enum step next_of_commit(struct node *n, struct node_action *action)
-{
-    struct commit_action next;
-
-    node_update_commit_eligibility(n);
-    if (!commit_next(&n->commit, &next)) {
-        return IDLE;
-    }
-    return node_perform_commit_action(n, &next, action) ? RETURNED : PASSED_ON;
-}
-
-static enum step next_of_checkpoint(struct node *n, struct node_action *action)
-{
-    struct checkpoint_action next;
-
-    if (n->checkpoint.participant.needs_blockers) {
-        node_report_blockers(n);
-    }
-    if (!checkpoint_next(&n->checkpoint, &next)) {
-        node_check_leader(n);
-        return IDLE;
-    }
-    return node_perform_checkpoint_action(n, &next, action) ? RETURNED : PASSED_ON;
-}
-
-static enum step next_of_life_cycle(struct node *n, struct node_action *action)
-{
-    (void)action;
-    return node_advance(n) ? PASSED_ON : IDLE;
+    return node_publish_changed_sinks(n) || any;
 }
 
 static enum step next_of_local(struct node *n, struct node_action *action)
@@ -181,32 +134,29 @@ static enum step next_of_local(struct node *n, struct node_action *action)
     return RETURNED;
 }
 
-static enum step next_of_exit(struct node *n, struct node_action *action)
+/* Asks the cores in order, until one of them has an action. */
+static enum step next_of_any(struct node *n, struct node_action *action)
 {
-    return node_next_exit(n, action) ? RETURNED : IDLE;
-}
+    enum step step;
 
-static enum step (*const cores[])(struct node *, struct node_action *) = {next_own, next_of_pool,
-        next_of_gossip, next_of_streams, next_of_placement, next_of_commit, next_of_checkpoint,
-        next_of_life_cycle, next_of_local, next_of_exit};
-
-static bool next_of_any(struct node *n, struct node_action *action)
-{
-    size_t i = 0;
-
-    while (i < COUNT_OF(cores)) {
-        switch (cores[i](n, action)) {
-        case IDLE:
-            i++;
-            break;
-        case PASSED_ON:
-            i = 0;
-            break;
-        case RETURNED:
-            return true;
-        }
+    if (node_next_own_action(n, action)) {
+        return RETURNED;
     }
-    return false;
+    step = next_of_pool(n, action);
+    if (step == IDLE) {
+        step = next_of_gossip(n, action);
+    }
+    if (step != IDLE) {
+        return step;
+    }
+    if (drain_streams(n) || node_drain_placement(n) || node_advance_commit(n) ||
+            node_advance_checkpoint(n) || node_advance(n)) {
+        return PASSED_ON;
+    }
+    if (next_of_local(n, action) == RETURNED || node_next_exit(n, action)) {
+        return RETURNED;
+    }
+    return IDLE;
 }
 
 static bool is_on_fast_path(const struct node *n)
@@ -221,7 +171,7 @@ static enum step next_on_fast_path(struct node *n, struct node_action *action)
         if (shuffle_pool_may_have_actions(&n->pool) && next_of_pool(n, action) == RETURNED) {
             return RETURNED;
         }
-        if (is_on_fast_path(n) && next_of_streams(n, action) == IDLE) {
+        if (is_on_fast_path(n) && !drain_streams(n)) {
             return next_of_local(n, action);
         }
     }
@@ -236,26 +186,24 @@ bool node_next(struct node *n, struct node_action *action)
         return step == RETURNED;
     }
     node_leave_fast_path(n);
-    if (next_of_any(n, action)) {
-        return true;
+    while (step == PASSED_ON) {
+        step = next_of_any(n, action);
     }
-    if (n->state == NODE_ACTIVE && !n->sinks_changed) {
+    if (step == IDLE && n->state == NODE_ACTIVE && !n->sinks_changed) {
         node_enter_fast_path(n, node_control_deadline_ms(n));
     }
-    return false;
+    return step == RETURNED;
 }
 
 void node_check_fast_path(struct node *n)
 {
     struct node_action action;
+    enum step step;
 
     if (n->fast_path_until_ms == 0) {
         return;
     }
     assert(node_control_deadline_ms(n) >= n->fast_path_until_ms);
-    for (size_t i = 0; i < COUNT_OF(cores); i++) {
-        enum step step = cores[i](n, &action);
-
-        assert(step == IDLE);
-    }
+    step = next_of_any(n, &action);
+    assert(step == IDLE);
 }

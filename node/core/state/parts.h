@@ -102,9 +102,6 @@ struct node_encryption {
      * used, or 0 if it was unencrypted. A reply uses the same key. */
     struct addr reply_to;
     uint64_t reply_key;
-    /* A datagram to send before all others, or an empty one. */
-    struct bytes token_answer;
-    struct addr token_answer_to;
     /* An insecure node alternates between encrypted and unencrypted datagrams when it sends to an
      * address that belongs to no known member. This flag says which form is next. */
     bool is_next_plain;
