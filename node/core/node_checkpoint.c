@@ -299,7 +299,7 @@ static void perform_action(struct node *n, const struct checkpoint_action *actio
     case CHECKPOINT_SUSPENDED:
         log_suspension(n, action);
         node_event_member(n, node_member(n, action->peer));
-        node_note_placement_changed(n);
+        n->placement_changed = true;
         break;
     case CHECKPOINT_DRAINED:
         node_begin_draining(n);

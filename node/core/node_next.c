@@ -102,7 +102,8 @@ static bool drain_streams(struct node *n)
     struct shuffle_streams_action next;
     bool any = false;
 
-    if (node_take_placement_changed(n)) {
+    if (n->placement_changed) {
+        n->placement_changed = false;
         node_update_rotation(n);
     }
     while (shuffle_streams_next(&n->streams, &next)) {
@@ -190,7 +191,7 @@ bool node_next(struct node *n, struct node_action *action)
         step = next_of_any(n, action);
     }
     if (step == IDLE && n->state == NODE_ACTIVE && !n->sinks_changed) {
-        node_enter_fast_path(n, node_control_deadline_ms(n));
+        n->fast_path_until_ms = node_control_deadline_ms(n);
     }
     return step == RETURNED;
 }

@@ -69,7 +69,7 @@ void node_publish_sinks(struct node *n)
     size_t count = shuffle_streams_list_sinks(&n->streams, false, sinks, SHUFFLE_STAGES_MAX);
 
     offer_to_checkpoints(n, sinks, count);
-    node_note_placement_changed(n);
+    n->placement_changed = true;
     for (size_t i = 0; i < count; i++) {
         numbers[i] = sinks[i].number;
     }
