@@ -91,7 +91,11 @@ void node_publish_shuffle(struct node *n)
         node_publish_number(n, NODE_LEVEL_KEY, SHUFFLE_LEVEL);
         node_publish(n, NODE_PLACING_KEY, "1");
         node_publish(n, NODE_PORT_KEY, "open");
-        node_publish_epoch_floor(n);
+        /* A leader reads this entry before it includes the node in a checkpoint, and then chooses a
+         * higher epoch. */
+        if (n->checkpoint.highest_acked.epoch != 0) {
+            node_publish_number(n, NODE_EPOCH_FLOOR_KEY, n->checkpoint.highest_acked.epoch);
+        }
         node_publish_detours(n);
         node_publish_committing_sinks(n);
         node_publish_epochs(n);
@@ -394,13 +398,8 @@ static void on_keys_stored(struct node *n, const char *why)
     size_t next = 0;
     const struct gossip_member *m;
 
-    if (why != NULL) {
-        node_note_keys_write_failed(n, why);
-        return;
-    }
-    node_note_keys_written(n);
-    node_publish_keys(n);
-    while ((m = node_next_key_holder(n, &next)) != NULL) {
+    node_note_keys_stored(n, why);
+    while (why == NULL && (m = node_next_key_holder(n, &next)) != NULL) {
         node_update_member(n, node_member_id(m)); /* The key to use for it may have changed. */
     }
 }

@@ -30,10 +30,6 @@ static const char *const KEYS[KEYS_COUNT] = {
         [SHUFFLE_CONTROL_ACK] = NODE_ACK_KEY,
 };
 
-enum {
-    STAGES_MAX = SHUFFLE_STAGES_MAX,
-};
-
 static_assert((int)CHECKPOINT_TEXT_BYTES <= (int)GOSSIP_PUBLISHED_MAX_BYTES,
         "every announcement can be published");
 
@@ -60,15 +56,6 @@ void node_checkpoint_close(struct node *n)
     control_memory_close(&n->parse.control);
     for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
         control_memory_close(&n->parse.sinks[i]);
-    }
-}
-
-/* A leader reads this entry before it includes the node in a checkpoint, and then chooses a higher
- * epoch. */
-void node_publish_epoch_floor(struct node *n)
-{
-    if (n->checkpoint.highest_acked.epoch != 0) {
-        node_publish_number(n, KEYS[EPOCH_FLOOR], n->checkpoint.highest_acked.epoch);
     }
 }
 
@@ -157,18 +144,6 @@ void node_receive_control(struct node *n, const struct shuffle_pool_action *acti
     }
 }
 
-void node_receive_barrier(struct node *n, const struct shuffle_pool_action *action)
-{
-    struct shuffle_wire_barrier barrier;
-
-    if (shuffle_wire_decode(SHUFFLE_TAG_BARRIER, action->payload, &barrier)) {
-        shuffle_streams_on_barrier(&n->streams, n->now_ms, action->link, action->node,
-                action->dialect == SHUFFLE_WEFT_DIALECT, &barrier);
-    } else {
-        shuffle_pool_count_unused(&n->pool, action->link);
-    }
-}
-
 /* Reports the stages whose placement is out of date. A placement must not include the sinks of
  * suspended nodes, nor this node's sinks once it is shutting down. */
 void node_update_rotation(struct node *n)
@@ -176,7 +151,7 @@ void node_update_rotation(struct node *n)
     const struct checkpoint *c = &n->checkpoint;
     uint64_t suspended[CHECKPOINT_NAMED_MAX];
     struct shuffle_excluded excluded = {.nodes = suspended, .has_self = n->is_stopping};
-    struct bytes stages[STAGES_MAX];
+    struct bytes stages[SHUFFLE_STAGES_MAX];
     size_t count;
     uint64_t due;
 
@@ -185,7 +160,8 @@ void node_update_rotation(struct node *n)
             suspended[excluded.count++] = c->peers[i].facts.id;
         }
     }
-    count = shuffle_rotate_find_stale_stages(&n->streams, &excluded, stages, STAGES_MAX, &due);
+    count = shuffle_rotate_find_stale_stages(
+            &n->streams, &excluded, stages, SHUFFLE_STAGES_MAX, &due);
     checkpoint_set_stages_to_rotate(&n->checkpoint, node_now_us(n), stages, count);
     checkpoint_rotate_soon(&n->checkpoint, node_now_us(n), due);
 }

@@ -60,19 +60,18 @@ static void on_peer_frame(struct node *n, const struct shuffle_pool_action *acti
 
 static void on_laminar_frame(struct node *n, const struct shuffle_pool_action *action)
 {
+    struct shuffle_wire_barrier barrier;
     struct shuffle_wire_vnode_data data;
 
-    if (action->tag == SHUFFLE_TAG_BARRIER) {
-        node_receive_barrier(n, action);
-        return;
-    }
-    if (action->tag != SHUFFLE_TAG_VNODE_DATA ||
-            !shuffle_wire_decode_vnode_data(action->payload, &data)) {
+    if (action->tag == SHUFFLE_TAG_BARRIER &&
+            shuffle_wire_decode(SHUFFLE_TAG_BARRIER, action->payload, &barrier)) {
+        shuffle_streams_on_barrier(&n->streams, n->now_ms, action->link, action->node,
+                action->dialect == SHUFFLE_WEFT_DIALECT, &barrier);
+    } else if (action->tag != SHUFFLE_TAG_VNODE_DATA ||
+               !shuffle_wire_decode_vnode_data(action->payload, &data)) {
         shuffle_pool_count_unused(&n->pool, action->link);
-        return;
-    }
-    if (!shuffle_streams_on_laminar_data(&n->streams, n->now_ms, action->link, action->node, &data,
-                shuffle_pool_take(&n->pool))) {
+    } else if (!shuffle_streams_on_laminar_data(&n->streams, n->now_ms, action->link, action->node,
+                       &data, shuffle_pool_take(&n->pool))) {
         shuffle_pool_no_memory(&n->pool, n->now_ms, action->link);
     }
 }

@@ -413,20 +413,20 @@ void node_receive_key_order(
 
 /* --- this node's disk --- */
 
-void node_note_keys_write_failed(struct node *n, const char *why)
+void node_note_keys_stored(struct node *n, const char *why)
 {
-    node_log(n, NODE_ERROR, "%s", why);
-    node_publish(n, NODE_KEYS_OBSTACLE_KEY, why);
-    n->key_changes.retry_ms = n->now_ms + RETRY_MS;
-}
-
-void node_note_keys_written(struct node *n)
-{
+    if (why != NULL) {
+        node_log(n, NODE_ERROR, "%s", why);
+        node_publish(n, NODE_KEYS_OBSTACLE_KEY, why);
+        n->key_changes.retry_ms = n->now_ms + RETRY_MS;
+        return;
+    }
     if (n->key_changes.retry_ms != 0) {
         n->key_changes.retry_ms = 0;
         node_unpublish(n, NODE_KEYS_OBSTACLE_KEY);
         node_log(n, NODE_NOTICE, "the cluster keys are now stored in node.data_dir");
     }
+    node_publish_keys(n);
 }
 
 /* --- rotations --- */

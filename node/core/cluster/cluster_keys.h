@@ -76,11 +76,9 @@ enum {
     NODE_OBSTACLE_BYTES = 400,
 };
 
-/* Reports that the cluster keys could not be stored, and schedules a retry. */
-void node_note_keys_write_failed(struct node *n, const char *why);
-
-/* Reports that the cluster keys were stored, which ends any retries. */
-void node_note_keys_written(struct node *n);
+/* Publishes the cluster keys once they are stored. If `why` is not NULL, the write has failed, and
+ * is retried. */
+void node_note_keys_stored(struct node *n, const char *why);
 
 /* Writes a sentence that explains why the member has not carried out an order. */
 void node_key_obstacle(
