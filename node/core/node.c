@@ -252,13 +252,15 @@ int node_init(
         node_keys_close(n);
         return code;
     }
+    for (size_t i = 0; i < NODE_PARSE_COUNT; i++) {
+        control_memory_init(&n->parse[i]);
+    }
     n->scratch = xmalloc(sizeof(*n->scratch));
     n->budget.max_bytes = options->memory_budget_bytes;
     block_pool_init(&n->blocks, &n->budget, BLOCKS_CACHED_BYTES);
     start_shuffle(n, now_ms);
     node_placement_init(n);
     node_checkpoint_init(n);
-    node_values_init(n);
     node_incidents_init(n, node_timeline_note_crash);
     code = node_commit_init(n, err);
     local_init(&n->local, &n->blocks, &n->streams.headroom, options->pool.max_frame_bytes);
@@ -287,6 +289,7 @@ static void free_tables(struct node *n)
     free(n->runs.remote);
     free(n->crash_log.items);
     free(n->events.members);
+    free(n->published_epochs);
 }
 
 void node_close(struct node *n)
@@ -295,10 +298,10 @@ void node_close(struct node *n)
     node_gathering_close(n);
     node_sampling_close(n);
     free_tables(n);
-    node_commit_close(n);
+    commit_close(&n->commit);
     stage_reasons_clear(&n->fault_log.stalled);
     placement_close(&n->placement);
-    node_checkpoint_close(n);
+    checkpoint_close(&n->checkpoint);
     shuffle_pool_close(&n->pool); /* Its queues hold blocks of the streams, so it closes first. */
     shuffle_groups_close(&n->groups);
     shuffle_streams_close(&n->streams);
@@ -307,6 +310,9 @@ void node_close(struct node *n)
     gossip_close(&n->gossip);
     node_keys_close(n);
     actions_close(&n->own);
+    for (size_t i = 0; i < NODE_PARSE_COUNT; i++) {
+        control_memory_close(&n->parse[i]);
+    }
     free(n->scratch);
     n->scratch = NULL;
 }

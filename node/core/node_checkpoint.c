@@ -44,19 +44,6 @@ void node_checkpoint_init(struct node *n)
     for (size_t i = 0; i < n->options.decisions_count; i++) {
         checkpoint_restore(&n->checkpoint, &n->options.decisions[i]);
     }
-    control_memory_init(&n->parse.control);
-    for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
-        control_memory_init(&n->parse.sinks[i]);
-    }
-}
-
-void node_checkpoint_close(struct node *n)
-{
-    checkpoint_close(&n->checkpoint);
-    control_memory_close(&n->parse.control);
-    for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
-        control_memory_close(&n->parse.sinks[i]);
-    }
 }
 
 /* --- gossip --- */
@@ -76,12 +63,13 @@ static void receive_record(
     if (kind == EPOCH_FLOOR && bytes_to_u64(text, &epoch)) {
         checkpoint_report_epoch_floor(c, now_us, from, epoch);
     } else if (kind == SHUFFLE_CONTROL_ANNOUNCEMENT &&
-               control_read_announcement(&n->parse.control, text, &announcement)) {
+               control_read_announcement(&n->parse[NODE_PARSE_CONTROL], text, &announcement)) {
         checkpoint_on_announcement(c, now_us, from, version, &announcement);
-    } else if (kind == SHUFFLE_CONTROL_ACK && control_read_ack(&n->parse.control, text, &ack)) {
+    } else if (kind == SHUFFLE_CONTROL_ACK &&
+               control_read_ack(&n->parse[NODE_PARSE_CONTROL], text, &ack)) {
         checkpoint_on_ack(c, now_us, from, version, &ack);
     } else if (kind == SHUFFLE_CONTROL_REQUEST &&
-               control_read_request(&n->parse.control, text, &request)) {
+               control_read_request(&n->parse[NODE_PARSE_CONTROL], text, &request)) {
         checkpoint_on_request(c, now_us, from, &request);
     } else {
         node_count_invalid_control(n);

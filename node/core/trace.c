@@ -92,7 +92,8 @@ void node_trace_commit_message(struct node *n, const char *event, uint64_t peer,
     struct epoch_message message;
     struct summary summary;
 
-    if (!n->options.is_tracing || !epoch_message_read(&n->parse.commit, text, &message)) {
+    if (!n->options.is_tracing ||
+            !epoch_message_read(&n->parse[NODE_PARSE_COMMIT], text, &message)) {
         return;
     }
     summary = summarize(&message);

@@ -107,10 +107,12 @@ static size_t read_list(struct control_memory *memory, struct bytes value, bool 
 size_t node_read_sinks(struct node *n, const struct gossip_member *m,
         struct shuffle_member_sink sinks[static NODE_SINKS_MAX])
 {
-    size_t count = read_list(&n->parse.commit, node_member_value(m, NODE_COMMITS_KEY), true, sinks);
+    size_t count = read_list(
+            &n->parse[NODE_PARSE_COMMIT], node_member_value(m, NODE_COMMITS_KEY), true, sinks);
 
     for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
-        count += read_list(&n->parse.sinks[i], node_member_value(m, KEYS[i]), false, sinks + count);
+        count += read_list(&n->parse[NODE_PARSE_SINKS + i], node_member_value(m, KEYS[i]), false,
+                sinks + count);
     }
     return count;
 }
@@ -143,7 +145,7 @@ size_t node_read_placements(struct node *n, const struct gossip_member *m)
 
         place->stage = bytes_skip(e->node.key, prefix.size);
         if (shuffle_wire_is_stage(place->stage) &&
-                control_read_placement(&n->parse.control, e->value, &place->sinks)) {
+                control_read_placement(&n->parse[NODE_PARSE_CONTROL], e->value, &place->sinks)) {
             writer_put(&w, place->sinks.packed);
             place->sinks.packed.data = packed;
             count += w.failed ? 0 : 1;

@@ -96,12 +96,6 @@ static int restore(struct node *n, struct bytes stored, uint8_t *buffer, struct 
     return 0;
 }
 
-void node_values_init(struct node *n)
-{
-    n->values.budget.max_bytes = SIZE_MAX;
-    kv_state_init(&n->values.names, &n->values.budget);
-}
-
 int node_values_restore(struct node *n, struct error *err)
 {
     struct bytes stored = bytes_text(n->options.values == NULL ? "{}" : n->options.values);
@@ -109,6 +103,8 @@ int node_values_restore(struct node *n, struct error *err)
     int code;
 
     n->options.values = NULL;
+    n->values.budget.max_bytes = SIZE_MAX;
+    kv_state_init(&n->values.names, &n->values.budget);
     code = restore(n, stored, buffer, err);
     free(buffer);
     return code;

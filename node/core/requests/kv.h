@@ -12,8 +12,6 @@ enum {
 
 /* --- persistent entries --- */
 
-void node_values_init(struct node *n);
-
 /* Sets the KV entries that an earlier run has stored. Returns ERR_INVALID if the file is damaged,
  * or if its entries exceed a limit that has since been lowered. */
 int node_values_restore(struct node *n, struct error *err);

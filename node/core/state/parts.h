@@ -45,12 +45,13 @@ enum {
 
 /* --- temporary memory --- */
 
-/* Memory for decoded control messages. A message is valid until its memory is used again. */
-struct node_parse_memory {
-    struct control_memory control; /* For checkpoints and placements. */
-    struct control_memory commit;
-    struct control_memory epochs;
-    struct control_memory sinks[NODE_SINK_LISTS];
+/* The memories for decoded control messages. A message is valid until its memory is used again. */
+enum {
+    NODE_PARSE_CONTROL, /* For checkpoints and placements. */
+    NODE_PARSE_COMMIT,
+    NODE_PARSE_EPOCHS,
+    NODE_PARSE_SINKS, /* The first of NODE_SINK_LISTS. */
+    NODE_PARSE_COUNT = NODE_PARSE_SINKS + NODE_SINK_LISTS,
 };
 
 /* Large buffers. They are never cleared, so that unused pages take no memory. */

@@ -134,7 +134,7 @@ struct node {
     struct local local;
 
     /* Temporary memory, which any file may use for the duration of one step. */
-    struct node_parse_memory parse;
+    struct control_memory parse[NODE_PARSE_COUNT];
     struct node_scratch *scratch;
 
     /* state/state.c */
