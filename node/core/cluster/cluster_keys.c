@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
@@ -22,9 +23,9 @@ enum {
 };
 
 static const char *const verbs[] = {
-        [NODE_KEY_ADD] = "add",
-        [NODE_KEY_USE] = "use",
-        [NODE_KEY_REMOVE] = "remove",
+        [REQUEST_KEYS_ADD] = "add",
+        [REQUEST_KEYS_USE] = "use",
+        [REQUEST_KEYS_REMOVE] = "remove",
 };
 
 int node_keys_init(struct node *n, struct error *err)
@@ -145,19 +146,17 @@ const struct gossip_member *node_next_key_holder(const struct node *n, size_t *n
 
 /* --- orders --- */
 
-bool node_key_order_is_done(const struct gossip_member *m, enum node_key_verb verb, uint64_t key)
+bool node_key_order_is_done(const struct gossip_member *m, enum request_command verb, uint64_t key)
 {
     enum node_key_relation relation = node_key_relation(m, key);
 
-    switch (verb) {
-    case NODE_KEY_ADD:
+    if (verb == REQUEST_KEYS_ADD) {
         return relation != NODE_KEY_MISSING;
-    case NODE_KEY_USE:
-        return relation == NODE_KEY_USED;
-    case NODE_KEY_REMOVE:
-        return relation == NODE_KEY_MISSING;
     }
-    return false;
+    if (verb == REQUEST_KEYS_USE) {
+        return relation == NODE_KEY_USED;
+    }
+    return relation == NODE_KEY_MISSING;
 }
 
 bool node_has_removed_key(const struct node *n, uint64_t key)
@@ -183,28 +182,22 @@ static int change_ring(struct node *n, const struct node_key_order *order, struc
     char id[KEYRING_ID_TEXT_BYTES];
     bool has_key = keyring_find(&n->keys, order->key) != NULL;
 
-    switch (order->verb) {
-    case NODE_KEY_ADD:
+    if (order->verb == REQUEST_KEYS_ADD) {
         return add_key(n, order, err);
-    case NODE_KEY_USE:
+    }
+    (void)keyring_id_text(order->key, id);
+    if (order->verb == REQUEST_KEYS_USE) {
         if (!has_key) {
-            return error_set(err, ERR_NOT_FOUND, "this node does not have cluster key %s",
-                    keyring_id_text(order->key, id));
+            return error_set(err, ERR_NOT_FOUND, "this node does not have cluster key %s", id);
         }
         keyring_use(&n->keys, order->key);
-        break;
-    case NODE_KEY_REMOVE:
-        if (n->keys.keys[0].id == order->key) {
-            return error_set(err, ERR_INVALID,
-                    "this node is encrypting with key %s; use another key first, with weft keys "
-                    "use",
-                    keyring_id_text(order->key, id));
-        }
-        if (has_key) {
-            keyring_remove(&n->keys, order->key);
-            n->key_changes.removed[n->key_changes.removed_count++ % KEYRING_MAX] = order->key;
-        }
-        break;
+    } else if (n->keys.keys[0].id == order->key) {
+        return error_set(err, ERR_INVALID,
+                "this node is encrypting with key %s; use another key first, with weft keys use",
+                id);
+    } else if (has_key) {
+        keyring_remove(&n->keys, order->key);
+        n->key_changes.removed[n->key_changes.removed_count++ % KEYRING_MAX] = order->key;
     }
     return 0;
 }
@@ -245,7 +238,7 @@ static void adopt_primary_key(struct node *n)
     }
     if (used != 0) {
         n->key_changes.ordered_by = by;
-        (void)apply_order(n, &(struct node_key_order){.verb = NODE_KEY_USE, .key = used}, NULL);
+        (void)apply_order(n, &(struct node_key_order){.verb = REQUEST_KEYS_USE, .key = used}, NULL);
     }
 }
 
@@ -269,18 +262,19 @@ static int read_new_key(struct node_key_order *order, struct bytes text, struct 
     return code;
 }
 
-int node_key_order_read(
-        struct node_key_order *order, enum node_key_verb verb, struct bytes key, struct error *err)
+int node_key_order_read(struct node_key_order *order, enum request_command verb, struct bytes key,
+        struct error *err)
 {
     *order = (struct node_key_order){.verb = verb};
-    if (verb == NODE_KEY_ADD) {
+    if (verb == REQUEST_KEYS_ADD) {
         return read_new_key(order, key, err);
     }
     /* The error message does not quote the text, because it may be a secret key. */
-    return keyring_id_parse(key, &order->key) ? 0
-                                              : error_set(err, ERR_INVALID,
-                                                        "expected a key fingerprint of 16 "
-                                                        "hexadecimal digits; see weft keys list");
+    if (!keyring_id_parse(key, &order->key)) {
+        return error_set(err, ERR_INVALID,
+                "expected a key fingerprint of 16 hexadecimal digits; see weft keys list");
+    }
+    return 0;
 }
 
 static void send_order(struct node *n, uint64_t to, const struct node_key_order *order)
@@ -288,7 +282,7 @@ static void send_order(struct node *n, uint64_t to, const struct node_key_order 
     char text[ORDER_TEXT_BYTES];
     int size = snprintf(text, sizeof(text), "%s ", verbs[order->verb]);
 
-    if (order->verb == NODE_KEY_ADD) {
+    if (order->verb == REQUEST_KEYS_ADD) {
         keyring_key_text(order->secret, text + size);
     } else {
         (void)keyring_id_text(order->key, text + size);
@@ -316,17 +310,17 @@ static int check_holder(const struct node *n, const struct gossip_member *m,
                 "change the key file of each node and restart them one after another",
                 peer);
     }
-    if (order->verb == NODE_KEY_ADD && relation == NODE_KEY_MISSING &&
+    if (order->verb == REQUEST_KEYS_ADD && relation == NODE_KEY_MISSING &&
             node_key_at(m, KEYRING_MAX - 1, &last_key)) {
         return error_set(err, ERR_FULL,
                 "%s already holds %d keys, which is the limit: remove one with weft keys remove",
                 peer, KEYRING_MAX);
     }
-    if (order->verb == NODE_KEY_USE && relation == NODE_KEY_MISSING) {
+    if (order->verb == REQUEST_KEYS_USE && relation == NODE_KEY_MISSING) {
         return error_set(err, ERR_INVALID,
                 "%s does not have key %s yet; add it first, with weft keys add", peer, key);
     }
-    if (order->verb == NODE_KEY_REMOVE && relation == NODE_KEY_USED) {
+    if (order->verb == REQUEST_KEYS_REMOVE && relation == NODE_KEY_USED) {
         return error_set(err, ERR_INVALID,
                 "%s is still encrypting with key %s; use another key first, with weft keys use",
                 peer, key);
@@ -339,9 +333,9 @@ static void note_order(struct node *n, const struct node_key_order *order)
 {
     struct node_key_wait *w = &n->key_changes.wait;
 
-    if (w->key != order->key || w->verb != (int)order->verb) {
+    if (w->key != order->key || w->verb != order->verb) {
         *w = (struct node_key_wait){.key = order->key,
-                .verb = (int)order->verb,
+                .verb = order->verb,
                 .since_ms = n->now_ms,
                 .is_reported = w->is_reported};
     }
@@ -382,9 +376,9 @@ static int read_order(struct node_key_order *order, struct bytes text, struct er
 {
     struct bytes word = take_word(&text);
 
-    for (int verb = NODE_KEY_ADD; verb <= NODE_KEY_REMOVE; verb++) {
-        if (bytes_equal_text(word, verbs[verb])) {
-            return node_key_order_read(order, (enum node_key_verb)verb, text, err);
+    for (size_t verb = 0; verb < COUNT_OF(verbs); verb++) {
+        if (verbs[verb] != NULL && bytes_equal_text(word, verbs[verb])) {
+            return node_key_order_read(order, (enum request_command)verb, text, err);
         }
     }
     return ERR_INVALID;
@@ -502,8 +496,7 @@ static const struct gossip_member *find_pending_member(const struct node *n)
     size_t next = 0;
 
     while ((m = node_next_key_holder(n, &next)) != NULL &&
-            node_key_order_is_done(
-                    m, (enum node_key_verb)n->key_changes.wait.verb, n->key_changes.wait.key)) {
+            node_key_order_is_done(m, n->key_changes.wait.verb, n->key_changes.wait.key)) {
     }
     return m;
 }

@@ -45,26 +45,20 @@ bool node_member_has_keys(const struct gossip_member *m);
  * with `*next` at 0. Returns NULL at the end. */
 const struct gossip_member *node_next_key_holder(const struct node *n, size_t *next);
 
-enum node_key_verb {
-    NODE_KEY_ADD,
-    NODE_KEY_USE,
-    NODE_KEY_REMOVE,
-};
-
 struct node_key_order {
-    enum node_key_verb verb;
+    enum request_command verb; /* REQUEST_KEYS_ADD, REQUEST_KEYS_USE or REQUEST_KEYS_REMOVE. */
     uint64_t key; /* The fingerprint of the cluster key. */
-    uint8_t secret[KEYRING_KEY_BYTES]; /* The key itself, for NODE_KEY_ADD. The caller wipes it. */
+    uint8_t secret[KEYRING_KEY_BYTES]; /* The key itself, if it is added. The caller wipes it. */
 };
 
-/* Parses an order. `key` is the text of the key for NODE_KEY_ADD, and otherwise a fingerprint. */
-int node_key_order_read(
-        struct node_key_order *order, enum node_key_verb verb, struct bytes key, struct error *err);
+/* Parses an order. `key` is the text of a key to add, and otherwise a fingerprint. */
+int node_key_order_read(struct node_key_order *order, enum request_command verb, struct bytes key,
+        struct error *err);
 
 /* Carries out an order, and sends it to all other nodes. The caller repeats the order until
  * node_key_order_is_done is true for every node. */
 int node_order_keys(struct node *n, const struct node_key_order *order, struct error *err);
-bool node_key_order_is_done(const struct gossip_member *m, enum node_key_verb verb, uint64_t key);
+bool node_key_order_is_done(const struct gossip_member *m, enum request_command verb, uint64_t key);
 
 /* Carries out an order that another node has sent. */
 void node_receive_key_order(

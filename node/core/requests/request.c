@@ -160,14 +160,9 @@ void node_answer_barrier(struct node *n, const struct checkpoint_action *answer)
 static void request_key_order(
         struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    static const enum node_key_verb verbs[] = {
-            [REQUEST_KEYS_ADD] = NODE_KEY_ADD,
-            [REQUEST_KEYS_USE] = NODE_KEY_USE,
-            [REQUEST_KEYS_REMOVE] = NODE_KEY_REMOVE,
-    };
     struct node_key_order order;
     struct error err;
-    int code = node_key_order_read(&order, verbs[r->command], r->key, &err);
+    int code = node_key_order_read(&order, r->command, r->key, &err);
 
     if (code == 0) {
         code = node_order_keys(n, &order, &err);

@@ -170,7 +170,7 @@ struct node_health {
 /* The latest order from a local program to change the cluster keys. */
 struct node_key_wait {
     uint64_t key; /* 0 if no order is in progress. */
-    int verb; /* An enum node_key_verb. */
+    enum request_command verb;
     uint64_t since_ms;
     uint64_t asked_ms; /* When the program last repeated the order. */
     bool is_reported; /* The node has logged what blocks the order. */
