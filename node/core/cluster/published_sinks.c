@@ -15,32 +15,14 @@ static_assert((int)NODE_SINK_LISTS * CONTROL_STAGES_MAX >= (int)LOCAL_LONG_LIVED
                       (int)SHUFFLE_STAGES_MAX >= (int)LOCAL_LONG_LIVED_MAX,
         "all programs can be sinks");
 
-static void publish_list(
+void node_publish_sink_list(
         struct node *n, const char *key, const struct shuffle_member_sink *sinks, size_t count)
 {
-    if (count == 0) {
-        node_unpublish(n, key);
-    } else if (control_write_sinks(sinks, count, n->scratch->value, sizeof(n->scratch->value)) ==
-               0) {
+    if (control_write_sinks(sinks, count, n->scratch->value, sizeof(n->scratch->value)) == 0) {
         node_publish(n, key, n->scratch->value);
     } else {
         node_log(n, NODE_ERROR, "this node has too many sinks to announce them all to the cluster");
     }
-}
-
-/* Publishes the sinks with numbers from `first` to `last`. */
-static void publish_range(struct node *n, const char *key, const struct shuffle_member_sink *sinks,
-        size_t count, uint64_t first, uint64_t last)
-{
-    struct shuffle_member_sink list[CONTROL_STAGES_MAX];
-    size_t listed = 0;
-
-    for (size_t i = 0; i < count; i++) {
-        if (sinks[i].number >= first && sinks[i].number <= last) {
-            list[listed++] = sinks[i];
-        }
-    }
-    publish_list(n, key, list, listed);
 }
 
 /* A checkpoint must not move keys to a handle, or to a sink that is late for its job. */
@@ -75,14 +57,21 @@ void node_publish_sinks(struct node *n)
     }
     qsort(numbers, count, sizeof(numbers[0]), sort_compare_id);
     for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
-        size_t first = i * CONTROL_STAGES_MAX;
-        size_t last = first + CONTROL_STAGES_MAX - 1;
+        struct shuffle_member_sink list[CONTROL_STAGES_MAX];
+        size_t listed = 0;
 
-        if (first < count) {
-            publish_range(n, KEYS[i], sinks, count, numbers[first],
-                    numbers[last < count ? last : count - 1]);
+        for (size_t k = 0; k < count; k++) {
+            size_t rank = sort_position(
+                    &sinks[k].number, numbers, count, sizeof(*numbers), sort_compare_id);
+
+            if (rank / CONTROL_STAGES_MAX == i) {
+                list[listed++] = sinks[k];
+            }
+        }
+        if (listed > 0) {
+            node_publish_sink_list(n, KEYS[i], list, listed);
         } else {
-            publish_list(n, KEYS[i], NULL, 0);
+            node_unpublish(n, KEYS[i]);
         }
     }
 }

@@ -8,6 +8,8 @@
 #include "node/core/state/state.h"
 
 void node_publish_sinks(struct node *n);
+void node_publish_sink_list(
+        struct node *n, const char *key, const struct shuffle_member_sink *sinks, size_t count);
 
 /* Reads the member's sinks, with the committing sinks first, and returns their number. The stage
  * names are valid until the next control record is read. */
