@@ -63,40 +63,34 @@ void node_forget_source(struct node *n, uint32_t client, uint32_t call, const st
     }
 }
 
-/* Repeats the client's request to the leader. Returns false once the client has been answered. */
-static bool continue_forgetting_all(struct node *n, uint32_t client, struct bytes stage)
+static void continue_forgetting_all(struct node *n, uint32_t client, struct bytes stage)
 {
     struct commit_names_forget *forget = &n->local.clients[client].forget_names;
     struct error err;
 
     if (!commit_forget_finished_names(&n->commit, n->now_ms, stage, forget)) {
-        return true;
+        return;
     }
     if (forget->count > 0) {
         node_end_waiting(n, client, 0, report_forgotten_names(stage, forget->count));
-        return false;
+        return;
     }
     (void)error_set(&err, ERR_NOT_FOUND, "the stage %.*s has no finished sources", (int)stage.size,
             (const char *)stage.data);
     node_end_waiting(n, client, 1, report_error(err.text));
-    return false;
 }
 
-/* Repeats the client's request to the leader. Returns false once the client has been answered. */
-static bool continue_forgetting_name(struct node *n, uint32_t client)
+static void continue_forgetting_name(struct node *n, uint32_t client)
 {
     const struct local_client *c = &n->local.clients[client];
     struct shuffle_name name = wanted_by(c);
     struct error err;
 
     if (name.name.size == 0) {
-        return continue_forgetting_all(n, client, name.stage);
-    }
-    if (commit_forget_source_name(&n->commit, n->now_ms, &name, c->wait_number, &err) != 0) {
+        continue_forgetting_all(n, client, name.stage);
+    } else if (commit_forget_source_name(&n->commit, n->now_ms, &name, c->wait_number, &err) != 0) {
         node_end_waiting(n, client, 1, report_error(err.text));
-        return false;
     }
-    return true;
 }
 
 static void log_removal(
@@ -176,8 +170,7 @@ static void explain_unknown_stage(const struct node *n, const char *stage, struc
     }
 }
 
-/* Repeats the client's request to the leader. Returns false once the client has been answered. */
-static bool continue_forgetting_partitions(struct node *n, uint32_t client)
+static void continue_forgetting_partitions(struct node *n, uint32_t client)
 {
     struct commit_partition_forget *forget = &n->local.clients[client].forget_partitions;
     struct bytes stage = bytes_text(forget->stage);
@@ -200,7 +193,7 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
         /* The stage has no partitions, but it may still have crashes, reports of stopped programs
          * or a destination to forget. */
         if (has_workers && n->now_ms < forget->refuse_ms) {
-            return true; /* The workers may have exited just now. */
+            return; /* The workers may have exited just now. */
         }
         if (has_workers) {
             (void)error_set(&err, code,
@@ -215,7 +208,7 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
             explain_unknown_stage(n, forget->stage, &err);
         }
         node_end_waiting(n, client, 1, report_error(err.text));
-        return false;
+        return;
     }
     if (is_done && forget->is_whole_stage) {
         node_forget_destination(n, stage);
@@ -224,7 +217,6 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
         node_forget_reports(n, stage, forget->is_whole_stage ? ROW_UNKNOWN : forget->index);
         node_end_waiting(n, client, 0, report_forgotten_partitions(forget));
     }
-    return !is_done;
 }
 
 /* --- voters --- */
@@ -293,8 +285,7 @@ static char *dismiss_members(struct node *n, const struct local_forget *forget)
     return report_forgotten_nodes(n, forget);
 }
 
-/* Repeats the client's request to the leader. Returns false once it has answered the client. */
-static bool continue_forgetting_voters(struct node *n, uint32_t client)
+static void continue_forgetting_voters(struct node *n, uint32_t client)
 {
     const struct local_forget *forget = &n->local.clients[client].forget;
     struct error err;
@@ -302,12 +293,9 @@ static bool continue_forgetting_voters(struct node *n, uint32_t client)
 
     if (commit_forget_continue(&n->commit, n->now_ms, &forget->command, &is_done, &err) != 0) {
         node_end_waiting(n, client, 1, report_error(err.text));
-        return false;
-    }
-    if (is_done) {
+    } else if (is_done) {
         node_end_waiting(n, client, 0, dismiss_members(n, forget));
     }
-    return !is_done;
 }
 
 void node_forget_voters(struct node *n, uint32_t client, uint32_t call, const struct request *r)
@@ -345,12 +333,15 @@ void node_repeat_forgetting(struct node *n)
     }
     n->forget_ms = UINT64_MAX;
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
-        if ((node_is_waiting(n, i, LOCAL_WAIT_FORGET_SOURCE) && continue_forgetting_name(n, i)) ||
-                (node_is_waiting(n, i, LOCAL_WAIT_FORGET_PARTITIONS) &&
-                        continue_forgetting_partitions(n, i)) ||
-                (node_is_waiting(n, i, LOCAL_WAIT_FORGET_NODE) &&
-                        continue_forgetting_voters(n, i))) {
-            n->forget_ms = n->now_ms + FORGET_REPEAT_MS;
+        if (node_is_waiting(n, i, LOCAL_WAIT_FORGET_SOURCE)) {
+            continue_forgetting_name(n, i);
+        } else if (node_is_waiting(n, i, LOCAL_WAIT_FORGET_PARTITIONS)) {
+            continue_forgetting_partitions(n, i);
+        } else if (node_is_waiting(n, i, LOCAL_WAIT_FORGET_NODE)) {
+            continue_forgetting_voters(n, i);
+        } else {
+            continue;
         }
+        n->forget_ms = n->now_ms + FORGET_REPEAT_MS;
     }
 }
