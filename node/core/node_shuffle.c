@@ -284,7 +284,7 @@ static void answer_summary(struct node *n, const struct shuffle_streams_action *
 {
     char *json = report_source_summary(action->rows, action->rows_count);
 
-    node_answer(n, node_client_of(action->client), 0, 0, true, json);
+    node_answer(n, node_client_of(action->client), 0, 0, true, bytes_text(json));
     free(json);
 }
 

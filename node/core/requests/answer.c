@@ -36,17 +36,16 @@ static void answer_piece(
 /* An answer that is too long for one frame is split. Only its final frame carries the `last`
  * flag. */
 void node_answer(
-        struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json)
+        struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, struct bytes json)
 {
     struct shuffle_wire_result head = {.id = call, .exit = (uint8_t)exit_code};
-    struct bytes rest = bytes_text(json);
 
-    while (rest.size > PIECE_BYTES) {
-        answer_piece(n, client, &head, bytes_of(rest.data, PIECE_BYTES));
-        rest = bytes_skip(rest, PIECE_BYTES);
+    while (json.size > PIECE_BYTES) {
+        answer_piece(n, client, &head, bytes_of(json.data, PIECE_BYTES));
+        json = bytes_skip(json, PIECE_BYTES);
     }
     head.last = last;
-    answer_piece(n, client, &head, rest);
+    answer_piece(n, client, &head, json);
 }
 
 void node_answer_report(struct node *n, uint32_t client, uint32_t call, int exit_code, char *report)
@@ -61,7 +60,7 @@ void node_answer_report(struct node *n, uint32_t client, uint32_t call, int exit
         report = report_error(err.text);
         exit_code = 1;
     }
-    node_answer(n, client, call, exit_code, true, report);
+    node_answer(n, client, call, exit_code, true, bytes_text(report));
     free(report);
 }
 

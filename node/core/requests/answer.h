@@ -10,8 +10,8 @@
 typedef void node_handler(struct node *n, uint32_t client, uint32_t call, const struct request *r);
 
 /* Sends a RESULT to a client; `json` is copied. */
-void node_answer(
-        struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json);
+void node_answer(struct node *n, uint32_t client, uint32_t call, int exit_code, bool last,
+        struct bytes json);
 
 /* Returns true if there is room for the client to become long-lived. Otherwise writes a message
  * for the client to `why`, and logs the first such refusal. */

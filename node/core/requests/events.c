@@ -42,7 +42,7 @@ static void send_event(struct node *n, const char *kind, char *report)
         if (c->out.queued_bytes > BACKLOG_BYTES) {
             local_disconnect(&n->local, i);
         } else {
-            node_answer(n, i, c->wait_call, 0, false, event);
+            node_answer(n, i, c->wait_call, 0, false, bytes_text(event));
         }
     }
     free(event);

@@ -384,7 +384,7 @@ static void send_entry(struct node *n, uint32_t client, const struct report_kv_e
 {
     char *report = report_kv_entry(key);
 
-    node_answer(n, client, n->local.clients[client].wait_call, 0, false, report);
+    node_answer(n, client, n->local.clients[client].wait_call, 0, false, bytes_text(report));
     free(report);
 }
 

@@ -81,5 +81,5 @@ void node_request_register_peer(
     node_introductions_request(n, r->node);
     (void)snprintf(
             answer, sizeof(answer), "{\"node\":\"%" PRIu64 "\",\"address\":\"%s\"}", r->node, text);
-    node_answer(n, client, call, 0, true, answer);
+    node_answer(n, client, call, 0, true, bytes_text(answer));
 }

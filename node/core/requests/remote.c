@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/xmalloc.h"
 #include "node/core/requests/answer.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/health.h"
@@ -19,8 +18,6 @@
 enum {
     ANSWER_MS = 3000,
 };
-
-static const char error_head[] = "{\"error\"";
 
 void node_query_member(struct node *n, uint32_t client, uint64_t peer)
 {
@@ -63,7 +60,6 @@ void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
 void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)
 {
     uint64_t number;
-    char *json;
 
     if (!bytes_to_u64(bytes_cut(&text, ' '), &number)) {
         node_count_invalid_control(n);
@@ -78,21 +74,16 @@ void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)
         node_receive_summary(n, peer, number, text);
         return;
     }
-    json = xcalloc(1, text.size + 1);
-    if (text.size > 0) {
-        memcpy(json, text.data, text.size);
-    }
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         struct local_client *c = &n->local.clients[i];
 
         if (node_is_waiting(n, i, LOCAL_WAIT_NODE) && c->wait_number == number &&
                 c->wait_node == peer) {
             c->wait = LOCAL_WAIT_NONE;
-            node_answer(n, i, c->wait_call, strncmp(json, error_head, sizeof(error_head) - 1) == 0,
-                    true, json);
+            node_answer(n, i, c->wait_call, bytes_starts_with(text, bytes_text("{\"error\"")), true,
+                    text);
         }
     }
-    free(json);
 }
 
 static const char *explain_silence(const struct node *n, uint64_t peer)
@@ -151,7 +142,7 @@ static void answer_client(
     if (name.size == 0) {
         *all = *all != NULL ? *all : pipeline_answer(n, view, name, NULL);
         c->wait = LOCAL_WAIT_NONE;
-        node_answer(n, client, c->wait_call, 0, true, *all);
+        node_answer(n, client, c->wait_call, 0, true, bytes_text(*all));
     } else if (stage == NULL && pipeline_groups_find(view, name) == view->groups_count) {
         node_end_waiting(n, client, 1, report_unknown_stage(view, name));
     } else {
