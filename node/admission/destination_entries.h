@@ -13,6 +13,9 @@ struct node_remote_use {
     bool is_needed; /* A live node objects to a release, or has not heard of the claim. */
     bool is_at_location; /* A live node has a running worker at the claimed location. */
     bool was_in_use; /* A node that is dead or has left was still using the stage. */
+    /* Some member, whether this node or another and whether live or dead, has noted that this
+     * generation of the destination is contested. */
+    bool is_contested;
 };
 
 /* Returns the stage that a KV entry is about, or no bytes if the entry has another subject. */
@@ -27,18 +30,13 @@ struct stage_claim node_merge_claims(
 
 struct node_remote_use node_read_remote_use(const struct node *n, const struct node_destination *d);
 
-/* Returns true if any member, whether this node or another and whether live or dead, has noted that
- * this generation of the destination is contested. */
-bool node_is_destination_contested(const struct node *n, const struct node_destination *d);
-
 /* Sets one of this node's entries, or deletes it if the value is empty. */
 void node_set_destination_entry(struct node *n, const char *key, const char *value);
 
-/* Notes in a persistent entry whether this generation of the destination is contested. */
-void node_publish_contest(struct node *n, const struct node_destination *d, bool is_contested);
-
-/* Publishes the location of this node's running workers, which is 0 if there are none. */
-void node_publish_location(struct node *n, const struct node_destination *d, uint64_t location);
+/* Notes in a persistent entry whether this generation of the destination is contested, and
+ * publishes the location of this node's running workers, which is 0 if there are none. */
+void node_publish_observations(
+        struct node *n, const struct node_destination *d, bool is_contested, uint64_t location);
 
 /* Updates this node's other entries for one stage. `workers` and `is_needed` describe local programs. */
 void node_publish_destination(struct node *n, const struct node_destination *d,

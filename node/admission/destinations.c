@@ -211,10 +211,10 @@ static void update_remains(struct node *n, struct node_destination *d,
 /* Plans the next generation of a stage without workers, if one is due. A sink that arrives after
  * that does not cancel the plan, because it has found the stage unused. */
 static void plan_change(struct node *n, struct node_destination *d, const struct local_use *local,
-        const struct node_remote_use *remote, bool is_contested)
+        const struct node_remote_use *remote)
 {
     bool is_unused = d->remains == NODE_REMAINS_NONE && !local->has_others && !remote->is_needed &&
-                     !is_contested;
+                     !remote->is_contested;
 
     if (d->planned.generation == 0 && (local->new_tables != 0 || is_unused)) {
         d->planned = (struct stage_claim){.generation = d->claim.generation + 1,
@@ -259,12 +259,11 @@ static void update(struct node *n, struct node_destination *d)
 {
     struct local_use local;
     struct node_remote_use remote;
-    bool is_contested;
 
     adopt(n, d, node_merge_claims(n, bytes_text(d->stage), d->claim));
     local = read_local_use(n, d);
     remote = node_read_remote_use(n, d);
-    is_contested = local.has_rival || node_is_destination_contested(n, d);
+    remote.is_contested |= local.has_rival;
     update_remains(n, d, &local, &remote);
     d->has_workers = d->claim.is_held && MAX(local.workers, remote.workers) >= NODE_WORKERS_RUNNING;
     if (d->has_workers) {
@@ -276,7 +275,7 @@ static void update(struct node *n, struct node_destination *d)
     } else if (d->has_workers) {
         plan_move(n, d, &local, &remote);
     } else {
-        plan_change(n, d, &local, &remote, is_contested);
+        plan_change(n, d, &local, &remote);
     }
     confirm_change(n, d);
     if (d->claim.epoch == EPOCH_UNKNOWN && !is_cut_off(n)) {
@@ -287,8 +286,7 @@ static void update(struct node *n, struct node_destination *d)
     }
     evict_other_sinks(n, d);
     /* A move or a replacement passes the contest on to the new generation. */
-    node_publish_contest(n, d, is_contested);
-    node_publish_location(n, d, local.location);
+    node_publish_observations(n, d, remote.is_contested, local.location);
     node_publish_destination(
             n, d, local.workers, local.has_others || d->remains == NODE_REMAINS_POSSIBLE);
 }
