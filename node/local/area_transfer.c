@@ -434,12 +434,12 @@ static enum local_input read_shared_frame(
 enum local_input area_transfer_next_frame(struct local *l, uint64_t now_ms, uint32_t client,
         struct frame *frame, struct block **block)
 {
-    const struct local_client *c = &l->clients[client];
+    struct local_client *c = &l->clients[client];
     enum local_input input = read_socket_frames(l, client, frame);
 
     *block = NULL;
     if (input == LOCAL_FRAME) {
-        *block = local_take_frame_block(l, client);
+        *block = inbox_take(&c->in);
     } else if (area_is_waiting(c->area) && !c->is_closing) {
         input = read_shared_frame(l, client, frame, block);
     } else if (c->area != NULL) {

@@ -13,8 +13,9 @@
 
 #include "node/local/local.h"
 
-/* Works like local_next_frame, and also returns the result of local_take_frame_block. If the
- * client's area is waiting afterwards, call this again when its stream may have credit. */
+/* Works like local_next_frame. If the frame has a block of its own, the caller becomes the owner of
+ * `*block`. If the client's area is waiting afterwards, call this again when its stream may have
+ * credit. */
 enum local_input area_transfer_next_frame(struct local *l, uint64_t now_ms, uint32_t client,
         struct frame *frame, struct block **block);
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/macros.h"
+#include "base/xmalloc.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -11,7 +12,6 @@ enum {
     RECORD_FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_COMMON_MAX,
     CACHED_BYTES = 256 * 1024, /* A pool caches this much in free blocks for reuse. */
     BACKLOG_BYTES = 1024, /* This is more than a source is sent in one turn. */
-    FIRST_CLIENTS = 8,
     FIRST_STASH_BYTES = 4 * 1024,
 };
 
@@ -26,10 +26,10 @@ void local_init(struct local *l, struct block_pool *blocks, struct headroom *hea
             .input = {.max_bytes = LOCAL_INPUT_BYTES},
             .answers = {.max_bytes = LOCAL_ANSWERS_BYTES},
             .areas = {.budget = blocks->budget, .headroom = headroom},
-            .max_frame_bytes = max_frame_bytes};
-    for (size_t i = 0; i < LOCAL_LISTS; i++) {
-        l->lists[i] = (struct local_list){LOCAL_NO_CLIENT, LOCAL_NO_CLIENT};
-    }
+            .max_frame_bytes = max_frame_bytes,
+            .clients = xmalloc(LOCAL_CLIENTS_MAX * sizeof(*l->clients))};
+    ring_init(&l->changed);
+    ring_init(&l->timed);
     block_pool_init(&l->short_blocks, &l->reserve, CACHED_BYTES);
     block_pool_init(&l->input_blocks, &l->input, CACHED_BYTES);
     block_pool_init(&l->long_blocks, &l->answers, 0);
@@ -40,40 +40,10 @@ bool local_is_full(const struct local *l)
     return l->used_count == LOCAL_CLIENTS_MAX;
 }
 
-/* --- lists of clients --- */
-
-/* Returns the link to the client after `client`, or to the first client of the list. */
-static uint32_t *next_link(struct local *l, enum local_list_name name, uint32_t client)
+static void add_to_list(struct ring *list, struct ring *link)
 {
-    return client == LOCAL_NO_CLIENT ? &l->lists[name].first : &l->clients[client].links[name].next;
-}
-
-/* Returns the link to the client before `client`, or to the last client of the list. */
-static uint32_t *previous_link(struct local *l, enum local_list_name name, uint32_t client)
-{
-    return client == LOCAL_NO_CLIENT ? &l->lists[name].last
-                                     : &l->clients[client].links[name].previous;
-}
-
-static void add_to_list(struct local *l, enum local_list_name name, uint32_t client)
-{
-    struct local_list_link *link = &l->clients[client].links[name];
-
-    if (!link->is_listed) {
-        *link = (struct local_list_link){true, LOCAL_NO_CLIENT, l->lists[name].last};
-        *next_link(l, name, link->previous) = client;
-        l->lists[name].last = client;
-    }
-}
-
-static void remove_from_list(struct local *l, enum local_list_name name, uint32_t client)
-{
-    struct local_list_link *link = &l->clients[client].links[name];
-
-    if (link->is_listed) {
-        *next_link(l, name, link->previous) = link->next;
-        *previous_link(l, name, link->next) = link->previous;
-        link->is_listed = false;
+    if (link->next == NULL) {
+        ring_append(list, link);
     }
 }
 
@@ -82,7 +52,7 @@ static struct local_client *touch_client(struct local *l, uint32_t client)
 {
     assert(client < l->clients_count);
     assert(l->clients[client].role != LOCAL_FREE);
-    add_to_list(l, LOCAL_CHANGED, client);
+    add_to_list(&l->changed, &l->clients[client].changed_link);
     return &l->clients[client];
 }
 
@@ -139,52 +109,24 @@ static void evict_idle_client(struct local *l)
     }
 }
 
-/* Doubles the size of the client table. Returns false if memory runs out. */
-static bool grow_clients(struct local *l)
-{
-    uint32_t count = l->clients_count == 0 ? FIRST_CLIENTS : 2 * l->clients_count;
-    struct local_client *clients;
-
-    count = MIN(count, LOCAL_CLIENTS_MAX);
-    clients = realloc(l->clients, count * sizeof(*clients));
-    if (clients == NULL) {
-        return false;
-    }
-    l->clients = clients;
-    while (l->clients_count < count) {
-        l->clients[l->clients_count++] = (struct local_client){.role = LOCAL_FREE};
-    }
-    return true;
-}
-
-/* Returns the first free slot, growing the table if necessary, or LOCAL_NO_CLIENT. */
-static uint32_t find_slot(struct local *l)
-{
-    uint32_t slot = 0;
-
-    if (local_is_full(l) || (l->used_count == l->clients_count && !grow_clients(l))) {
-        return LOCAL_NO_CLIENT;
-    }
-    while (l->clients[slot].role != LOCAL_FREE) {
-        slot++;
-    }
-    return slot;
-}
-
 int local_accept(struct local *l, uint64_t now_ms)
 {
-    uint32_t slot = find_slot(l);
+    uint32_t slot = 0;
     struct local_client *c;
 
-    if (slot == LOCAL_NO_CLIENT) {
+    if (local_is_full(l)) {
         return ERR_FULL;
     }
+    while (slot < l->clients_count && l->clients[slot].role != LOCAL_FREE) {
+        slot++;
+    }
+    l->clients_count = MAX(l->clients_count, slot + 1);
     c = &l->clients[slot];
     *c = (struct local_client){.role = LOCAL_NEW, .since_ms = now_ms, .is_reading = true};
     inbox_init(&c->in, &l->input_blocks, NULL, l->max_frame_bytes + SHUFFLE_MAX_FRAME_EXTRA);
     outbox_init(&c->out, &l->long_blocks, &l->short_blocks, LOCAL_QUEUE_BYTES);
     l->used_count++;
-    add_to_list(l, LOCAL_TIMED, slot);
+    add_to_list(&l->timed, &c->timed_link);
     if (local_is_full(l)) {
         evict_idle_client(l);
     }
@@ -195,9 +137,8 @@ void local_remove(struct local *l, uint32_t client)
 {
     struct local_client *c = touch_client(l, client);
 
-    for (size_t i = 0; i < LOCAL_LISTS; i++) {
-        remove_from_list(l, (enum local_list_name)i, client);
-    }
+    ring_remove(&c->changed_link);
+    ring_remove(&c->timed_link);
     inbox_close(&c->in);
     outbox_close(&c->out);
     block_free(c->stash);
@@ -354,11 +295,6 @@ enum local_input local_next_frame(struct local *l, uint32_t client, struct frame
     }
 }
 
-struct block *local_take_frame_block(struct local *l, uint32_t client)
-{
-    return inbox_take(&touch_client(l, client)->in);
-}
-
 /* Makes room for `bytes` more in the client's stash. */
 static bool make_stash_room(struct local *l, struct local_client *c, size_t bytes)
 {
@@ -466,7 +402,7 @@ static void push(struct local *l, uint32_t client, const struct outbox_frame *fr
         drop_client(l, find_longest_queue(l));
     }
     c->wants_write = true;
-    add_to_list(l, LOCAL_TIMED, client);
+    add_to_list(&l->timed, &c->timed_link);
 }
 
 /* Returns true for a caller that leaves its answers unread. */
@@ -583,9 +519,8 @@ static uint64_t timeout_ms(const struct local *l, const struct local_client *c)
 
 void local_tick(struct local *l, uint64_t now_ms)
 {
-    for (uint32_t i = l->lists[LOCAL_TIMED].first; i != LOCAL_NO_CLIENT;
-            i = l->clients[i].links[LOCAL_TIMED].next) {
-        struct local_client *c = &l->clients[i];
+    for (struct ring *link = l->timed.next; link != &l->timed; link = link->next) {
+        struct local_client *c = RING_ITEM(link, local_client, timed_link);
         uint64_t limit = timeout_ms(l, c);
 
         if (limit == UINT64_MAX) {
@@ -598,7 +533,7 @@ void local_tick(struct local *l, uint64_t now_ms)
         if (now_ms >= c->since_ms + limit) {
             c->is_closing = true;
             c->wants_close = true;
-            add_to_list(l, LOCAL_CHANGED, i);
+            add_to_list(&l->changed, &c->changed_link);
         }
     }
 }
@@ -607,9 +542,8 @@ uint64_t local_deadline_ms(const struct local *l)
 {
     uint64_t deadline = UINT64_MAX;
 
-    for (uint32_t i = l->lists[LOCAL_TIMED].first; i != LOCAL_NO_CLIENT;
-            i = l->clients[i].links[LOCAL_TIMED].next) {
-        const struct local_client *c = &l->clients[i];
+    for (struct ring *link = l->timed.next; link != &l->timed; link = link->next) {
+        const struct local_client *c = RING_ITEM(link, local_client, timed_link);
         uint64_t limit = timeout_ms(l, c);
 
         if (limit != UINT64_MAX && c->since_ms + limit < deadline) {
@@ -621,17 +555,16 @@ uint64_t local_deadline_ms(const struct local *l)
 
 /* Produces the client's next action, and returns false if it has none. Closing takes precedence
  * over writing and reading. */
-static bool next_action_of(struct local *l, uint32_t i, struct local_action *action)
+static bool next_action_of(struct local *l, struct local_client *c, struct local_action *action)
 {
-    struct local_client *c = &l->clients[i];
     bool read = !c->is_paused && !c->waits_for_memory && !c->has_oversized_frame &&
                 !c->is_closing && !has_unread_answers(c) && !area_is_waiting(c->area);
 
-    action->client = i;
+    action->client = (uint32_t)(c - l->clients);
     if (c->wants_close) {
         action->type = LOCAL_CLOSE;
         action->unread_bytes = c->is_dropped ? c->out.queued_bytes : 0;
-        local_remove(l, i);
+        local_remove(l, action->client);
         return true;
     }
     if (c->wants_write) {
@@ -648,27 +581,21 @@ static bool next_action_of(struct local *l, uint32_t i, struct local_action *act
     return false;
 }
 
-/* Removes a client that has no more actions from LOCAL_CHANGED. Its state may have changed, so this
- * also decides again whether it belongs in LOCAL_TIMED. */
-static void update_lists(struct local *l, uint32_t i)
-{
-    remove_from_list(l, LOCAL_CHANGED, i);
-    if (timeout_ms(l, &l->clients[i]) == UINT64_MAX) {
-        remove_from_list(l, LOCAL_TIMED, i);
-    } else {
-        add_to_list(l, LOCAL_TIMED, i);
-    }
-}
-
 bool local_next_action(struct local *l, struct local_action *action)
 {
-    uint32_t first;
+    while (!ring_is_empty(&l->changed)) {
+        struct local_client *c = RING_ITEM(l->changed.next, local_client, changed_link);
 
-    while ((first = l->lists[LOCAL_CHANGED].first) != LOCAL_NO_CLIENT) {
-        if (next_action_of(l, first, action)) {
+        if (next_action_of(l, c, action)) {
             return true;
         }
-        update_lists(l, first);
+        ring_remove(&c->changed_link);
+        /* The client's state may have changed, and with it the need for a time limit. */
+        if (timeout_ms(l, c) == UINT64_MAX) {
+            ring_remove(&c->timed_link);
+        } else {
+            add_to_list(&l->timed, &c->timed_link);
+        }
     }
     return false;
 }

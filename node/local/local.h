@@ -34,8 +34,7 @@
  * LOCAL_LONG_LIVED_MAX of the LOCAL_CLIENTS_MAX slots, so that a short request can always get a
  * slot. When the last slot is taken, the caller that has been idle longest is disconnected. If no
  * caller is idle, new connections wait in the listen backlog, until a client leaves or a caller has
- * been idle for LOCAL_OVERLOAD_TIMEOUT_MS. The table of clients grows with the highest number in
- * use.
+ * been idle for LOCAL_OVERLOAD_TIMEOUT_MS.
  *
  * Turns. Only clients whose state has changed are polled for actions, and only clients with a
  * deadline are checked for timeouts, so idle programs cost nothing.
@@ -50,6 +49,7 @@
 #include "base/frames/inbox.h"
 #include "base/frames/outbox.h"
 #include "agreement/commit/commit.h"
+#include "base/ring.h"
 #include "node/local/area.h"
 #include "shuffle/wire/wire.h"
 
@@ -112,25 +112,6 @@ enum local_wait {
     LOCAL_WAIT_STATUS,
 };
 
-/* A client's links in a doubly linked list. Clients are identified by their numbers. */
-struct local_list_link {
-    bool is_listed;
-    uint32_t next; /* LOCAL_NO_CLIENT at the end of the list. */
-    uint32_t previous;
-};
-
-/* A list of clients, in the order in which they were added. */
-struct local_list {
-    uint32_t first; /* LOCAL_NO_CLIENT if the list is empty. */
-    uint32_t last;
-};
-
-enum local_list_name {
-    LOCAL_CHANGED, /* The clients that may have a pending action. */
-    LOCAL_TIMED, /* The clients that may have a deadline. */
-    LOCAL_LISTS,
-};
-
 /* A request to remove voters that are permanently lost. */
 struct local_forget {
     struct commit_forget command;
@@ -157,7 +138,8 @@ struct local_program {
 
 struct local_client {
     enum local_role role;
-    struct local_list_link links[LOCAL_LISTS];
+    struct ring changed_link;
+    struct ring timed_link;
     bool is_closing; /* The connection closes once all output is written. */
     bool has_oversized_frame; /* Its latest frame was too long, so its input is ignored. */
     bool is_paused; /* The node has paused reading from this client. */
@@ -222,20 +204,22 @@ struct local {
     struct areas areas;
     size_t max_frame_bytes;
     uint64_t last_activity_seq;
-    struct local_client *clients; /* Indexed by client number. */
-    uint32_t clients_count; /* The size of the table, including free slots. */
+    /* Indexed by client number. Only the first `clients_count` slots are initialized, so that the
+     * other pages take no memory. */
+    struct local_client *clients;
+    uint32_t clients_count; /* The number of slots that have ever been used. */
     uint32_t used_count;
-    struct local_list lists[LOCAL_LISTS];
+    struct ring changed; /* The clients that may have a pending action. */
+    struct ring timed; /* The clients that may have a deadline. */
 };
 
 /* Takes LOCAL_RESERVE_BYTES from the budget of `blocks`, and asserts that the budget has that
- * much. `blocks` must outlive `l`. */
+ * much. `blocks` must outlive `l`, which must not be moved. */
 void local_init(struct local *l, struct block_pool *blocks, struct headroom *headroom,
         size_t max_frame_bytes);
 void local_close(struct local *l);
 
-/* Returns the number of a new client, or ERR_FULL. May disconnect an idle client, and may
- * reallocate the table of clients. */
+/* Returns the number of a new client, or ERR_FULL. May disconnect an idle client. */
 int local_accept(struct local *l, uint64_t now_ms);
 bool local_is_full(const struct local *l);
 
@@ -264,10 +248,6 @@ enum local_input {
 
 /* Returns the client's next frame, if its role allows that frame. The first frame sets the role. */
 enum local_input local_next_frame(struct local *l, uint32_t client, struct frame *frame);
-
-/* Transfers ownership of the block that holds the frame that local_next_frame returned last.
- * Returns NULL if that frame has no block of its own. */
-struct block *local_take_frame_block(struct local *l, uint32_t client);
 
 /* Stores a frame for later. A client whose stored frames exceed LOCAL_STASH_BYTES is
  * disconnected. */

@@ -481,8 +481,8 @@ FIXTURE_TEST(idle_programs_are_on_no_list)
     attach_as(f, connect_at(f, 0), SHUFFLE_ROLE_SINK);
     call(f, connect_at(f, 0));
     expect_nothing(f);
-    assert_int_equal(f->local.lists[LOCAL_CHANGED].first, LOCAL_NO_CLIENT);
-    assert_int_equal(f->local.lists[LOCAL_TIMED].first, LOCAL_NO_CLIENT);
+    assert_true(ring_is_empty(&f->local.changed));
+    assert_true(ring_is_empty(&f->local.timed));
 }
 
 FIXTURE_TEST(a_silent_program_is_ended)
