@@ -15,7 +15,6 @@
 #include "api/client_posix.h"
 #include "api/socket_path_posix.h"
 #include "base/files/descriptor_posix.h"
-#include "base/list.h"
 #include "node/core/node.h"
 #include "node/daemon/exit_watch_uv.h"
 #include "node/daemon/shared_memory_posix.h"
@@ -55,17 +54,9 @@ static void watch(struct local_uv_client *client)
     (void)uv_poll_start(&client->poll, events, on_client_event);
 }
 
-static void remove_dirty(struct local_uv_client *client)
-{
-    if (client->dirty) {
-        LIST_UNLINK(local_uv_client, &client->owner->dirty, client, next_dirty);
-        client->dirty = false;
-    }
-}
-
 static void close_client(struct local_uv_client *client)
 {
-    remove_dirty(client);
+    ring_remove(&client->dirty_link);
     descriptor_close(&client->area_fd);
     exit_watch_close(client->exit_watch);
     client->owner->clients[client->number] = NULL;
@@ -422,6 +413,7 @@ int local_uv_init(struct local_uv *self, uv_loop_t *loop, struct node *node,
     self->loop = loop;
     self->node = node;
     self->options = *options;
+    ring_init(&self->dirty);
     if (options->shares_memory) {
         node->local.areas.provider = (struct area_provider){
                 self, map_area, shared_memory_release_pages, shared_memory_unmap};
@@ -458,10 +450,8 @@ void local_uv_perform(struct local_uv *self, const struct local_action *action)
     }
     switch (action->type) {
     case LOCAL_WRITE:
-        if (!client->dirty) {
-            client->dirty = true;
-            client->next_dirty = self->dirty;
-            self->dirty = client;
+        if (client->dirty_link.next == NULL) {
+            ring_insert(&self->dirty, &client->dirty_link);
         }
         break;
     case LOCAL_READ:
@@ -476,10 +466,10 @@ void local_uv_perform(struct local_uv *self, const struct local_action *action)
 
 void local_uv_flush(struct local_uv *self)
 {
-    while (self->dirty != NULL) {
-        struct local_uv_client *client = self->dirty;
+    while (local_uv_has_output(self)) {
+        struct local_uv_client *client = RING_ITEM(self->dirty.next, local_uv_client, dirty_link);
 
-        remove_dirty(client);
+        ring_remove(&client->dirty_link);
         if (!client->blocked) {
             write_client(client);
         }

@@ -23,7 +23,6 @@
 
 struct exit_watch;
 struct node;
-struct node_action;
 
 enum {
     LOCAL_UV_CHECK_MS = 2000,
@@ -33,7 +32,7 @@ enum {
 struct local_uv_client {
     uv_poll_t poll;
     struct local_uv *owner;
-    struct local_uv_client *next_dirty;
+    struct ring dirty_link;
     uint32_t number; /* The client's number in the node. */
     int fd;
     int area_fd; /* The shared memory that the next write passes to the client, or -1. */
@@ -41,7 +40,6 @@ struct local_uv_client {
     struct exit_watch *exit_watch; /* Watches the process of such a client. It may be NULL. */
     bool reading;
     bool blocked; /* The socket buffer is full. */
-    bool dirty; /* The client has output to write at the end of the turn. */
 };
 
 struct local_uv_options {
@@ -72,7 +70,7 @@ struct local_uv {
     bool closing;
     /* Indexed by client number. Unused slots are NULL. */
     struct local_uv_client *clients[LOCAL_CLIENTS_MAX];
-    struct local_uv_client *dirty; /* The clients with output to write, most recent first. */
+    struct ring dirty; /* The clients with output to write, most recent first. */
     /* All reads share this buffer, which is not initialised. */
     uint8_t buffer[SHUFFLE_CLIENT_READ_MAX];
 };
@@ -106,5 +104,5 @@ void local_uv_close(struct local_uv *self);
 /* Returns true if local_uv_flush has anything to write. */
 static inline bool local_uv_has_output(const struct local_uv *self)
 {
-    return self->dirty != NULL;
+    return !ring_is_empty(&self->dirty);
 }
