@@ -377,7 +377,6 @@ static int listen_again(struct local_uv *self, struct error *err)
 
 void local_uv_check(struct local_uv *self)
 {
-    const struct local_uv_options *o = &self->options;
     bool was_lost = self->is_lost;
     struct error err;
 
@@ -389,12 +388,14 @@ void local_uv_check(struct local_uv *self)
         (void)error_set(&err, 0, "it was removed");
         self->is_lost = listen_again(self, &err) != 0;
         if (!was_lost) {
-            o->on_path(o->owner, err.text);
+            log_line(self->options.log, LOG_WARN,
+                    "the local socket %s is gone (%s); recreating it as soon as possible",
+                    self->path, err.text);
             was_lost = true;
         }
     }
     if (was_lost && !self->is_lost) {
-        o->on_path(o->owner, NULL);
+        log_line(self->options.log, LOG_INFO, "recreated the local socket %s", self->path);
     }
 }
 

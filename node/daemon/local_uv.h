@@ -17,6 +17,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "node/daemon/log_posix.h"
 #include "node/local/local.h"
 #include "shuffle/link/accept_uv.h"
 #include "shuffle/streams.h"
@@ -49,12 +50,10 @@ struct local_uv_options {
     /* local_uv_close leaves the clients' sockets open, so that `weft leave` waits until the process
      * has exited. */
     bool keeps_connections;
+    struct log *log;
     void *owner;
     void (*on_turn)(void *owner); /* Called after events were passed to the node. */
     void (*on_socket)(void *owner, int fd); /* Called for each new listener and client. */
-    /* Called with a reason when the socket's path is lost, and with NULL when it has been bound
-     * again. */
-    void (*on_path)(void *owner, const char *why);
 };
 
 struct local_uv {
@@ -66,7 +65,7 @@ struct local_uv {
     char path[108];
     dev_t device; /* `device` and `inode` identify the socket file that was bound. */
     ino_t inode;
-    bool is_lost; /* The path has disappeared, and `on_path` has been told. */
+    bool is_lost; /* The path has disappeared, and that has been logged. */
     bool closing;
     /* Indexed by client number. Unused slots are NULL. */
     struct local_uv_client *clients[LOCAL_CLIENTS_MAX];

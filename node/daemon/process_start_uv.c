@@ -229,7 +229,7 @@ static int start_local(struct process *p, struct error *err)
             .owner = p,
             .on_turn = process_on_input,
             .on_socket = process_on_socket,
-            .on_path = process_on_path,
+            .log = &p->log,
             .keeps_connections = p->host.owns_process,
             .shares_memory = p->conf->shuffle.shared_memory == CONF_YES,
     };
@@ -263,7 +263,7 @@ static int start_http(struct process *p, struct error *err)
     if (bind->family == ADDR_NONE) {
         return 0;
     }
-    p->http.on_turn = process_on_http;
+    p->http.on_turn = process_on_input;
     p->http.on_failed = process_on_http_failed;
     p->http.owner = p;
     p->http.trust = &p->trust;

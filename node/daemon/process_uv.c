@@ -354,14 +354,14 @@ void process_on_datagram(void *owner, const struct addr *from, struct bytes data
     process_drain(p);
 }
 
-/* Called when the shuffle or the local socket has passed events to the node. If the process is
- * now closing, the shuffle is closed so that it delivers no further events. */
+/* Called when an adaptor has passed events to the node. If the process is now closing, the shuffle
+ * is closed so that it delivers no further events. */
 void process_on_input(void *owner)
 {
     struct process *p = owner;
 
     process_drain(p);
-    if (p->phase == CLOSING) {
+    if (p->phase == CLOSING && p->has_node) {
         shuffle_tcp_close(&p->shuffle_tcp);
     }
 }
@@ -382,29 +382,11 @@ void process_on_slow_write(void *owner)
     p->host.on_event(p->host.owner, PROCESS_MAY_RAISE_SIGPIPE);
 }
 
-void process_on_http(void *owner)
-{
-    process_drain(owner);
-}
-
 void process_on_http_failed(void *owner, const char *why)
 {
     struct process *p = owner;
 
     log_line(&p->log, LOG_WARN, "the console and HTTP API are off: %s", why);
-}
-
-void process_on_path(void *owner, const char *why)
-{
-    struct process *p = owner;
-
-    if (why == NULL) {
-        log_line(&p->log, LOG_INFO, "recreated the local socket %s", p->socket);
-    } else {
-        log_line(&p->log, LOG_WARN,
-                "the local socket %s is gone (%s); recreating it as soon as possible", p->socket,
-                why);
-    }
 }
 
 /* If the outcome of a write is uncertain, the process ends without announcing the

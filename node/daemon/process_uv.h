@@ -153,9 +153,7 @@ int process_check_remote(void *owner, int fd, bool is_outgoing);
 void process_on_input(void *owner);
 void process_on_socket(void *owner, int fd);
 void process_on_slow_write(void *owner);
-void process_on_http(void *owner);
 void process_on_http_failed(void *owner, const char *why);
-void process_on_path(void *owner, const char *why);
 void process_on_stored(void *owner, enum node_action_type kind, const char *why);
 
 /* --- process_start_uv.c: start --- */
