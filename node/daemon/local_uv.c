@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -16,8 +17,15 @@
 #include "api/socket_path_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "node/core/node.h"
-#include "node/daemon/exit_watch_uv.h"
 #include "node/daemon/shared_memory_posix.h"
+
+/* The headers may be older than the kernel on which the node runs. */
+#ifndef SO_PEERPIDFD
+#define SO_PEERPIDFD 77
+#endif
+#ifndef SYS_pidfd_open
+#define SYS_pidfd_open 434
+#endif
 
 enum {
     PIECES_MAX = 64,
@@ -30,6 +38,10 @@ static void on_client_closed(uv_handle_t *handle)
 {
     struct local_uv_client *client = handle->data;
 
+    if (--client->open_handles > 0) {
+        return;
+    }
+    descriptor_close(&client->process_fd);
     if (!client->owner->closing || !client->owner->options.keeps_connections) {
         (void)close(client->fd);
     }
@@ -58,7 +70,9 @@ static void close_client(struct local_uv_client *client)
 {
     ring_remove(&client->dirty_link);
     descriptor_close(&client->area_fd);
-    exit_watch_close(client->exit_watch);
+    if (client->process_fd >= 0) {
+        uv_close((uv_handle_t *)&client->exit_poll, on_client_closed);
+    }
     client->owner->clients[client->number] = NULL;
     uv_close((uv_handle_t *)&client->poll, on_client_closed);
 }
@@ -85,17 +99,62 @@ static void wipe_request(const struct local_uv_client *client, size_t size)
     }
 }
 
-/* A peer or a member of a group ends with the process that opened it. Otherwise the child of a
- * crashed program would keep the others waiting, and prevent a restart. */
+/* Returns a pidfd of the process that has connected, or -1 with errno set. This needs Linux 5.3,
+ * or Linux 6.5 if the process is outside the node's PID namespace. */
+static int open_process(int socket_fd)
+{
+    struct ucred peer;
+    int fd;
+    socklen_t size = sizeof(fd);
+
+    if (getsockopt(socket_fd, SOL_SOCKET, SO_PEERPIDFD, &fd, &size) == 0) {
+        return fd;
+    }
+    size = sizeof(peer);
+    if (errno == ESRCH || getsockopt(socket_fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) {
+        return -1;
+    }
+    /* A process outside this namespace has the id 0, for which the call fails with EINVAL. */
+    return (int)syscall(SYS_pidfd_open, peer.pid, 0);
+}
+
+/* The node then reads the remaining input and its end, as after a normal close. */
+static void on_process_exit(uv_poll_t *poll, int status, int events)
+{
+    const struct local_uv_client *client = poll->data;
+
+    (void)status;
+    (void)events;
+    (void)uv_poll_stop(poll);
+    (void)shutdown(client->fd, SHUT_RDWR);
+}
+
+/* A peer or a member of a group ends with the process that opened it. The kernel keeps a connection
+ * open as long as any child has the descriptor, so the child of a crashed program would otherwise
+ * keep the others waiting, and prevent a restart. */
 static void watch_process(struct local_uv_client *client)
 {
     struct local_uv *self = client->owner;
     const struct local_client *c = &self->node->local.clients[client->number];
 
-    if (!client->ends_with_process && (c->role == LOCAL_MEMBER || c->is_peer)) {
-        client->ends_with_process = true;
-        client->exit_watch = exit_watch_start(self->loop, client->fd);
+    if (client->ends_with_process || (c->role != LOCAL_MEMBER && !c->is_peer)) {
+        return;
     }
+    client->ends_with_process = true;
+    client->process_fd = open_process(client->fd);
+    if (client->process_fd < 0) {
+        if (errno == ESRCH) {
+            (void)shutdown(client->fd, SHUT_RDWR); /* The process has already exited. */
+        }
+        return;
+    }
+    if (uv_poll_init(self->loop, &client->exit_poll, client->process_fd) != 0) {
+        descriptor_close(&client->process_fd);
+        return;
+    }
+    client->open_handles++;
+    client->exit_poll.data = client;
+    (void)uv_poll_start(&client->exit_poll, UV_READABLE, on_process_exit);
 }
 
 /* Reads from the client once, into the shared buffer or directly into the memory of a long frame.
@@ -263,6 +322,8 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     client->owner = self;
     client->fd = fd;
     client->area_fd = -1;
+    client->process_fd = -1;
+    client->open_handles = 1;
     client->reading = true;
     number = node_client_accepted(self->node, uv_now(self->loop));
     assert(number >= 0); /* The listener has checked has_room. */

@@ -22,7 +22,6 @@
 #include "shuffle/link/accept_uv.h"
 #include "shuffle/streams.h"
 
-struct exit_watch;
 struct node;
 
 enum {
@@ -38,7 +37,9 @@ struct local_uv_client {
     int fd;
     int area_fd; /* The shared memory that the next write passes to the client, or -1. */
     bool ends_with_process; /* The client has attached as a peer or as a member of a group. */
-    struct exit_watch *exit_watch; /* Watches the process of such a client. It may be NULL. */
+    int process_fd; /* A pidfd of the process of such a client, or -1. */
+    uv_poll_t exit_poll; /* This handle is open if there is a pidfd. */
+    unsigned open_handles;
     bool reading;
     bool blocked; /* The socket buffer is full. */
 };
