@@ -515,7 +515,7 @@ int process_open(struct process *p, const struct conf *conf, const struct proces
 {
     p->conf = conf;
     p->host = *host;
-    p->store = (struct store){.dir_fd = -1, .lock_fd = -1};
+    p->store = (struct store){.dir_fd = -1, .lock_fd = -1, .journal_fd = -1};
     init_log(&p->log, conf);
     choose_name(p);
     return init_loop(p, err);

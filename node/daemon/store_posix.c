@@ -1,4 +1,4 @@
-#define _GNU_SOURCE /* F_OFD_SETLK */
+#define _GNU_SOURCE /* F_OFD_SETLK and O_DIRECT */
 
 #include "node/daemon/store_posix.h"
 
@@ -18,7 +18,10 @@
 #include "base/text/format.h"
 #include "conf/key_file_posix.h"
 
+#define NEW_JOURNAL STORE_COMMITS ".new"
+
 enum {
+    PAGE_BYTES = 4096,
     IDENTITY_BYTES_MAX = 3 * 21 + 1, /* Room for "ID GENERATION FIRST", a line feed and a NUL. */
     /* A decision ends with a word that is longer than a third number. */
     DECISION_BYTES_MAX = 3 * 21 + 10,
@@ -243,7 +246,7 @@ int store_open(struct store *s, const char *dir, bool shares_process, struct err
     bool is_new;
     int code = 0;
 
-    *s = (struct store){.dir_fd = -1, .lock_fd = -1};
+    *s = (struct store){.dir_fd = -1, .lock_fd = -1, .journal_fd = -1};
     if (dir[0] == '\0') {
         return 0;
     }
@@ -441,13 +444,6 @@ int store_write_values(const struct store *s, const char *text, struct error *er
     return replace(s, STORE_VALUES, text, STORE_VALUES " in node.data_dir", &is_replaced, err);
 }
 
-int store_write_commits(struct store *s, const struct commit_write *write, struct error *err)
-{
-    return store_journal_write(&s->journal, s->dir_fd, write)
-                   ? 0
-                   : fail_to_save(STORE_COMMITS " in node.data_dir", err);
-}
-
 int store_read_keys(const struct store *s, struct keyring *ring, struct error *err)
 {
     int code = s->dir_fd < 0 ? ERR_NOT_FOUND : key_file_read(s->dir_fd, "keys", ring, err);
@@ -474,8 +470,103 @@ int store_write_keys(const struct store *s, const struct keyring *ring, struct e
 
 void store_close(struct store *s)
 {
-    store_journal_close(&s->journal);
+    descriptor_close(&s->journal_fd);
     descriptor_close(&s->lock_fd);
     descriptor_close(&s->dir_fd);
-    *s = (struct store){.dir_fd = -1, .lock_fd = -1};
+    *s = (struct store){.dir_fd = -1, .lock_fd = -1, .journal_fd = -1};
+}
+
+/* --- the journal of commits ---
+ *
+ * A new file is filled with real zeros, because writing into a hole or into space from fallocate
+ * changes metadata, which a sync would have to commit too. Entries bypass the page cache where the
+ * file system allows it, so that an entry costs a sector instead of a page. */
+
+static bool write_at(int fd, struct bytes data, size_t offset)
+{
+    errno = ENOSPC; /* A short write does not set errno. */
+    return pwrite(fd, data.data, data.size, (off_t)offset) == (ssize_t)data.size;
+}
+
+/* Larger writes would make the kernel cache the file in larger units, all of which count as
+ * written when an entry passes through the cache. */
+static bool write_zeros(int fd, size_t from, size_t to)
+{
+    static const uint8_t zeros[PAGE_BYTES];
+
+    while (from < to) {
+        size_t size = MIN(PAGE_BYTES - from % PAGE_BYTES, to - from);
+
+        if (!write_at(fd, bytes_of(zeros, size), from)) {
+            return false;
+        }
+        from += size;
+    }
+    return true;
+}
+
+static bool begin_journal(struct store *s, const struct commit_write *write)
+{
+    descriptor_close(&s->journal_fd);
+    /* A file that a crash has left is not reused, because a backup may have a link to it. */
+    if (unlinkat(s->dir_fd, NEW_JOURNAL, 0) != 0 && errno != ENOENT) {
+        return false;
+    }
+    s->journal_fd = open_own(s, NEW_JOURNAL, O_WRONLY | O_EXCL);
+    if (s->journal_fd < 0) {
+        return false;
+    }
+    if (!write_at(s->journal_fd, write->data, 0) ||
+            !write_zeros(s->journal_fd, write->data.size, write->file_bytes) ||
+            fdatasync(s->journal_fd) != 0 ||
+            renameat(s->dir_fd, NEW_JOURNAL, s->dir_fd, STORE_COMMITS) != 0) {
+        int reason = errno;
+
+        (void)unlinkat(s->dir_fd, NEW_JOURNAL, 0); /* It must not keep a full disk full. */
+        errno = reason;
+        return false;
+    }
+    (void)fcntl(s->journal_fd, F_SETFL, O_DIRECT); /* Not all file systems support it. */
+    return fsync(s->dir_fd) == 0;
+}
+
+/* A direct write needs aligned memory. It fails with EINVAL if the disk has larger sectors than
+ * the journal, in which case this file uses the page cache from then on. */
+static bool write_entry(int fd, const struct commit_write *write)
+{
+    void *aligned = NULL;
+    bool ok;
+
+    errno = posix_memalign(&aligned, PAGE_BYTES, write->data.size);
+    if (errno != 0) {
+        return false;
+    }
+    memcpy(aligned, write->data.data, write->data.size);
+    ok = write_at(fd, bytes_of(aligned, write->data.size), write->offset) ||
+         (errno == EINVAL && fcntl(fd, F_SETFL, 0) == 0 &&
+                 write_at(fd, write->data, write->offset));
+    free(aligned);
+    return ok;
+}
+
+static bool append_to_journal(const struct store *s, const struct commit_write *write)
+{
+    assert(s->journal_fd >= 0);
+    if (!write_entry(s->journal_fd, write) || fdatasync(s->journal_fd) != 0) {
+        return false;
+    }
+    /* An entry in a file that was deleted, renamed or replaced would not survive a restart. The
+     * link count cannot show that, because some FUSE file systems do not even lower it for a
+     * deletion. */
+    errno = ENOENT;
+    return descriptor_has_name(s->journal_fd, s->dir_fd, STORE_COMMITS, 0);
+}
+
+int store_write_commits(struct store *s, const struct commit_write *write, struct error *err)
+{
+    if (write->offset == 0 ? begin_journal(s, write) : append_to_journal(s, write)) {
+        return 0;
+    }
+    descriptor_close(&s->journal_fd);
+    return fail_to_save(STORE_COMMITS " in node.data_dir", err);
 }

@@ -6,7 +6,7 @@
  * identity.
  *
  * The file `commits` changes with each epoch, which can be hundreds of times a second, so its
- * changes are appended to it (store_journal_posix.h).
+ * changes are appended to it (agreement/commit/tables/journal.h).
  *
  * The files are given to the directory's owner, so that this user's node can still start after
  * root has run a node in the directory.
@@ -28,16 +28,17 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "agreement/commit/tables/journal.h"
 #include "base/error.h"
 #include "base/keyring.h"
 #include "agreement/checkpoint/checkpoint.h"
-#include "node/daemon/store_journal_posix.h"
 
 enum {
     STORE_DECISIONS_MAX = 64, /* Older decisions are dropped. */
     STORE_TEXT_MAX = 16 << 20, /* The size limit of STORE_COMMITS and STORE_VALUES. */
 };
 
+#define STORE_COMMITS "commits"
 #define STORE_VALUES "values"
 
 struct store {
@@ -54,7 +55,7 @@ struct store {
     size_t decisions_count;
     uint64_t reserved_epoch; /* 0 if no reservation is stored yet. */
     bool in_doubt; /* A decision may or may not be on disk (see store_write_decision). */
-    struct store_journal journal;
+    int journal_fd; /* The file STORE_COMMITS, or -1 if the next write must begin a new file. */
 };
 
 /* Opens `dir`, creates it with mode 0700 if it is missing, and reads its files. If `dir` is empty,

@@ -53,7 +53,7 @@ static int make_directory(void **context)
     strcpy(f->base, "/tmp/weft-store-XXXXXX");
     assert_non_null(mkdtemp(f->base));
     snprintf(f->dir, sizeof(f->dir), "%s/kept", f->base);
-    f->s.dir_fd = f->s.lock_fd = -1;
+    f->s.dir_fd = f->s.lock_fd = f->s.journal_fd = -1;
     *context = f;
     return 0;
 }
