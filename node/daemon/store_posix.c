@@ -276,20 +276,22 @@ int store_open(struct store *s, const char *dir, bool shares_process, struct err
 
 /* --- writing --- */
 
-/* Makes `text` the durable content of the file, and closes the file. `fd` may be -1. */
-static bool fill_and_close(int fd, const char *text)
+/* Replaces a file atomically. The replacement is durable once the directory has been synced. */
+static bool swap_in(const struct store *s, const char *name, const char *text)
 {
     size_t size = strlen(text);
-    struct stat file;
+    char temporary[32];
     bool ok;
+    int fd;
 
+    (void)snprintf(temporary, sizeof(temporary), "%s.new", name);
+    fd = open_own(s, temporary, O_WRONLY | O_TRUNC);
     if (fd < 0) {
         return false;
     }
     errno = ENOSPC; /* A short write does not set errno. */
-    ok = write(fd, text, size) == (ssize_t)size && fstat(fd, &file) == 0 &&
-         (file.st_size == (off_t)size || ftruncate(fd, (off_t)size) == 0) && fdatasync(fd) == 0;
-    return close(fd) == 0 && ok;
+    ok = write(fd, text, size) == (ssize_t)size && fdatasync(fd) == 0;
+    return close(fd) == 0 && ok && renameat(s->dir_fd, temporary, s->dir_fd, name) == 0;
 }
 
 /* Reports errno. `what` describes the contents of the file. */
@@ -298,23 +300,18 @@ static int fail_to_save(const char *what, struct error *err)
     return error_set(err, ERR_IO, "cannot save %s: %s", what, strerror(errno));
 }
 
-/* Replaces a file atomically. `is_replaced` is set once the rename has happened, even if syncing
- * the directory then fails. `what` describes the contents in the error message. */
 static int replace(const struct store *s, const char *name, const char *text, const char *what,
-        bool *is_replaced, struct error *err)
+        struct error *err)
 {
-    char temporary[32];
-
-    (void)snprintf(temporary, sizeof(temporary), "%s.new", name);
-    *is_replaced = fill_and_close(open_own(s, temporary, O_WRONLY | O_TRUNC), text) &&
-                   renameat(s->dir_fd, temporary, s->dir_fd, name) == 0;
-    return *is_replaced && fsync(s->dir_fd) == 0 ? 0 : fail_to_save(what, err);
+    if (!swap_in(s, name, text) || fsync(s->dir_fd) != 0) {
+        return fail_to_save(what, err);
+    }
+    return 0;
 }
 
 int store_write_identity(struct store *s, uint64_t id, uint64_t generation, struct error *err)
 {
     char text[IDENTITY_BYTES_MAX];
-    bool is_replaced;
     int code;
 
     if (s->id != id) {
@@ -327,7 +324,7 @@ int store_write_identity(struct store *s, uint64_t id, uint64_t generation, stru
     }
     (void)snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", id, generation,
             s->first_generation);
-    code = replace(s, "identity", text, "the generation in node.data_dir", &is_replaced, err);
+    code = replace(s, "identity", text, "the generation in node.data_dir", err);
     if (code == 0) {
         write_stamp(s);
     }
@@ -358,9 +355,7 @@ int store_write_decision(
     size_t index = find_decision(s, decision);
     size_t count = 0;
     char text[DECISIONS_BYTES_MAX + 1];
-    char what[96];
     bool is_replaced;
-    int code;
 
     if (index < s->decisions_count && s->decisions[index].is_committed != decision->is_committed) {
         return error_set(err, ERR_INVALID,
@@ -381,12 +376,12 @@ int store_write_decision(
     }
     kept[count++] = *decision;
     write_decisions(kept, count, text);
-    (void)snprintf(what, sizeof(what), "the outcome of epoch %" PRIu64 " in node.data_dir",
-            decision->epoch);
-    code = replace(s, "decisions", text, what, &is_replaced, err);
-    if (code != 0) {
+    is_replaced = swap_in(s, "decisions", text);
+    if (!is_replaced || fsync(s->dir_fd) != 0) {
         s->in_doubt = is_replaced;
-        return code;
+        return error_set(err, ERR_IO,
+                "cannot save the outcome of epoch %" PRIu64 " in node.data_dir: %s",
+                decision->epoch, strerror(errno));
     }
     s->decisions_count = count;
     memcpy(s->decisions, kept, count * sizeof(kept[0]));
@@ -396,7 +391,6 @@ int store_write_decision(
 int store_write_reservation(struct store *s, uint64_t epoch, struct error *err)
 {
     char text[RESERVATION_BYTES_MAX];
-    bool is_replaced;
     int code;
 
     assert(epoch > s->reserved_epoch);
@@ -404,7 +398,7 @@ int store_write_reservation(struct store *s, uint64_t epoch, struct error *err)
         return 0;
     }
     (void)snprintf(text, sizeof(text), "%" PRIu64 "\n", epoch);
-    code = replace(s, "promise", text, "the reserved epochs in node.data_dir", &is_replaced, err);
+    code = replace(s, "promise", text, "the reserved epochs in node.data_dir", err);
     s->reserved_epoch = code == 0 ? epoch : s->reserved_epoch;
     return code;
 }
@@ -439,9 +433,7 @@ char *store_read_file(const struct store *s, const char *name, size_t *size, str
 
 int store_write_values(const struct store *s, const char *text, struct error *err)
 {
-    bool is_replaced;
-
-    return replace(s, STORE_VALUES, text, STORE_VALUES " in node.data_dir", &is_replaced, err);
+    return replace(s, STORE_VALUES, text, STORE_VALUES " in node.data_dir", err);
 }
 
 int store_read_keys(const struct store *s, struct keyring *ring, struct error *err)
@@ -459,11 +451,10 @@ int store_read_keys(const struct store *s, struct keyring *ring, struct error *e
 int store_write_keys(const struct store *s, const struct keyring *ring, struct error *err)
 {
     char text[KEYRING_MAX * KEYRING_KEY_TEXT_BYTES + 1];
-    bool is_replaced;
     int code;
 
     text[keyring_format(ring, text)] = '\0';
-    code = replace(s, "keys", text, "the cluster keys in node.data_dir", &is_replaced, err);
+    code = replace(s, "keys", text, "the cluster keys in node.data_dir", err);
     keyring_wipe(text, sizeof(text));
     return code;
 }
