@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/xmalloc.h"
 
 void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store *store)
@@ -12,7 +13,6 @@ void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store 
     self->loop = loop;
     self->store = store;
     self->work.data = self;
-    self->first = 0;
     self->count = 0;
     self->closing = false;
 }
@@ -22,7 +22,7 @@ void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store 
 static void on_work(uv_work_t *work)
 {
     struct store_writer *self = work->data;
-    const struct node_action *job = &self->waiting[self->first].action;
+    const struct node_action *job = &self->waiting[0].action;
 
     switch (job->type) {
     case NODE_STORE_DECISION:
@@ -49,7 +49,6 @@ static void start_next_write(struct store_writer *self)
     int code = uv_queue_work(self->loop, &self->work, on_work, on_work_done);
 
     assert(code == 0);
-    (void)code;
 }
 
 /* Copies the result first, since the next job may run before the owner reads it. */
@@ -58,11 +57,10 @@ static void on_work_done(uv_work_t *work, int status)
     struct store_writer *self = work->data;
     struct error err = self->err;
     int code = self->code;
-    enum node_action_type kind = self->waiting[self->first].action.type;
+    enum node_action_type kind = self->waiting[0].action.type;
 
-    free(self->waiting[self->first].copy);
-    self->first = (self->first + 1) % STORE_WRITER_JOBS_MAX;
-    self->count--;
+    free(self->waiting[0].copy);
+    array_remove(self->waiting, &self->count, 0, 1, sizeof(*self->waiting));
     if (self->count > 0) {
         start_next_write(self);
     }
@@ -70,14 +68,12 @@ static void on_work_done(uv_work_t *work, int status)
         return;
     }
     assert(status == 0); /* Only store_writer_close cancels a job. */
-    (void)status;
     self->on_stored(self->owner, kind, code == 0 ? NULL : err.text);
 }
 
 void store_writer_queue(struct store_writer *self, const struct node_action *action)
 {
-    struct store_writer_job *job =
-            &self->waiting[(self->first + self->count) % STORE_WRITER_JOBS_MAX];
+    struct store_writer_job *job = &self->waiting[self->count];
 
     assert(self->count < STORE_WRITER_JOBS_MAX);
     *job = (struct store_writer_job){.action = *action};
@@ -87,7 +83,7 @@ void store_writer_queue(struct store_writer *self, const struct node_action *act
         job->copy = xmemdup(data.data, data.size);
         job->action.write.data.data = job->copy;
     } else if (action->type == NODE_STORE_VALUES) {
-        job->copy = strcpy(xmalloc(strlen(action->text) + 1), action->text);
+        job->copy = xmemdup(action->text, strlen(action->text) + 1);
         job->action.text = job->copy;
     }
     self->count++;
@@ -100,7 +96,7 @@ void store_writer_close(struct store_writer *self)
 {
     if (!self->closing && self->count > 0) {
         for (size_t i = 1; i < self->count; i++) {
-            free(self->waiting[(self->first + i) % STORE_WRITER_JOBS_MAX].copy);
+            free(self->waiting[i].copy);
         }
         self->count = 1;
         (void)uv_cancel((uv_req_t *)&self->work); /* This fails if the job has already started. */

@@ -31,8 +31,7 @@ struct store_writer {
     uv_loop_t *loop;
     uv_work_t work;
     struct store *store;
-    struct store_writer_job waiting[STORE_WRITER_JOBS_MAX]; /* A ring buffer. */
-    size_t first; /* The index of the running job, if there is one. */
+    struct store_writer_job waiting[STORE_WRITER_JOBS_MAX]; /* The first job is running. */
     size_t count;
     int code; /* The result of the running job. */
     struct error err;
