@@ -28,7 +28,6 @@ struct daemon {
     uv_prepare_t before_wait;
     uv_prepare_t turn_end;
     uv_signal_t signals[SIGNALS];
-    size_t signals_count; /* The number of signal handles that are initialised. */
     struct stop_requests stop_requests;
     uint64_t pressure_ms; /* When the wait for a processor is next read. */
     uint64_t corrected_turns_us; /* The process's `turns_us` after those waits were subtracted. */
@@ -183,28 +182,23 @@ static void start_threads(struct daemon *d)
     (void)signal(SIGABRT, before);
 }
 
-static int watch_signals(struct daemon *d, struct error *err)
+static void watch_signals(struct daemon *d)
 {
     const int numbers[SIGNALS] = {SIGRTMIN, SIGTERM, SIGINT, SIGHUP};
-    int code = 0;
 
     (void)signal(SIGPIPE, SIG_IGN);
-    for (size_t i = 0; i < SIGNALS && code == 0; i++) {
-        code = uv_signal_init(&d->process.loop, &d->signals[i]);
-        if (code == 0) {
-            d->signals_count++;
-            d->signals[i].data = d;
-            code = uv_signal_start(&d->signals[i], on_signal, numbers[i]);
-        }
+    for (size_t i = 0; i < SIGNALS; i++) {
+        /* These calls cannot fail, because the loop already has its pipe for signals. */
+        (void)uv_signal_init(&d->process.loop, &d->signals[i]);
+        (void)uv_signal_start(&d->signals[i], on_signal, numbers[i]);
+        d->signals[i].data = d;
     }
-    return code == 0 ? 0
-                     : error_set(err, ERR_IO, "cannot watch for signals: %s", uv_strerror(code));
 }
 
 /* The process is about to exit, and a repeated signal must not change its exit code. */
 static void close_signals(struct daemon *d)
 {
-    for (size_t i = 0; i < d->signals_count; i++) {
+    for (size_t i = 0; i < SIGNALS; i++) {
         int number = d->signals[i].signum;
 
         uv_close((uv_handle_t *)&d->signals[i], NULL);
@@ -226,7 +220,6 @@ static void raise_descriptors(void)
 static void run_loop(struct daemon *d)
 {
     struct process *p = &d->process;
-    struct error err;
 
     uv_prepare_init(&p->loop, &d->turn_end);
     uv_prepare_init(&p->loop, &d->before_wait);
@@ -234,11 +227,8 @@ static void run_loop(struct daemon *d)
     d->before_wait.data = p;
     uv_prepare_start(&d->before_wait, on_before_wait);
     start_threads(d);
-    if (watch_signals(d, &err) != 0) {
-        process_fail(p, &err);
-    } else {
-        process_start(p);
-    }
+    watch_signals(d);
+    process_start(p);
     if (p->phase != CLOSING) {
         (void)uv_run(&p->loop, UV_RUN_DEFAULT);
     }

@@ -210,7 +210,6 @@ static int query(struct seeds_uv_name *name, size_t slot, const char *host, int 
     if (status == 0) {
         name->requests[slot].data = name; /* `data` is NULL unless the request is pending. */
         name->pending_count++;
-        name->resolving = true;
     }
     return status;
 }
@@ -224,7 +223,7 @@ static bool query_next_candidate(struct seeds_uv_name *name)
         (void)query(name, 0, host, AF_INET);
         (void)query(name, 1, host, AF_INET6);
     }
-    return name->resolving;
+    return name->pending_count > 0;
 }
 
 static void on_name_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
@@ -241,7 +240,6 @@ static void on_name_resolved(uv_getaddrinfo_t *request, int status, struct addri
     if (--name->pending_count > 0) {
         return;
     }
-    name->resolving = false;
     is_found = consume_answers(name);
     if (self->closing) {
         return;
@@ -260,7 +258,7 @@ static void resolve(struct seeds_uv_name *name)
 {
     int status;
 
-    if (name->resolving || is_literal(name)) {
+    if (name->pending_count > 0 || is_literal(name)) {
         return;
     }
     name->next_candidate = 0;
@@ -284,7 +282,7 @@ static void on_period(uv_timer_t *timer)
     struct seeds_uv *self = timer->data;
 
     for (size_t i = 0; i < self->name_count; i++) {
-        if (self->names[i].resolving) {
+        if (self->names[i].pending_count > 0) {
             report_failure(&self->names[i], "no answer yet");
         }
     }

@@ -43,7 +43,6 @@ struct seeds_uv_name {
     const struct conf_item *seed;
     struct addr addrs[SEEDS_ADDRS_OF_NAME_MAX];
     size_t addr_count;
-    bool resolving;
     enum seeds_uv_lookups lookups;
     uint64_t failing_since_ms;
 };

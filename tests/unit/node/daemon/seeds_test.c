@@ -93,7 +93,7 @@ static void look_up_again(struct fixture *f)
 {
     seeds_uv_joined(&f->seeds, true);
     seeds_uv_joined(&f->seeds, false);
-    while (f->seeds.names[0].resolving) {
+    while (f->seeds.names[0].pending_count > 0) {
         assert_false(f->is_late);
         (void)uv_run(&f->loop, UV_RUN_ONCE);
     }
