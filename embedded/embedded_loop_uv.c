@@ -385,12 +385,17 @@ static bool sleep_once(struct embedded_port *port, int wake_fd, uint64_t until_m
     return count >= 0 && fds[0].revents == 0 && client_remaining_ms(until_ms) != 0;
 }
 
-void embedded_loop_wait(struct embedded_port *port, int wake_fd, uint64_t until_ms)
+void embedded_loop_wait(struct peer_port *client, int wake_fd, uint64_t until_ms)
 {
-    struct weft_embedded *e = port->node;
+    struct embedded_port *port = client->state;
+    struct weft_embedded *e = embedded_loop_lock(port);
 
     if (!ring_is_empty(&port->ready)) {
+        embedded_loop_unlock(port);
         return;
+    }
+    if (wake_fd < 0) {
+        until_ms = MIN(until_ms, client_now_ms() + PEER_PORT_BLIND_MS);
     }
     if (is_running(e) && e->watcher != EMBEDDED_SLEEPER) {
         set_watcher(e, EMBEDDED_SLEEPER, port);
@@ -408,20 +413,27 @@ void embedded_loop_wait(struct embedded_port *port, int wake_fd, uint64_t until_
         e->visited_ms = now_ms(e);
         choose_watcher(e, port);
     }
+    embedded_loop_unlock(port);
 }
 
-void embedded_loop_join(struct embedded_port *port, int loop_fd)
+void embedded_loop_join(struct peer_port *client, int loop_fd)
 {
+    struct embedded_port *port = client->state;
+
+    client->is_unsettled = true;
+    embedded_loop_lock(port)->waiters++;
     port->loop_fd = loop_fd;
-    port->node->waiters++;
+    embedded_loop_unlock(port);
 }
 
 /* An edge-triggered event loop polls once for each signal, so it needs a new signal for whatever a
  * poll has left unread. After any other call, the earlier signal is still pending. */
-void embedded_loop_settle(struct embedded_port *port)
+void embedded_loop_settle(struct peer_port *client)
 {
-    struct weft_embedded *e = port->node;
+    struct embedded_port *port = client->state;
+    struct weft_embedded *e = embedded_loop_lock(port);
 
+    client->is_unsettled = false;
     if (e->must_end_turn) {
         embedded_loop_end_turn(e);
     }
@@ -434,6 +446,7 @@ void embedded_loop_settle(struct embedded_port *port)
     if (e->watching == port && !port->is_signalled && has_more_work(e)) {
         signal_port(port);
     }
+    embedded_loop_unlock(port);
 }
 
 void embedded_loop_leave(struct embedded_port *port)

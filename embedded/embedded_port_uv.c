@@ -7,7 +7,6 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "clients/c/thread_posix.h"
 #include "clients/c/weft.h"
@@ -79,8 +78,9 @@ static void detach(struct embedded_connection *c)
 
 /* --- the node's side --- */
 
-void embedded_ports_perform(struct weft_embedded *e, const struct local_action *action)
+void embedded_ports_perform(void *owner, const struct local_action *action)
 {
+    const struct weft_embedded *e = owner;
     struct embedded_connection *c = e->connections[action->client];
 
     if (c == NULL) {
@@ -371,31 +371,6 @@ static size_t poll_directly(void *owner, uint64_t *keys, size_t capacity)
     return count;
 }
 
-static void wait_directly(struct peer_port *client, int wake_fd, uint64_t until_ms)
-{
-    if (wake_fd < 0) {
-        until_ms = MIN(until_ms, client_now_ms() + PEER_PORT_BLIND_MS);
-    }
-    (void)embedded_loop_lock(client->state);
-    embedded_loop_wait(client->state, wake_fd, until_ms);
-    embedded_loop_unlock(client->state);
-}
-
-static void join_loop(struct peer_port *client, int loop_fd)
-{
-    (void)enter(client);
-    embedded_loop_join(client->state, loop_fd);
-    embedded_loop_unlock(client->state);
-}
-
-static void settle(struct peer_port *client)
-{
-    client->is_unsettled = false;
-    (void)embedded_loop_lock(client->state);
-    embedded_loop_settle(client->state);
-    embedded_loop_unlock(client->state);
-}
-
 static bool is_usable(struct peer_port *client)
 {
     const struct embedded_port *port = client->state;
@@ -437,9 +412,9 @@ bool embedded_port_open(struct weft_embedded *e, struct peer_port *client)
     client->io.write = write_directly;
     client->io.watch = watch_directly;
     client->io.poll = poll_directly;
-    client->wait = wait_directly;
-    client->join_loop = join_loop;
-    client->settle = settle;
+    client->wait = embedded_loop_wait;
+    client->join_loop = embedded_loop_join;
+    client->settle = embedded_loop_settle;
     client->is_usable = is_usable;
     client->close = close_port;
     return true;

@@ -120,11 +120,6 @@ static void on_event(void *owner, enum process_event event)
     }
 }
 
-static void on_local(void *owner, const struct local_action *action)
-{
-    embedded_ports_perform(owner, action);
-}
-
 static void on_first_work(uv_work_t *work)
 {
     (void)work;
@@ -153,7 +148,7 @@ static void run_node(struct weft_embedded *e)
 {
     const struct process_host host = {.owner = e,
             .on_event = on_event,
-            .on_local = on_local,
+            .on_local = embedded_ports_perform,
             .on_socket = embedded_loop_watch_socket};
     struct process *p = &e->process;
     int code = check_descriptors(e, &p->failure);

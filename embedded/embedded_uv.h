@@ -138,12 +138,12 @@ bool embedded_port_open(struct weft_embedded *e, struct peer_port *client);
 /* Prepares a node that has begun to listen. */
 void embedded_ports_init(struct weft_embedded *e);
 
-void embedded_ports_perform(struct weft_embedded *e, const struct local_action *action);
+void embedded_ports_perform(void *owner, const struct local_action *action);
 
 /* Ends all connections of a node that has stopped. Their output can still be read. */
 void embedded_ports_detach(struct weft_embedded *e);
 
-/* --- embedded_loop_uv.c: who runs the loop. All but embedded_loop_lock need the lock. --- */
+/* --- embedded_loop_uv.c: who runs the loop. Most of these functions need the lock. --- */
 
 /* These open and close the descriptors of the node's thread. The first returns false on failure. */
 bool embedded_loop_init(struct weft_embedded *e);
@@ -169,8 +169,9 @@ void embedded_loop_visit(struct embedded_port *port, bool wants_news);
 /* Lets the node send what it has been given since the loop last ran. */
 void embedded_loop_end_turn(struct weft_embedded *e);
 
-/* These implement the functions of struct peer_port. */
-void embedded_loop_wait(struct embedded_port *port, int wake_fd, uint64_t until_ms);
-void embedded_loop_join(struct embedded_port *port, int loop_fd);
-void embedded_loop_settle(struct embedded_port *port);
+/* These functions of struct peer_port take the lock themselves. */
+void embedded_loop_wait(struct peer_port *client, int wake_fd, uint64_t until_ms);
+void embedded_loop_join(struct peer_port *client, int loop_fd);
+void embedded_loop_settle(struct peer_port *client);
+
 void embedded_loop_leave(struct embedded_port *port);
