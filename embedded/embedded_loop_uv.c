@@ -302,7 +302,7 @@ void embedded_loop_stand_in(struct weft_embedded *e, enum phase phase)
         if (e->watcher != EMBEDDED_SLEEPER && now_ms(e) >= e->visited_ms + AWAY_MS) {
             set_watcher(e, EMBEDDED_STAND_IN, NULL);
         }
-        if (byte_queue_size(&e->messages) > 0) {
+        if (e->messages_count > 0) {
             hand_over(e, NULL);
             embedded_pass_log(e);
         }
@@ -327,7 +327,7 @@ void embedded_loop_unlock(struct embedded_port *port)
     struct weft_embedded *e = port->node;
 
     hand_over(e, port);
-    if (byte_queue_size(&e->messages) > 0 || process_has_unsaved(&e->process) ||
+    if (e->messages_count > 0 || process_has_unsaved(&e->process) ||
             (!is_running(e) && e->state == EMBEDDED_RUNNING)) {
         (void)eventfd_write(e->wake_fd, 1);
     }

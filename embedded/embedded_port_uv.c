@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
+#include "base/byte_queue.h"
 #include "clients/c/thread_posix.h"
 #include "clients/c/weft.h"
 #include "node/daemon/shared_memory_posix.h"

@@ -7,6 +7,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/files/descriptor_posix.h"
 #include "clients/c/thread_posix.h"
 #include "embedded/settings_posix.h"
@@ -17,7 +18,7 @@ enum {
     STOP_MARGIN_MS = 1000,
 };
 
-struct queued_message {
+struct embedded_message {
     struct log_repeat message;
     uint64_t dropped;
 };
@@ -27,21 +28,16 @@ struct queued_message {
 static bool queue_message(void *owner, const struct log_repeat *message)
 {
     struct weft_embedded *e = owner;
-    const struct queued_message queued = {*message, e->process.log.dropped};
-    uint8_t *room = NULL;
 
-    if (byte_queue_size(&e->messages) < MESSAGES_MAX * sizeof(queued)) {
-        room = byte_queue_reserve(&e->messages, sizeof(queued));
-    }
-    if (room == NULL) {
+    if (e->messages_count == MESSAGES_MAX) {
         return false;
     }
-    memcpy(room, &queued, sizeof(queued));
-    e->messages.end += sizeof(queued);
+    e->messages = array_grow(e->messages, e->messages_count, sizeof(*e->messages));
+    e->messages[e->messages_count++] = (struct embedded_message){*message, e->process.log.dropped};
     return true;
 }
 
-static void pass_message(struct weft_embedded *e, const struct queued_message *queued)
+static void pass_message(struct weft_embedded *e, const struct embedded_message *queued)
 {
     static const enum weft_log_level levels[] = {
             [LOG_DEBUG] = WEFT_LOG_DEBUG,
@@ -63,19 +59,19 @@ static void pass_message(struct weft_embedded *e, const struct queued_message *q
 
 void embedded_pass_log(struct weft_embedded *e)
 {
-    struct byte_queue messages = e->messages;
-    struct queued_message queued;
+    struct embedded_message *messages = e->messages;
+    size_t count = e->messages_count;
 
-    if (byte_queue_size(&messages) == 0) {
+    if (count == 0) {
         return;
     }
-    e->messages = (struct byte_queue){.data = NULL};
+    e->messages = NULL;
+    e->messages_count = 0;
     (void)pthread_mutex_unlock(&e->lock);
-    for (; byte_queue_size(&messages) > 0; messages.start += sizeof(queued)) {
-        memcpy(&queued, messages.data + messages.start, sizeof(queued));
-        pass_message(e, &queued);
+    for (size_t i = 0; i < count; i++) {
+        pass_message(e, &messages[i]);
     }
-    byte_queue_close(&messages);
+    free(messages);
     (void)pthread_mutex_lock(&e->lock);
 }
 
@@ -88,7 +84,7 @@ void embedded_release(struct weft_embedded *e)
     }
     descriptor_close(&e->wake_fd);
     conf_report_close(&e->report);
-    byte_queue_close(&e->messages);
+    free(e->messages);
     (void)pthread_mutex_destroy(&e->lock);
     (void)pthread_mutex_destroy(&e->state_mutex);
     (void)pthread_cond_destroy(&e->state_changed);

@@ -17,7 +17,6 @@
 #include <signal.h>
 #include <stdatomic.h>
 
-#include "base/byte_queue.h"
 #include "base/ring.h"
 #include "clients/c/peers/posix/peer_port_posix.h"
 #include "node/daemon/process_uv.h"
@@ -88,7 +87,8 @@ struct weft_embedded {
     char shuffle_address[ADDR_TEXT_BYTES];
 
     pthread_mutex_t lock; /* Protects all further fields. */
-    struct byte_queue messages; /* The log messages that the node's thread has yet to pass on. */
+    struct embedded_message *messages; /* The node's thread has yet to pass these on. */
+    size_t messages_count;
     uv_work_t first_work;
 
     /* Written by embedded_loop_uv.c. */
