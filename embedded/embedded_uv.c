@@ -4,11 +4,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "base/array.h"
 #include "base/files/descriptor_posix.h"
+#include "base/list.h"
 #include "clients/c/thread_posix.h"
 #include "embedded/settings_posix.h"
 
@@ -22,6 +24,148 @@ struct embedded_message {
     struct log_repeat message;
     uint64_t dropped;
 };
+
+/* --- the nodes of the process, at a fork and at the exit --- */
+
+/* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): forks have no context. */
+static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
+static struct weft_embedded *list;
+static bool has_used_pool; /* A node has given work to libuv's thread pool. */
+static bool has_lost_pool; /* That was before a fork, and this is the child. */
+/* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
+
+static void lock_all(void)
+{
+    (void)pthread_mutex_lock(&list_mutex);
+    for (struct weft_embedded *e = list; e != NULL; e = e->next) {
+        (void)pthread_mutex_lock(&e->lock);
+    }
+}
+
+static void unlock_all(void)
+{
+    for (struct weft_embedded *e = list; e != NULL; e = e->next) {
+        (void)pthread_mutex_unlock(&e->lock);
+    }
+    (void)pthread_mutex_unlock(&list_mutex);
+}
+
+static void close_descriptor(uv_handle_t *handle, void *unused)
+{
+    int fd;
+
+    (void)unused;
+    if (uv_fileno(handle, &fd) == 0) {
+        (void)close(fd);
+    }
+}
+
+/* A child that kept the sockets open would block their ports, and hide the parent's death. */
+static void abandon_all(void)
+{
+    for (struct weft_embedded *e = list; e != NULL; e = e->next) {
+        if (e->process.has_loop) {
+            admin_http_abandon(&e->process.http);
+            uv_walk(&e->process.loop, close_descriptor, NULL);
+            store_close(&e->process.store);
+        }
+    }
+    (void)pthread_mutex_unlock(&list_mutex);
+    list = NULL;
+    has_lost_pool = has_used_pool;
+}
+
+static void do_nothing(uv_work_t *work)
+{
+    (void)work;
+}
+
+/* libuv's destructor joins the threads of its pool, and crashes in a child, which lacks them. A job
+ * makes libuv start new ones. */
+static void renew_pool(void)
+{
+    uv_loop_t loop;
+    uv_work_t work;
+
+    if (has_lost_pool && uv_loop_init(&loop) == 0) {
+        (void)uv_queue_work(&loop, &work, do_nothing, NULL);
+        (void)uv_run(&loop, UV_RUN_DEFAULT);
+        (void)uv_loop_close(&loop);
+    }
+}
+
+static bool needs_pool(const struct conf *conf)
+{
+    struct addr literal;
+
+    for (size_t i = 0; i < conf->cluster.seed.count; i++) {
+        if (!addr_parse_host(bytes_text(conf->cluster.seed.items[i].host), &literal)) {
+            return true;
+        }
+    }
+    return conf->node.data_dir[0] != '\0';
+}
+
+static int open_port(struct peer_port *port)
+{
+    int result = 0;
+
+    (void)pthread_mutex_lock(&list_mutex);
+    for (struct weft_embedded *e = list; e != NULL && result == 0; e = e->next) {
+        if (e->state == EMBEDDED_RUNNING && strcmp(e->conf.node.socket, port->path) == 0) {
+            result = embedded_port_open(e, port) ? 1 : -1;
+        }
+    }
+    (void)pthread_mutex_unlock(&list_mutex);
+    return result;
+}
+
+/* If libweft is from another release, its handles use the local socket, which works as well. */
+static void prepare_process(void)
+{
+    (void)pthread_atfork(lock_all, unlock_all, abandon_all);
+    (void)atexit(renew_pool);
+    (void)weft_internal_register_port(PEER_PORT_VERSION, open_port);
+}
+
+/* While a node is in the list, handles can find it, and a forked child closes its copies of the
+ * node's descriptors. The caller must not hold the node's lock. */
+static void add_to_list(struct weft_embedded *e)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, prepare_process);
+    (void)pthread_mutex_lock(&list_mutex);
+    LIST_APPEND(weft_embedded, &list, e, next);
+    has_used_pool |= needs_pool(&e->conf);
+    (void)pthread_mutex_unlock(&list_mutex);
+}
+
+static void remove_from_list(struct weft_embedded *e)
+{
+    (void)pthread_mutex_lock(&list_mutex);
+    LIST_UNLINK(weft_embedded, &list, e, next);
+    (void)pthread_mutex_unlock(&list_mutex);
+}
+
+/* Halts the nodes' threads, because libuv aborts if it is given work after its own destructor. Also
+ * removes the sockets' paths, of which a private one would never be used again. */
+__attribute__((destructor)) static void prepare_exit(void)
+{
+    if (!thread_lock_briefly(&list_mutex)) {
+        return;
+    }
+    for (struct weft_embedded *e = list; e != NULL; e = e->next) {
+        e->is_exiting = true;
+        if (thread_lock_briefly(&e->lock)) {
+            if (e->process.phase == RUNNING) {
+                local_uv_remove_path(&e->process.local_uv);
+            }
+            (void)pthread_mutex_unlock(&e->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&list_mutex);
+}
 
 /* --- the log --- */
 
@@ -116,11 +260,6 @@ static void on_event(void *owner, enum process_event event)
     }
 }
 
-static void on_first_work(uv_work_t *work)
-{
-    (void)work;
-}
-
 /* libuv aborts if it lacks descriptors for its first loop. */
 static int check_descriptors(const struct weft_embedded *e, struct error *err)
 {
@@ -165,7 +304,7 @@ static void run_node(struct weft_embedded *e)
     p->log.owner = e;
     /* The threads of libuv's pool inherit the signal mask of the thread that first uses it. */
     if (e->conf.node.data_dir[0] != '\0') {
-        (void)uv_queue_work(&p->loop, &e->first_work, on_first_work, NULL);
+        (void)uv_queue_work(&p->loop, &e->first_work, do_nothing, NULL);
     }
     process_start(p);
     embedded_loop_stand_in(e, RESOLVING);
@@ -207,7 +346,7 @@ static void *run_thread(void *context)
 
     embedded_settings_read(&e->conf, e->file, e->settings, &e->report);
     if (e->report.mistakes == 0) {
-        embedded_list_add(e);
+        add_to_list(e);
         (void)pthread_mutex_lock(&e->lock);
         run_node(e);
         explain_stop(e);
@@ -216,7 +355,7 @@ static void *run_thread(void *context)
         e->is_stuck = !process_close(p);
         embedded_pass_log(e);
         (void)pthread_mutex_unlock(&e->lock);
-        embedded_list_remove(e);
+        remove_from_list(e);
     } else if (e->report.size > 0) {
         e->report.text[e->report.size - 1] = '\0'; /* This removes the last line feed. */
     }

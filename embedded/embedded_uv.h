@@ -123,13 +123,6 @@ void embedded_pass_log(struct weft_embedded *e);
 /* Subtracts one of the `users`, and frees the node after the last. */
 void embedded_release(struct weft_embedded *e);
 
-/* --- embedded_list_uv.c: the nodes of the process --- */
-
-/* While a node is in the list, handles can find it, and a forked child closes its copies of the
- * node's descriptors. The caller must not hold the node's lock. */
-void embedded_list_add(struct weft_embedded *e);
-void embedded_list_remove(struct weft_embedded *e);
-
 /* --- embedded_port_uv.c: the connections of handles. All but the first need the lock. --- */
 
 /* Returns false with errno set if the port cannot be opened. */
