@@ -1,4 +1,6 @@
-#include "node/core/requests/owner.h"
+/* The request of `weft owner`, which finds the partition and the node that hold a key. It answers
+ * from what this node knows, without asking the leader. */
+#include "node/core/requests/request.h"
 
 #include <string.h>
 

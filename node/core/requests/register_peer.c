@@ -1,9 +1,10 @@
-#include "node/core/requests/register_peer.h"
+/* The request register_peer, with which a program sets the address of another node. The connection
+ * pool stores the address as it does for the setting shuffle.peer, until the node stops. */
+#include "node/core/requests/request.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "api/request.h"
 #include "node/core/cluster/introductions.h"
 
 enum {

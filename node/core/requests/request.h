@@ -4,9 +4,18 @@
  * the functions below when the awaited event happens. */
 #pragma once
 
-#include "node/core/state/state.h"
+#include "node/core/requests/answer.h"
+
+enum {
+    /* Members need room in the table of registered peers, so further ids are refused. An address
+     * can always be replaced. */
+    NODE_REGISTERED_MAX = 1024,
+};
 
 void node_request(struct node *n, uint32_t client, const struct shuffle_wire_call *call);
+
+node_handler node_request_owner;
+node_handler node_request_register_peer;
 
 /* Answers clients that wait for a number of members, if there are enough now. */
 void node_answer_members(struct node *n);

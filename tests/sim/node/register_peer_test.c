@@ -1,7 +1,7 @@
 /* The request `register_peer`, with which a program sets the address of another node. */
 #include <inttypes.h>
 
-#include "node/core/requests/register_peer.h"
+#include "node/core/requests/request.h"
 #include "tests/sim/node/requests.h"
 
 enum {
