@@ -15,7 +15,6 @@
 
 #include <uv.h>
 
-#include "base/bytes.h"
 #include "base/error.h"
 #include "node/daemon/log_posix.h"
 #include "node/local/local.h"
@@ -81,7 +80,6 @@ struct local_uv {
 int local_uv_init(struct local_uv *self, uv_loop_t *loop, struct node *node,
         const struct local_uv_options *options, struct error *err);
 
-/* Performs an action of the node's local clients. */
 void local_uv_perform(struct local_uv *self, const struct local_action *action);
 
 /* Writes the output that was queued during this turn. */

@@ -7,7 +7,6 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
-#include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
 #include "shuffle/wire/area_frames.h"

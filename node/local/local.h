@@ -223,7 +223,6 @@ void local_close(struct local *l);
 int local_accept(struct local *l, uint64_t now_ms);
 bool local_is_full(const struct local *l);
 
-/* Returns true if a client in this wait counts as long-lived. */
 bool local_wait_is_long_lived(enum local_wait wait);
 
 /* Returns true if there is room for the client to become long-lived. `wait` is what it will wait
@@ -272,7 +271,6 @@ void local_push_block(struct local *l, uint32_t client, struct block *block);
 /* Encodes a short frame with shuffle_wire_encode, and queues it like local_push. */
 void local_push_encoded(struct local *l, uint32_t client, uint8_t tag, const void *frame);
 
-/* Pauses or resumes reading from the client. */
 void local_pause(struct local *l, uint32_t client, bool is_paused);
 
 /* Disconnects the client once its queued output has been written. */

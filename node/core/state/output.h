@@ -3,7 +3,6 @@
 
 #include "node/core/state/state.h"
 
-/* Queues an action of the node itself. */
 void node_queue_action(struct node *n, const struct node_action *action);
 
 /* Queues a log message, or drops it if NODE_QUEUED_ACTIONS_MAX actions are already queued. */

@@ -9,7 +9,6 @@
 #include "base/addr.h"
 #include "agreement/commit/commit.h"
 #include "gossip/gossip.h"
-#include "gossip/sealing.h"
 #include "agreement/checkpoint/checkpoint.h"
 #include "shuffle/streams.h"
 

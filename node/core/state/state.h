@@ -5,16 +5,12 @@
 #pragma once
 
 #include "base/actions.h"
-#include "base/addr.h"
 #include "base/error.h"
 #include "base/frames/block.h"
-#include "agreement/commit/commit.h"
 #include "gossip/gossip.h"
 #include "gossip/kv.h"
 #include "gossip/sealing.h"
-#include "gossip/wire/id.h"
 #include "kv/node_keys.h"
-#include "agreement/checkpoint/checkpoint.h"
 #include "node/core/state/parts.h"
 #include "node/local/local.h"
 #include "agreement/placement/placement.h"
