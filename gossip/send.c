@@ -286,21 +286,26 @@ static bool write_wanted(struct gossip *g, struct gossip_reply *r)
     return any;
 }
 
-/* Writes digest entries up to an uncompressed size of `room_bytes`, and returns how many it wrote.
- * The first entry is written even if it exceeds `room_bytes`. */
-static size_t write_entries(struct gossip *g, struct gossip_reply *r, size_t room_bytes)
+/* Writes the digest entries of the members from index `*next` up to `end`, and returns how many it
+ * wrote. A reply lists only the selected members. After `count_min` entries, writing stops at an
+ * uncompressed size of `room_bytes`. `*next` is left at the first member that did not fit. */
+static size_t write_entries(
+        struct gossip *g, size_t *next, size_t end, size_t room_bytes, size_t count_min)
 {
+    bool lists_all = g->encoder.type == GOSSIP_SYN;
     size_t count = 0;
     size_t bytes = 0;
 
-    while (seek_digest_entry(g, r)) {
-        const struct gossip_member *m = g->members.list[r->next];
+    for (; *next < end; (*next)++) {
+        const struct gossip_member *m = g->members.list[*next];
 
+        if (!(lists_all || m->is_selected) || !gossip_digest_lists(&g->members, m)) {
+            continue;
+        }
         bytes += gossip_digest_entry_bytes(&m->id);
-        if ((bytes > room_bytes && count > 0) || !write_entry(g, m)) {
+        if ((bytes > room_bytes && count >= count_min) || !write_entry(g, m)) {
             break;
         }
-        r->next++;
         count++;
     }
     return count;
@@ -329,7 +334,7 @@ static void write_full_digest(struct gossip *g, struct gossip_reply *r)
         *r = start;
         (void)begin_reply(g, r, GOSSIP_DATAGRAM_BYTES);
         (void)write_wanted(g, r);
-        count = write_entries(g, r, g->sending.span_bytes[r->version]);
+        count = write_entries(g, &r->next, r->end, g->sending.span_bytes[r->version], 1);
         bytes = finish_message(g, &r->trailer).size;
         if (count > 1 && (bytes > GOSSIP_SMALL_BYTES || seek_digest_entry(g, r))) {
             estimate_room(g, r->version, bytes);
@@ -346,7 +351,7 @@ static bool write_small_reply(struct gossip *g, struct gossip_reply *r)
 
     if (begin_reply(g, r, GOSSIP_SMALL_BYTES)) {
         any = write_wanted(g, r);
-        any |= write_entries(g, r, SIZE_MAX) > 0;
+        any |= write_entries(g, &r->next, r->end, SIZE_MAX, 1) > 0;
     }
     if (seek_digest_entry(g, r)) {
         *r = start;
@@ -405,45 +410,21 @@ static struct bytes write_compact_reply(struct gossip *g)
 
 /* --- Syns --------------------------------------------------------------- */
 
-/* Writes the digest of the next Syn, starting at member `syn->index`. Writes at least `count_min`
- * entries, and more while their uncompressed size fits into `room_bytes`. Sets `syn->index` to the
- * last member written, and returns the number of entries. */
-static size_t write_span_entries(struct gossip *g, struct gossip_pending_syn *syn,
-        size_t room_bytes, size_t count_min, struct gossip_trailer *trailer)
-{
-    size_t count = 0;
-    size_t bytes = 0;
-    size_t i = syn->index;
-
-    begin_message(g, syn->version, GOSSIP_SYN, GOSSIP_DATAGRAM_BYTES);
-    for (; i < g->members.count; i++) {
-        const struct gossip_member *m = g->members.list[i];
-
-        if (!gossip_digest_lists(&g->members, m)) {
-            continue;
-        }
-        bytes += gossip_digest_entry_bytes(&m->id);
-        if ((bytes > room_bytes && count >= count_min) || !write_entry(g, m)) {
-            break;
-        }
-        syn->index = (uint32_t)i;
-        count++;
-    }
-    trailer->reaches_end = i == g->members.count;
-    return count;
-}
-
-static struct bytes write_fitting_span(
-        struct gossip *g, struct gossip_pending_syn *syn, struct gossip_trailer *trailer)
+/* Writes a Syn with a full digest of as many members as fit after compression. Sets `*end` to the
+ * index of the first member that is left out. */
+static struct bytes write_fitting_span(struct gossip *g, const struct gossip_pending_syn *syn,
+        struct gossip_trailer *trailer, size_t *end)
 {
     size_t count_min = trailer->reaches_start ? 1 : 2;
-    const struct gossip_pending_syn start = *syn;
     struct bytes message;
     size_t count;
 
     do {
-        *syn = start;
-        count = write_span_entries(g, syn, g->sending.span_bytes[syn->version], count_min, trailer);
+        *end = syn->index;
+        begin_message(g, syn->version, GOSSIP_SYN, GOSSIP_DATAGRAM_BYTES);
+        count = write_entries(
+                g, end, g->members.count, g->sending.span_bytes[syn->version], count_min);
+        trailer->reaches_end = *end >= g->members.count;
         message = finish_message(g, trailer);
         if (count > count_min && (message.size > GOSSIP_SMALL_BYTES || !trailer->reaches_end)) {
             estimate_room(g, syn->version, message.size);
@@ -452,23 +433,16 @@ static struct bytes write_fitting_span(
     return message;
 }
 
-/* Writes a Syn with a compact digest (gossip/digest.h) of as many members as fit. If members
- * remain, sets `syn->index` to the last member written, where the next Syn starts. */
-static struct bytes write_compact_span(
-        struct gossip *g, struct gossip_pending_syn *syn, struct gossip_trailer *trailer)
+/* Like write_fitting_span, for a compact digest (gossip/digest.h). */
+static struct bytes write_compact_span(struct gossip *g, const struct gossip_pending_syn *syn,
+        struct gossip_trailer *trailer, size_t *end)
 {
     size_t room_bytes = GOSSIP_SMALL_BYTES - g->options.cluster.size - EMPTY_MESSAGE_BYTES;
     struct gossip_compact digest;
-    size_t end = gossip_digest_compact(
-            &g->members, GOSSIP_SYN, syn->index, g->members.count, room_bytes, &digest);
 
-    trailer->reaches_end = end == g->members.count;
-    if (!trailer->reaches_end) {
-        syn->index = (uint32_t)end - 1;
-        while (!gossip_digest_lists(&g->members, g->members.list[syn->index])) {
-            syn->index--;
-        }
-    }
+    *end = gossip_digest_compact(
+            &g->members, GOSSIP_SYN, syn->index, g->members.count, room_bytes, &digest);
+    trailer->reaches_end = *end == g->members.count;
     begin_message(g, GOSSIP_V1, GOSSIP_SYN, GOSSIP_DATAGRAM_BYTES);
     return gossip_compact_encode(&digest, g->sending.datagram, finish_message(g, trailer).size);
 }
@@ -481,6 +455,7 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
             .reaches_start = syn->index == 0,
             .is_misaddressed = syn->is_misaddressed};
     struct bytes message;
+    size_t end;
 
     if (g->self->is_hidden && g->self->id.node_id.size <= GOSSIP_WANTED_MAX_BYTES) {
         trailer.wanted = g->self->id.node_id;
@@ -489,9 +464,15 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
         trailer.wanted = syn->wanted;
     }
     if (syn->is_compact) {
-        message = write_compact_span(g, syn, &trailer);
+        message = write_compact_span(g, syn, &trailer, &end);
     } else {
-        message = write_fitting_span(g, syn, &trailer);
+        message = write_fitting_span(g, syn, &trailer, &end);
+    }
+    if (!trailer.reaches_end) {
+        syn->index = (uint32_t)end - 1;
+        while (!gossip_digest_lists(&g->members, g->members.list[syn->index])) {
+            syn->index--;
+        }
     }
     syn->is_open = !trailer.reaches_end && !syn->is_single &&
                    message.size + GOSSIP_SMALL_BYTES <= syn->remaining_bytes;
