@@ -18,11 +18,6 @@ void gossip_early_refill(struct gossip_early *e)
     e->tokens = MIN(e->tokens + GOSSIP_EARLY_REFILL_SYNS, GOSSIP_EARLY_BURST_SYNS);
 }
 
-void gossip_early_forget_peers(struct gossip_early *e)
-{
-    e->count = 0;
-}
-
 /* --- peers --------------------------------------------------------------- */
 
 /* Returns the index of the peer with this address, or `count` if there is none. */

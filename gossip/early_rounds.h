@@ -136,9 +136,6 @@ void gossip_early_tick(struct gossip *g);
 /* Refills the token bucket that limits early Syns. Call this once per regular round. */
 void gossip_early_refill(struct gossip_early *e);
 
-/* Forgets all replies received so far. Call this when this node's identity changes. */
-void gossip_early_forget_peers(struct gossip_early *e);
-
 /* Records that a peer has replied with a SynAck, and whether it has the urgent entries. */
 void gossip_early_reply_received(
         struct gossip *g, const struct gossip_message *m, const struct addr *from);

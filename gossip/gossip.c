@@ -54,7 +54,6 @@ static void init_components(struct gossip *g)
     gossip_decoder_init(&g->decoder);
     gossip_encoder_init(&g->encoder);
     gossip_sending_init(&g->sending);
-    gossip_suspects_init(&g->suspects);
     gossip_early_init(&g->early);
 }
 
@@ -66,6 +65,7 @@ int gossip_init(
             .members = {.now_ms = now_ms,
                     .dead_grace_ms = options->dead_grace_ms,
                     .counters = &g->counters},
+            .suspects = {.next_step_ms = DEADLINE_NEVER},
             .started_ms = now_ms,
             .next_round_ms = now_ms,
             .next_removed_addr_ms = now_ms + GOSSIP_REMOVED_RETRY_MS};
@@ -374,7 +374,7 @@ bool gossip_change_identity(struct gossip *g, uint64_t generation, const struct 
     g->self->state.last_gc_version = 0;
     g->options.self = g->self->id;
     g->counters.exchanges = 0;
-    gossip_early_forget_peers(&g->early);
+    g->early.count = 0; /* The replies so far were about the former identity. */
     g->started_ms = g->members.now_ms;
     gossip_reach_start(&g->reach, g->members.now_ms);
     g->next_round_ms = g->members.now_ms;

@@ -153,7 +153,7 @@ struct gossip {
     struct budget own_budget;
     struct budget remote_budget; /* Limited to `remote_max_bytes`. */
     struct gossip_removed removed;
-    struct gossip_room room;
+    uint64_t full_until_ms[GOSSIP_LIMIT_COUNT]; /* Each limit counts as reached until then. */
     struct gossip_versions versions;
     struct gossip_decoder decoder;
     struct gossip_encoder encoder;

@@ -4,13 +4,12 @@
 
 void gossip_room_note_full(struct gossip *g, enum gossip_limit limit)
 {
-    g->room.full_until_ms[limit] =
-            g->members.now_ms + GOSSIP_FULL_INTERVALS * g->options.interval_ms;
+    g->full_until_ms[limit] = g->members.now_ms + GOSSIP_FULL_INTERVALS * g->options.interval_ms;
 }
 
 bool gossip_room_is_full(const struct gossip *g, enum gossip_limit limit)
 {
-    return g->members.now_ms < g->room.full_until_ms[limit];
+    return g->members.now_ms < g->full_until_ms[limit];
 }
 
 bool gossip_room_is_short(const struct gossip *g)

@@ -30,10 +30,6 @@ enum gossip_limit {
     GOSSIP_LIMIT_COUNT, /* The number of limits. */
 };
 
-struct gossip_room {
-    uint64_t full_until_ms[GOSSIP_LIMIT_COUNT];
-};
-
 struct gossip;
 
 /* Records that a member or an entry was refused because of this limit. */

@@ -6,11 +6,6 @@
 #include "base/macros.h"
 #include "gossip/gossip.h"
 
-void gossip_suspects_init(struct gossip_suspects *s)
-{
-    *s = (struct gossip_suspects){.next_step_ms = DEADLINE_NEVER};
-}
-
 static uint64_t step_ms(const struct gossip *g)
 {
     uint64_t ms = g->options.interval_ms / GOSSIP_SUSPECT_STEPS;

@@ -88,8 +88,6 @@ struct gossip_suspects {
 
 struct gossip;
 
-void gossip_suspects_init(struct gossip_suspects *s);
-
 /* Starts to probe the member with this name, because the peer at `from` has asked about it. */
 void gossip_suspects_asked(struct gossip *g, struct bytes name, const struct addr *from);
 
