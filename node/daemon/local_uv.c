@@ -441,9 +441,6 @@ void local_uv_check(struct local_uv *self)
     bool was_lost = self->is_lost;
     struct error err;
 
-    if (self->closing) {
-        return;
-    }
     self->is_lost = !has_path(self);
     if (self->is_lost) {
         (void)error_set(&err, 0, "it was removed");
@@ -563,9 +560,6 @@ void local_uv_remove_path(const struct local_uv *self)
 
 void local_uv_close(struct local_uv *self)
 {
-    if (self->closing) {
-        return;
-    }
     self->closing = true;
     for (size_t i = 0; i < LOCAL_CLIENTS_MAX; i++) {
         if (self->clients[i] != NULL) {

@@ -96,7 +96,7 @@ void local_uv_check(struct local_uv *self);
 /* Removes the path if it still belongs to this node. */
 void local_uv_remove_path(const struct local_uv *self);
 
-/* Removes the path, and closes all handles. It may be called twice. */
+/* Removes the path, and closes all handles. */
 void local_uv_close(struct local_uv *self);
 
 /* Returns true if local_uv_flush has anything to write. */

@@ -55,18 +55,6 @@ int process_check_remote(void *owner, int fd, bool is_outgoing)
 
 /* --- actions --- */
 
-static void write_log(struct process *p, const struct node_action *action)
-{
-    static const enum log_level levels[] = {
-            [NODE_ERROR] = LOG_ERROR,
-            [NODE_WARNING] = LOG_WARN,
-            [NODE_NOTICE] = LOG_INFO,
-            [NODE_DEBUG] = LOG_DEBUG,
-    };
-
-    log_line(&p->log, levels[action->urgency], "%s", action->text);
-}
-
 void process_save(struct process *p)
 {
     uint64_t generation = p->unsaved_generation;
@@ -130,7 +118,7 @@ static void perform_action(struct process *p, const struct node_action *action)
         }
         break;
     case NODE_LOG:
-        write_log(p, action);
+        log_line(&p->log, (enum log_level)action->urgency, "%s", action->text);
         break;
     case NODE_STORE_GENERATION:
         p->unsaved_generation = action->generation;

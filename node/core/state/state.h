@@ -7,6 +7,7 @@
 #include "base/actions.h"
 #include "base/error.h"
 #include "base/frames/block.h"
+#include "conf/conf.h"
 #include "gossip/gossip.h"
 #include "gossip/kv.h"
 #include "gossip/sealing.h"
@@ -71,10 +72,10 @@ struct node_options {
 };
 
 enum node_log_level {
-    NODE_ERROR,
-    NODE_WARNING,
-    NODE_NOTICE,
-    NODE_DEBUG,
+    NODE_ERROR = LOG_ERROR,
+    NODE_WARNING = LOG_WARN,
+    NODE_NOTICE = LOG_INFO,
+    NODE_DEBUG = LOG_DEBUG,
 };
 
 /* What the process must do for the node. The comments refer to fields of struct node_action. */
