@@ -43,3 +43,12 @@ bool node_has_met_cluster(const struct node *n);
 /* Returns the time from which an active node may lead commits, and start its exactly-once sources.
  * The time can become earlier when the node hears of a history. */
 uint64_t node_settled_ms(const struct node *n);
+
+/* Tells the commit core which entries of `cluster.seed` are live members, as long as it needs to
+ * know. The cluster's first commit needs more than half of them (agreement/commit/policy/quorum.h).
+ *
+ * An entry is live if it leads to this node, or if a live member advertises one of its addresses.
+ * Entries that lead to the same member count as one. A seed may also advertise another address than
+ * the one in the list, as it does behind NAT. An entry that has answered, but at which no member is
+ * known, therefore stands for one of the live members that no other entry leads to. */
+void node_report_live_seeds(struct node *n);

@@ -149,7 +149,7 @@ struct node {
     struct node_encryption encryption;
     struct node_key_changes key_changes;
     struct node_unknown_senders unknown_senders;
-    struct node_live_seeds seeds;
+    struct node_live_seeds seeds; /* joining.c */
 
     /* node/monitor and node/admission: parts.h names the file of each part. */
     struct node_backlog backlog;
