@@ -6,7 +6,6 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "agreement/commit/policy/quorum.h"
-#include "node/admission/last_commit.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/programs/sink_reports.h"

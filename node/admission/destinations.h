@@ -37,7 +37,7 @@ void node_dismiss_program(struct node *n, uint32_t client);
 void node_destinations_read_report(struct node *n, const struct request *r);
 
 /* Applies what a request `outcome` says about its stage, and returns the stage's last commit
- * (last_commit.h). */
+ * (destination_entries.h). */
 struct node_last_commit node_exchange_last_commit(
         struct node *n, const struct request *r, enum shuffle_outcome_code outcome);
 

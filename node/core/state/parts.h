@@ -282,7 +282,7 @@ enum {
     NODE_DATABASE_BYTES = 48,
 };
 
-/* The last commit that a stage's workers have stored (node/admission/last_commit.h). */
+/* The last commit that a stage's workers have stored (node/admission/destination_entries.h). */
 struct node_last_commit {
     uint64_t history;
     uint64_t epoch;
