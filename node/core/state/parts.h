@@ -159,7 +159,7 @@ struct node_health {
     uint64_t probe_ms; /* When to send the next probe. */
     uint64_t unreached_logged_ms;
     uint64_t limit_logged_ms[GOSSIP_LIMIT_COUNT];
-    /* The start of the period for which processor pressure is being measured (pressure.c). */
+    /* The start of the period for which processor pressure is being measured. */
     struct node_pressure {
         uint64_t begun_ms;
         uint64_t pressure_us;
@@ -348,7 +348,7 @@ struct node;
 typedef void node_crash_listener(struct node *n, uint64_t node, const char *name, const char *stage,
         uint64_t exit_code, uint64_t signal, uint64_t age_ms);
 
-/* The crashes and losses of peers (node/monitor/programs/incidents.c). */
+/* The crashes and losses of peers (node/monitor/programs/incidents_json.c). */
 struct node_incidents {
     struct node_incident *items; /* The newest comes first. */
     size_t count;
