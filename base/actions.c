@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/xmalloc.h"
 
 enum {
-    ITEMS_MIN = 32,
     KEPT_MIN_BYTES = 4096,
     ALIGN_BYTES = 8,
 };
@@ -72,25 +72,11 @@ void *actions_copy(struct actions *q, const void *data, size_t size)
     return size == 0 ? copy : memcpy(copy, data, size);
 }
 
-static void grow_queue(struct actions *q)
-{
-    size_t capacity = q->capacity == 0 ? ITEMS_MIN : q->capacity * 2;
-
-    q->items = xreallocarray(q->items, capacity, q->item_bytes);
-    /* The ring was full. Move the items that had wrapped around so that they follow the others. */
-    memcpy(q->items + q->capacity * q->item_bytes, q->items, q->head * q->item_bytes);
-    q->capacity = capacity;
-}
-
 void *actions_push(struct actions *q)
 {
-    size_t at;
+    size_t at = q->head + q->count++;
 
-    if (q->count == q->capacity) {
-        grow_queue(q);
-    }
-    at = (q->head + q->count) & (q->capacity - 1); /* The capacity is a power of two. */
-    q->count++;
+    q->items = array_reserve(q->items, &q->capacity, at + 1, q->item_bytes);
     return q->items + at * q->item_bytes;
 }
 
@@ -102,8 +88,11 @@ void *actions_pop(struct actions *q)
         return NULL;
     }
     item = q->items + q->head * q->item_bytes;
-    q->head = (q->head + 1) & (q->capacity - 1);
+    q->head++;
     q->count--;
     q->has_run_empty = q->count == 0;
+    if (q->has_run_empty) {
+        q->head = 0;
+    }
     return item;
 }

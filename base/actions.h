@@ -14,7 +14,7 @@ struct actions_block;
 
 struct actions {
     size_t item_bytes;
-    uint8_t *items; /* A ring buffer with room for `capacity` items. */
+    uint8_t *items; /* The pending items start at `head`, which is 0 if there are none. */
     size_t head;
     size_t count;
     size_t capacity;

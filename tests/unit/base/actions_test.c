@@ -30,7 +30,6 @@ static void assert_pops(struct actions *q, unsigned number)
     assert_int_equal(*item->kept, number);
 }
 
-/* The ring grows while it is wrapped around, wherever its head is then. */
 TEST(actions_keep_their_order_while_the_queue_grows)
 {
     for (unsigned popped = 0; popped < 40; popped++) {
