@@ -35,27 +35,28 @@ bool bytes_starts_with(struct bytes whole, struct bytes prefix)
     return whole.size >= prefix.size && bytes_equal(bytes_of(whole.data, prefix.size), prefix);
 }
 
-/* Returns the number of continuation bytes that follow the non-ASCII byte `lead`, or -1 if no
- * sequence starts with that byte. Sets `*point` to the bits that `lead` contributes, and `*least`
- * to the smallest code point that needs a sequence of this length. */
-static int continuation_bytes(uint8_t lead, uint32_t *point, uint32_t *least)
+/* Returns the size of the multibyte character with which `b` begins, or 0 if it is malformed. */
+static size_t multibyte_size(struct bytes b)
 {
-    if ((lead & 0xe0) == 0xc0) {
-        *point = lead & 0x1f;
-        *least = 0x80;
-        return 1;
+    /* The smallest code point that needs a sequence of each size. */
+    static const uint32_t least[] = {[2] = 0x80, [3] = 0x800, [4] = 0x10000};
+    uint8_t lead = b.data[0];
+    size_t size = (size_t)2 + (lead >= 0xe0) + (lead >= 0xf0);
+    uint32_t point = lead & (0x7fU >> size);
+
+    if (lead < 0xc0 || lead >= 0xf8 || size > b.size) {
+        return 0;
     }
-    if ((lead & 0xf0) == 0xe0) {
-        *point = lead & 0x0f;
-        *least = 0x800;
-        return 2;
+    for (size_t i = 1; i < size; i++) {
+        if ((b.data[i] & 0xc0) != 0x80) {
+            return 0;
+        }
+        point = point << 6 | (b.data[i] & 0x3f);
     }
-    if ((lead & 0xf8) == 0xf0) {
-        *point = lead & 0x07;
-        *least = 0x10000;
-        return 3;
+    if (point < least[size] || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff)) {
+        return 0;
     }
-    return -1;
+    return size;
 }
 
 /* Skips ASCII text from `at`, eight bytes at a time. The returned offset may therefore be up to
@@ -80,29 +81,15 @@ static size_t valid_utf8_size(struct bytes b)
     size_t i = 0;
 
     while ((i = skip_ascii(b, i)) < b.size) {
-        size_t start = i;
-        uint32_t point;
-        uint32_t least;
-        int more;
+        size_t size = 1;
 
-        if (b.data[i] < 0x80) { /* the usual case: ASCII */
-            i++;
-            continue;
+        if (b.data[i] >= 0x80) {
+            size = multibyte_size(bytes_skip(b, i));
         }
-        more = continuation_bytes(b.data[i], &point, &least);
-        i++;
-        if (more < 0 || (size_t)more > b.size - i) {
-            return start;
+        if (size == 0) {
+            return i;
         }
-        for (; more > 0; more--, i++) {
-            if ((b.data[i] & 0xc0) != 0x80) {
-                return start;
-            }
-            point = point << 6 | (b.data[i] & 0x3f);
-        }
-        if (point < least || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff)) {
-            return start;
-        }
+        i += size;
     }
     return b.size;
 }
