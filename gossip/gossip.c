@@ -62,9 +62,7 @@ int gossip_init(
 {
     assert_bounds(options);
     *g = (struct gossip){.options = *options,
-            .members = {.now_ms = now_ms,
-                    .dead_grace_ms = options->dead_grace_ms,
-                    .counters = &g->counters},
+            .members = {.now_ms = now_ms, .dead_grace_ms = options->dead_grace_ms},
             .suspects = {.next_step_ms = DEADLINE_NEVER},
             .started_ms = now_ms,
             .next_round_ms = now_ms,

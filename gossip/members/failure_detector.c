@@ -56,7 +56,6 @@ void gossip_failure_detector_declare_dead(struct gossip_members *t, struct gossi
     }
     if (m->is_live) {
         m->was_declared_dead = true;
-        t->counters->deaths++;
         gossip_members_add_event(t, m, GOSSIP_DEAD);
     }
     if (!m->is_dead) {

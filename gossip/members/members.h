@@ -30,7 +30,6 @@
 
 #include "base/ring.h"
 #include "gossip/members/phi.h"
-#include "gossip/wire/counters.h"
 #include "gossip/wire/id.h"
 #include "kv/state.h"
 
@@ -141,7 +140,6 @@ bool gossip_member_node_id(const struct gossip_member *m, uint64_t *node_id);
 struct gossip_members {
     uint64_t now_ms; /* The current time, as last passed in by the caller. */
     uint64_t dead_grace_ms;
-    struct gossip_counters *counters;
     struct gossip_member **list; /* Sorted by identity. */
     size_t count; /* Includes this node. */
     size_t capacity;
@@ -168,8 +166,7 @@ struct gossip_members {
 };
 
 /* Allocates room for this node and `members_max` others. The caller must first zero the struct and
- * set `now_ms`, `dead_grace_ms` and `counters`. `phi_options` is borrowed until the table is
- * closed. */
+ * set `now_ms` and `dead_grace_ms`. `phi_options` is borrowed until the table is closed. */
 void gossip_members_init(
         struct gossip_members *t, size_t members_max, const struct gossip_phi_options *phi_options);
 void gossip_members_close(struct gossip_members *t);

@@ -66,7 +66,6 @@ struct gossip_counters {
     uint64_t received_syns[GOSSIP_VERSIONS]; /* Includes Syns from other clusters. */
     uint64_t truncated; /* Received deltas that were truncated at GOSSIP_PLAIN_MAX_BYTES. */
     uint64_t resets; /* How often a member's entries were cleared in order to receive them again. */
-    uint64_t deaths; /* How often a live member was declared dead. */
     uint64_t malformed[GOSSIP_DROP_COUNT]; /* The number of malformed datagrams, by reason. */
     uint64_t refused[GOSSIP_REFUSED_COUNT];
 };

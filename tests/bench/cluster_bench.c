@@ -296,10 +296,10 @@ static uint64_t longest_silence_ms(const struct cluster *c)
         const struct gossip *g = c->whole[i];
 
         assert(gossip_live_count(g) == c->members - 1);
-        assert(g->counters.deaths == 0);
         for (size_t j = 0; j < g->members.count; j++) {
             uint64_t silence_ms = 0;
 
+            assert(!g->members.list[j]->was_declared_dead);
             (void)gossip_member_silence_ms(g->members.list[j], c->now_ms, &silence_ms);
             longest_ms = silence_ms > longest_ms ? silence_ms : longest_ms;
         }

@@ -231,11 +231,11 @@ WORLD_TEST(revived_member_gets_a_new_grace_period)
     run_round(w, g);
     assert_true(is_live(g, 2));
     assert_int_equal(gossip_test_dead_count(g), 0);
-    assert_int_equal(g->counters.deaths, 0); /* it was never live */
+    assert_false(member_of(g, 2)->was_declared_dead); /* it was never live */
     run_round_after(w, g, 60000);
     run_round(w, g);
     assert_false(is_live(g, 2));
-    assert_int_equal(g->counters.deaths, 1);
+    assert_true(member_of(g, 2)->was_declared_dead);
     assert_false(gossip_member_is_scheduled_for_removal(&g->members, member_of(g, 2)));
 }
 
