@@ -402,7 +402,8 @@ static enum gossip_drop decode_message(
     if (is_compact && !gossip_compact_decode(&digest, *datagram, datagram)) {
         return GOSSIP_DROP_DIGEST;
     }
-    if (gossip_decode(&g->decoder, *datagram, m, &why) != 0 || !is_compact) {
+    why = gossip_decode(&g->decoder, *datagram, m);
+    if (why != GOSSIP_DROP_NONE || !is_compact) {
         return why;
     }
     if (!may_follow_compact_digest(m)) {
@@ -443,9 +444,8 @@ static void apply_deferred(struct gossip *g)
         for (size_t i = 0; i < count; i++) {
             struct gossip_deferred *deferred = take_oldest(r);
             struct gossip_message message;
-            enum gossip_drop why;
 
-            (void)gossip_decode(&g->decoder, deferred->bytes, &message, &why);
+            (void)gossip_decode(&g->decoder, deferred->bytes, &message);
             apply_delta(g, &message, &deferred->from);
             if (r->has_gap) {
                 defer(r, &deferred->from, deferred->bytes);
@@ -458,18 +458,18 @@ static void apply_deferred(struct gossip *g)
 void gossip_receive(
         struct gossip *g, uint64_t now_ms, const struct addr *from, struct bytes datagram)
 {
-    struct bytes message = datagram;
-    enum gossip_drop why = GOSSIP_DROP_NONE;
+    struct bytes message;
 
     gossip_update_clock(g, now_ms);
     gossip_send_discard(g);
     g->counters.received_packets++;
     g->counters.received_bytes += datagram.size;
-    if (g->options.is_plain || !gossip_is_part(datagram) ||
-            gossip_reassembler_add(&g->receiving.reassembler, datagram, &message, &why)) {
+    if (g->options.is_plain || !gossip_is_part(datagram)) {
+        receive_message(g, from, datagram);
+    } else if (!gossip_reassembler_add(&g->receiving.reassembler, datagram, &message)) {
+        g->counters.malformed[GOSSIP_DROP_PART]++;
+    } else if (message.size > 0) {
         receive_message(g, from, message);
-    } else if (why != GOSSIP_DROP_NONE) {
-        g->counters.malformed[why]++;
     }
     apply_deferred(g);
 }

@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/error.h"
 #include "base/sort.h"
 #include "base/xmalloc.h"
 #include "gossip/wire/message.h"
@@ -346,8 +345,8 @@ static enum gossip_drop decode_header(struct reader *r, struct gossip_message *m
     return GOSSIP_DROP_NONE;
 }
 
-int gossip_decode(struct gossip_decoder *d, struct bytes datagram, struct gossip_message *m,
-        enum gossip_drop *why)
+enum gossip_drop gossip_decode(
+        struct gossip_decoder *d, struct bytes datagram, struct gossip_message *m)
 {
     struct reader r = reader_of(datagram);
 
@@ -356,12 +355,11 @@ int gossip_decode(struct gossip_decoder *d, struct bytes datagram, struct gossip
     if (d->why == GOSSIP_DROP_NONE) {
         decode_body(d, &r, m);
     }
-    *why = d->why;
-    if (*why != GOSSIP_DROP_NONE) {
+    if (d->why != GOSSIP_DROP_NONE) {
         *m = (struct gossip_message){.digest = NULL};
-        return ERR_INVALID;
+        return d->why;
     }
     /* Any remaining bytes are ignored unless they form a Weft trailer. */
     m->has_trailer = !m->is_truncated && gossip_trailer_decode(&r, &m->trailer);
-    return 0;
+    return GOSSIP_DROP_NONE;
 }

@@ -46,8 +46,7 @@ void gossip_decoder_init(struct gossip_decoder *d);
 /* Frees all memory. It is safe to call this twice. */
 void gossip_decoder_close(struct gossip_decoder *d);
 
-/* Decodes a datagram. Returns 0, or ERR_INVALID with the reason in `*why` and an empty message. On
- * success `*why` is GOSSIP_DROP_NONE, and the message points into the datagram and the decoder, so
- * it is valid until the next call. */
-int gossip_decode(struct gossip_decoder *d, struct bytes datagram, struct gossip_message *m,
-        enum gossip_drop *why);
+/* Decodes a datagram, or returns why it is malformed and leaves the message empty. The message
+ * points into the datagram and the decoder, so it is valid until the next call. */
+enum gossip_drop gossip_decode(
+        struct gossip_decoder *d, struct bytes datagram, struct gossip_message *m);

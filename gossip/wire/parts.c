@@ -116,8 +116,8 @@ static void release(struct gossip_reassembly *reassembly)
     reassembly->last_used = 0;
 }
 
-bool gossip_reassembler_add(struct gossip_reassembler *j, struct bytes datagram,
-        struct bytes *message, enum gossip_drop *why)
+bool gossip_reassembler_add(
+        struct gossip_reassembler *j, struct bytes datagram, struct bytes *message)
 {
     struct reader r = reader_of(bytes_skip(datagram, GOSSIP_HEADER_BYTES));
     uint64_t hash = reader_u64le(&r);
@@ -125,7 +125,7 @@ bool gossip_reassembler_add(struct gossip_reassembler *j, struct bytes datagram,
     size_t count = reader_u8(&r);
     struct gossip_reassembly *reassembly;
 
-    *why = GOSSIP_DROP_PART;
+    *message = bytes_of(NULL, 0);
     if (r.failed || !is_valid(index, count, r.rest.size)) {
         return false;
     }
@@ -137,7 +137,6 @@ bool gossip_reassembler_add(struct gossip_reassembler *j, struct bytes datagram,
         release(reassembly);
         return false;
     }
-    *why = GOSSIP_DROP_NONE;
     memcpy(reassembly->memory + index * GOSSIP_PART_BYTES, r.rest.data, r.rest.size);
     reassembly->received |= UINT64_C(1) << index;
     reassembly->last_used = ++j->parts_added;
@@ -145,12 +144,9 @@ bool gossip_reassembler_add(struct gossip_reassembler *j, struct bytes datagram,
         reassembly->size = index * GOSSIP_PART_BYTES + r.rest.size;
     }
     if (reassembly->received != UINT64_MAX >> (64 - count)) {
-        return false;
+        return true;
     }
     *message = bytes_of(reassembly->memory, reassembly->size);
     release(reassembly);
-    if (hash_xxh3(*message) != hash) {
-        *why = GOSSIP_DROP_PART;
-    }
-    return *why == GOSSIP_DROP_NONE;
+    return hash_xxh3(*message) == hash;
 }

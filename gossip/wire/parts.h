@@ -63,8 +63,7 @@ void gossip_reassembler_close(struct gossip_reassembler *j);
 /* True if the datagram is a fragment of a larger message. */
 bool gossip_is_part(struct bytes datagram);
 
-/* Adds a part. If that completes a message, returns true and sets `*message`, which is valid until
- * the next call. Otherwise sets `*why` to GOSSIP_DROP_PART if the part is inconsistent or the
- * message's hash does not match, and to GOSSIP_DROP_NONE if more parts are needed. */
-bool gossip_reassembler_add(struct gossip_reassembler *j, struct bytes datagram,
-        struct bytes *message, enum gossip_drop *why);
+/* Adds a part. Returns false if it is inconsistent, or the message's hash does not match. Otherwise
+ * `*message` is the whole message, valid until the next call, or empty if more parts are needed. */
+bool gossip_reassembler_add(
+        struct gossip_reassembler *j, struct bytes datagram, struct bytes *message);

@@ -134,11 +134,9 @@ static void try_datagram(struct fuzz *f, struct bytes datagram)
 {
     struct gossip_message m;
     struct gossip_message again;
-    enum gossip_drop why;
     struct bytes written;
 
-    if (gossip_decode(&f->first, datagram, &m, &why) != 0) {
-        assert(why != GOSSIP_DROP_NONE);
+    if (gossip_decode(&f->first, datagram, &m) != GOSSIP_DROP_NONE) {
         return;
     }
     assert_names(&m);
@@ -146,7 +144,7 @@ static void try_datagram(struct fuzz *f, struct bytes datagram)
         return; /* an unfinished message can be replaced */
     }
     written = gossip_encode_finish(&f->encoder);
-    assert(gossip_decode(&f->second, written, &again, &why) == 0);
+    assert(gossip_decode(&f->second, written, &again) == GOSSIP_DROP_NONE);
     if (again.is_truncated) {
         return; /* with all their versions they exceed the bound */
     }

@@ -348,9 +348,8 @@ static struct bytes encode(struct twin *twin, const struct gossip_message *m)
 static void recode(struct twin *twin, const struct words *w)
 {
     struct gossip_message message;
-    enum gossip_drop why;
 
-    if (gossip_decode(&twin->decoder, bytes_at(w, 1), &message, &why) != 0) {
+    if (gossip_decode(&twin->decoder, bytes_at(w, 1), &message) != GOSSIP_DROP_NONE) {
         puts("{\"datagram\":null}");
         return;
     }
@@ -362,9 +361,9 @@ static void recode(struct twin *twin, const struct words *w)
 static void read_datagram(struct twin *twin, const struct words *w)
 {
     struct gossip_message message;
-    enum gossip_drop why;
+    enum gossip_drop why = gossip_decode(&twin->decoder, bytes_at(w, 1), &message);
 
-    if (gossip_decode(&twin->decoder, bytes_at(w, 1), &message, &why) != 0) {
+    if (why != GOSSIP_DROP_NONE) {
         printf("{\"drop\":\"%s\"}\n", gossip_drop_name(why));
         return;
     }

@@ -222,7 +222,6 @@ static struct gossip_message delta_for(
 {
     struct gossip_message digest = {.digest = lines, .digest_count = line_count};
     struct gossip_message m;
-    enum gossip_drop why;
     struct bytes ack;
 
     t->encoder.limit_bytes = GOSSIP_HEADER_BYTES + budget;
@@ -231,7 +230,7 @@ static struct gossip_message delta_for(
     gossip_delta_write(&t->ranking, &t->encoder);
     ack = gossip_encode_finish(&t->encoder);
     assert_true(ack.size <= GOSSIP_HEADER_BYTES + budget);
-    assert_int_equal(gossip_decode(&t->decoder, ack, &m, &why), 0);
+    assert_int_equal(gossip_decode(&t->decoder, ack, &m), GOSSIP_DROP_NONE);
     return m;
 }
 

@@ -636,11 +636,10 @@ static void assert_sent(struct node *node, const char *hex)
     uint8_t bytes[512];
     struct gossip_message golden;
     struct gossip_message ours;
-    enum gossip_drop why;
 
     gossip_decoder_init(&decoder);
-    assert_int_equal(
-            gossip_decode(&decoder, hex_decode(hex, bytes, sizeof(bytes)), &golden, &why), 0);
+    assert_int_equal(gossip_decode(&decoder, hex_decode(hex, bytes, sizeof(bytes)), &golden),
+            GOSSIP_DROP_NONE);
     ours = last_sent(node);
     assert_int_equal(ours.type, golden.type);
     assert_int_equal(ours.version, golden.version);

@@ -340,9 +340,8 @@ static inline void receive_heartbeat(
 static inline struct gossip_message last_sent(struct node *node)
 {
     struct gossip_message m;
-    enum gossip_drop why;
 
-    assert_int_equal(
-            gossip_decode(&node->decoder, bytes_of(node->last, node->last_size), &m, &why), 0);
+    assert_int_equal(gossip_decode(&node->decoder, bytes_of(node->last, node->last_size), &m),
+            GOSSIP_DROP_NONE);
     return m;
 }

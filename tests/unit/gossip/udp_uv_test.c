@@ -154,7 +154,6 @@ UV_TEST(invalid_datagram_does_not_block_the_next)
     struct fixture *f = *state;
     struct gossip_decoder decoder;
     struct gossip_message m;
-    enum gossip_drop why;
 
     gossip_decoder_init(&decoder);
     open_node(&f->a, "127.0.0.1:0");
@@ -162,10 +161,11 @@ UV_TEST(invalid_datagram_does_not_block_the_next)
     send_text(&f->a, &f->b, "junk");
     run_until(f, &f->b.datagrams, 1);
     assert_int_not_equal(
-            gossip_decode(&decoder, bytes_of(f->b.last, f->b.last_bytes), &m, &why), 0);
+            gossip_decode(&decoder, bytes_of(f->b.last, f->b.last_bytes), &m), GOSSIP_DROP_NONE);
     gossip_udp_uv_send(&f->a.uv, &f->b.uv.bound, bytes_of(syn, sizeof(syn)));
     run_until(f, &f->b.datagrams, 2);
-    assert_int_equal(gossip_decode(&decoder, bytes_of(f->b.last, f->b.last_bytes), &m, &why), 0);
+    assert_int_equal(
+            gossip_decode(&decoder, bytes_of(f->b.last, f->b.last_bytes), &m), GOSSIP_DROP_NONE);
     assert_true(bytes_equal_text(m.cluster, "weft"));
     assert_true(addr_equal(&f->b.last_from, &f->a.uv.bound));
     gossip_decoder_close(&decoder);

@@ -59,11 +59,9 @@ static int teardown(void **state)
 static enum gossip_drop decode(struct fixture *f, struct bytes datagram)
 {
     uint8_t *copy = exact_copy(datagram);
-    enum gossip_drop why;
-    int code = gossip_decode(&f->decoder, bytes_of(copy, datagram.size), &f->m, &why);
+    enum gossip_drop why = gossip_decode(&f->decoder, bytes_of(copy, datagram.size), &f->m);
 
     free(copy);
-    assert_int_equal(code == 0, why == GOSSIP_DROP_NONE);
     return why;
 }
 

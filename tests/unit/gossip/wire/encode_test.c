@@ -125,10 +125,9 @@ static void begin_delta(struct fixture *f, size_t budget_bytes)
 static struct bytes finish_and_decode(struct fixture *f)
 {
     struct bytes datagram = gossip_encode_finish(&f->encoder);
-    enum gossip_drop why;
 
     assert_true(datagram.size <= GOSSIP_DATAGRAM_BYTES);
-    assert_int_equal(gossip_decode(&f->decoder, datagram, &f->m, &why), 0);
+    assert_int_equal(gossip_decode(&f->decoder, datagram, &f->m), GOSSIP_DROP_NONE);
     return datagram;
 }
 

@@ -157,12 +157,10 @@ static void assert_says(struct fixture *f, struct bytes datagram, const char *me
 {
     struct gossip_message m;
     struct text text;
-    enum gossip_drop why;
     uint8_t *copy = exact_copy(datagram);
-    int code = gossip_decode(&f->decoder, bytes_of(copy, datagram.size), &m, &why);
+    enum gossip_drop why = gossip_decode(&f->decoder, bytes_of(copy, datagram.size), &m);
 
     assert_string_equal(gossip_drop_name(why), "none");
-    assert_int_equal(code, 0);
     describe(&m, &text);
     free(copy);
     assert_string_equal(text.data, meaning);
@@ -250,14 +248,13 @@ TEST(exact_examples_encode_to_their_bytes)
         struct bytes golden = hex_bytes(f, gossip_examples[i].hex);
         struct writer raw = writer_of(f->build + BUILD_BYTES / 2, 65536);
         struct gossip_message m;
-        enum gossip_drop why;
         struct bytes encoded;
 
         if (!gossip_examples[i].is_exact) {
             continue;
         }
         printf("  %s\n", gossip_examples[i].name);
-        assert_int_equal(gossip_decode(&f->decoder, golden, &m, &why), 0);
+        assert_int_equal(gossip_decode(&f->decoder, golden, &m), GOSSIP_DROP_NONE);
         encoded = encode(f, &m);
         assert_true(encoded.size <= golden.size);
         put_raw_form(f, &raw, encoded, &m);
@@ -272,11 +269,10 @@ TEST(every_example_round_trips)
 
     for (size_t i = 0; i < EXAMPLES; i++) {
         struct gossip_message m;
-        enum gossip_drop why;
 
         printf("  %s\n", gossip_examples[i].name);
-        assert_int_equal(
-                gossip_decode(&f->decoder, hex_bytes(f, gossip_examples[i].hex), &m, &why), 0);
+        assert_int_equal(gossip_decode(&f->decoder, hex_bytes(f, gossip_examples[i].hex), &m),
+                GOSSIP_DROP_NONE);
         assert_says(f, encode(f, &m), gossip_examples[i].meaning);
     }
 }
@@ -286,11 +282,10 @@ static void assert_prefixes_are_dropped(struct fixture *f, struct bytes datagram
     for (size_t size = 0; size < datagram.size; size++) {
         uint8_t *copy = exact_copy(bytes_of(datagram.data, size));
         struct gossip_message m;
-        enum gossip_drop why;
-        int code = gossip_decode(&f->decoder, bytes_of(copy, size), &m, &why);
+        enum gossip_drop why = gossip_decode(&f->decoder, bytes_of(copy, size), &m);
 
         free(copy);
-        assert_true(code != 0 && why != GOSSIP_DROP_NONE);
+        assert_int_not_equal(why, GOSSIP_DROP_NONE);
         assert_int_equal(m.digest_count + m.node_count + m.entry_count, 0);
     }
 }
@@ -409,7 +404,6 @@ TEST(digests_of_two_blocks_have_their_exact_size)
         const struct two_block_row *row = &two_block_rows[i];
         struct writer raw = writer_of(f->build, sizeof(f->build));
         struct gossip_message m;
-        enum gossip_drop why;
         struct bytes syn;
         struct bytes plain;
         struct reader r;
@@ -417,7 +411,7 @@ TEST(digests_of_two_blocks_have_their_exact_size)
 
         printf("  %s\n", row->name);
         syn = encode_syn(f, GOSSIP_V1, row->entry_of, row->count);
-        assert_int_equal(gossip_decode(&f->decoder, syn, &m, &why), 0);
+        assert_int_equal(gossip_decode(&f->decoder, syn, &m), GOSSIP_DROP_NONE);
         assert_digest_is(&m, row->entry_of, row->count);
         r = reader_of(bytes_skip(syn, GOSSIP_HEADER_BYTES));
         assert_int_equal(
@@ -460,10 +454,9 @@ TEST(example_written_by_chitchat_is_decoded)
 {
     struct fixture *f = *state;
     struct gossip_message m;
-    enum gossip_drop why;
 
-    assert_int_equal(
-            gossip_decode(&f->decoder, hex_bytes(f, gossip_example_long_names), &m, &why), 0);
+    assert_int_equal(gossip_decode(&f->decoder, hex_bytes(f, gossip_example_long_names), &m),
+            GOSSIP_DROP_NONE);
     assert_true(bytes_equal_text(m.cluster, "weft"));
     assert_digest_is(&m, long_entry, 17);
 }
@@ -473,14 +466,13 @@ TEST(digests_of_many_sizes_round_trip)
     static const size_t counts[] = {0, 1, 3, 200, 500};
     struct fixture *f = *state;
     struct gossip_message m;
-    enum gossip_drop why;
 
     for (size_t i = 0; i < COUNT_OF(counts); i++) {
         for (int version = GOSSIP_V0; version <= GOSSIP_V1; version++) {
             struct bytes syn = encode_syn(f, (enum gossip_version)version, small_entry, counts[i]);
 
             printf("  %zu entries in V%d: %zu bytes\n", counts[i], version, syn.size);
-            assert_int_equal(gossip_decode(&f->decoder, syn, &m, &why), 0);
+            assert_int_equal(gossip_decode(&f->decoder, syn, &m), GOSSIP_DROP_NONE);
             assert_int_equal(m.version, version);
             assert_digest_is(&m, small_entry, counts[i]);
         }
@@ -604,10 +596,9 @@ TEST(sizes_of_whole_messages)
         struct writer raw = writer_of(f->build, sizeof(f->build));
         struct bytes encoded = encode_27(f, rows[i].type, rows[i].digest_count, rows[i].has_delta);
         struct gossip_message m;
-        enum gossip_drop why;
 
         printf("  %s\n", rows[i].name);
-        assert_int_equal(gossip_decode(&f->decoder, encoded, &m, &why), 0);
+        assert_int_equal(gossip_decode(&f->decoder, encoded, &m), GOSSIP_DROP_NONE);
         assert_int_equal(m.type, rows[i].type);
         put_raw_form(f, &raw, encoded, &m);
         assert_int_equal(raw.size, rows[i].raw_bytes);

@@ -55,11 +55,8 @@ static void free_parts(struct parts *p)
 static bool take(
         struct gossip_reassembler *j, const struct parts *p, size_t i, struct bytes *message)
 {
-    enum gossip_drop why;
-    bool is_whole = gossip_reassembler_add(j, bytes_of(p->bytes[i], p->size[i]), message, &why);
-
-    assert_int_equal(why, GOSSIP_DROP_NONE);
-    return is_whole;
+    assert_true(gossip_reassembler_add(j, bytes_of(p->bytes[i], p->size[i]), message));
+    return message->size > 0;
 }
 
 TEST(parts_join_in_any_order)
@@ -139,11 +136,9 @@ static void assert_dropped(const struct parts *p, size_t i, size_t size)
 {
     struct gossip_reassembler reassembler = {.parts_added = 0};
     struct bytes message;
-    enum gossip_drop why;
     uint8_t *copy = exact_copy(bytes_of(p->bytes[i], size));
 
-    assert_false(gossip_reassembler_add(&reassembler, bytes_of(copy, size), &message, &why));
-    assert_int_equal(why, GOSSIP_DROP_PART);
+    assert_false(gossip_reassembler_add(&reassembler, bytes_of(copy, size), &message));
     free(copy);
     gossip_reassembler_close(&reassembler);
 }
@@ -174,14 +169,11 @@ TEST(message_with_a_wrong_hash_is_dropped)
     struct parts p = cut(message);
     struct gossip_reassembler reassembler = {.parts_added = 0};
     struct bytes joined;
-    enum gossip_drop why;
 
     p.bytes[0][HASH_AT] ^= 1;
     p.bytes[1][HASH_AT] ^= 1;
     assert_false(take(&reassembler, &p, 0, &joined));
-    assert_false(
-            gossip_reassembler_add(&reassembler, bytes_of(p.bytes[1], p.size[1]), &joined, &why));
-    assert_int_equal(why, GOSSIP_DROP_PART);
+    assert_false(gossip_reassembler_add(&reassembler, bytes_of(p.bytes[1], p.size[1]), &joined));
     free_parts(&p);
     free((void *)message.data);
     gossip_reassembler_close(&reassembler);
