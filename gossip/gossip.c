@@ -11,7 +11,6 @@
 struct gossip_options gossip_options_default(uint64_t interval_ms)
 {
     const uint64_t quarter_hour_ms = UINT64_C(15) * 60 * 1000;
-    const uint64_t max_interval_ms = interval_ms * 4 > 10000 ? interval_ms * 4 : 10000;
 
     return (struct gossip_options){
             .interval_ms = interval_ms,
@@ -19,7 +18,7 @@ struct gossip_options gossip_options_default(uint64_t interval_ms)
             .fanout = 3,
             .phi = {.threshold = 8.0,
                     .window = 1000,
-                    .max_interval_ms = (uint32_t)max_interval_ms,
+                    .max_interval_ms = (uint32_t)MAX(4 * interval_ms, 10000),
                     .prior_ms = (uint32_t)interval_ms,
                     .min_mean_ms = (uint32_t)interval_ms},
             .dead_grace_ms = quarter_hour_ms,
@@ -40,21 +39,6 @@ static void assert_bounds(const struct gossip_options *o)
     assert(o->fanout > 0 && o->fanout <= GOSSIP_FANOUT_MAX);
     assert(o->members_max > 0 && o->phi.window > 0);
     assert(o->value_max_bytes <= 65000);
-}
-
-static void init_components(struct gossip *g)
-{
-    const struct gossip_options *o = &g->options;
-
-    gossip_members_init(&g->members, o->members_max, &o->phi);
-    gossip_removed_init(&g->removed, GOSSIP_REMOVED_MAX);
-    gossip_versions_init(&g->versions, o->protocol, o->members_max + GOSSIP_SEEDS_MAX);
-    gossip_ranking_init(&g->ranking, o->members_max + 1);
-    gossip_targets_init(&g->targets, o->members_max);
-    gossip_decoder_init(&g->decoder);
-    gossip_encoder_init(&g->encoder);
-    gossip_sending_init(&g->sending);
-    gossip_early_init(&g->early);
 }
 
 int gossip_init(
@@ -78,7 +62,15 @@ int gossip_init(
     g->own_budget.max_bytes = options->node_state_max_bytes + options->self.node_id.size +
                               GOSSIP_PUBLISH_RESERVE_BYTES;
     g->remote_budget.max_bytes = options->remote_max_bytes;
-    init_components(g);
+    gossip_members_init(&g->members, options->members_max, &g->options.phi);
+    gossip_removed_init(&g->removed, GOSSIP_REMOVED_MAX);
+    gossip_versions_init(&g->versions, options->protocol, options->members_max + GOSSIP_SEEDS_MAX);
+    gossip_ranking_init(&g->ranking, options->members_max + 1);
+    gossip_targets_init(&g->targets, options->members_max);
+    gossip_decoder_init(&g->decoder);
+    gossip_encoder_init(&g->encoder);
+    gossip_sending_init(&g->sending);
+    gossip_early_init(&g->early);
     g->self = xmalloc_check(gossip_members_add(&g->members, &options->self, &g->own_budget));
     memcpy(g->cluster, options->cluster.data, options->cluster.size);
     g->options.cluster = bytes_of(g->cluster, options->cluster.size);
