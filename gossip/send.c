@@ -539,27 +539,11 @@ static void choose_first_span(
     }
 }
 
-static enum gossip_version choose_version(struct gossip *g, const struct gossip_pending_syn *syn)
-{
-    enum gossip_version version;
-    bool is_new_fallback;
-
-    if (!is_regular(syn)) {
-        return gossip_versions_peek(&g->versions, &syn->to, g->members.now_ms);
-    }
-    version =
-            gossip_versions_begin_syn(&g->versions, &syn->to, g->members.now_ms, &is_new_fallback);
-    if (is_new_fallback) {
-        g->unanswered = syn->to;
-    }
-    return version;
-}
-
 static struct bytes open_exchange(struct gossip *g, struct gossip_pending_syn *syn)
 {
     enum gossip_form form =
             g->options.is_plain ? GOSSIP_FORM_WHOLE : gossip_versions_form(&g->versions, &syn->to);
-    enum gossip_version version = choose_version(g, syn);
+    enum gossip_version version = gossip_versions_peek(&g->versions, &syn->to, g->members.now_ms);
 
     if (is_regular(syn)) {
         /* A node in passive mode (gossip/gossip.h) is looking for members that it does not know
@@ -567,6 +551,9 @@ static struct bytes open_exchange(struct gossip *g, struct gossip_pending_syn *s
         bool is_wanted = syn->is_compact && form == GOSSIP_FORM_SPANS && version == GOSSIP_V1 &&
                          !g->self->is_hidden;
 
+        if (gossip_versions_count_syn(&g->versions, &syn->to, g->members.now_ms)) {
+            g->unanswered = syn->to;
+        }
         syn->is_compact =
                 gossip_versions_choose_compact(&g->versions, &g->members, &syn->to, is_wanted);
     }

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "gossip/targets.h"
 #include "kv/node_keys.h"
@@ -240,28 +241,24 @@ enum gossip_version gossip_versions_peek(
     return wants_v1(v, record, now_ms) && !must_fall_back(record, now_ms) ? GOSSIP_V1 : GOSSIP_V0;
 }
 
-enum gossip_version gossip_versions_begin_syn(
-        struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_fallback)
+bool gossip_versions_count_syn(struct gossip_versions *v, const struct addr *to, uint64_t now_ms)
 {
     struct gossip_version_record *record = find_address(v, to);
 
-    *is_new_fallback = false;
     if (!wants_v1(v, record, now_ms)) {
-        return GOSSIP_V0;
+        return false;
     }
-    if (must_fall_back(record, now_ms)) {
-        reset_record(record);
-        record->fallback_until_ms = now_ms + GOSSIP_FALLBACK_MS;
-        *is_new_fallback = now_ms >= record->reported_until_ms;
-        if (*is_new_fallback) {
-            record->reported_until_ms = record->fallback_until_ms;
-        }
-        return GOSSIP_V0;
+    if (!must_fall_back(record, now_ms)) {
+        record->unanswered = MIN(record->unanswered + 1, GOSSIP_MISSES_MAX);
+        return false;
     }
-    if (record->unanswered < GOSSIP_MISSES_MAX) {
-        record->unanswered++;
+    reset_record(record);
+    record->fallback_until_ms = now_ms + GOSSIP_FALLBACK_MS;
+    if (now_ms < record->reported_until_ms) {
+        return false;
     }
-    return GOSSIP_V1;
+    record->reported_until_ms = record->fallback_until_ms;
+    return true;
 }
 
 /* --- compact digests ------------------------------------------------------ */
@@ -336,10 +333,10 @@ enum gossip_form gossip_versions_form(const struct gossip_versions *v, const str
 {
     const struct gossip_version_record *record = find_address(v, to);
 
-    if (record == NULL || record->form != GOSSIP_FORM_UNKNOWN) {
-        return record == NULL ? GOSSIP_FORM_UNKNOWN : record->form;
+    if (record != NULL && record->form != GOSSIP_FORM_UNKNOWN) {
+        return record->form;
     }
-    if (record->latest == NULL || record->latest->state.max_version == 0) {
+    if (record == NULL || record->latest == NULL || record->latest->state.max_version == 0) {
         return GOSSIP_FORM_UNKNOWN;
     }
     return publishes(record, NODE_GOSSIP_KEY) ? GOSSIP_FORM_SPANS : GOSSIP_FORM_WHOLE;

@@ -134,21 +134,20 @@ void gossip_versions_reassign(struct gossip_versions *v, const struct gossip_mem
 void gossip_versions_message_received(
         struct gossip_versions *v, const struct addr *from, const struct gossip_message *m);
 
-/* Returns the protocol version for a Syn to this address, and counts a V1 Syn as unanswered. Sets
- * `*is_new_fallback` if the address has just fallen back to V0. A lossy network causes frequent
- * fallbacks, so the flag is set at most once per GOSSIP_FALLBACK_MS. */
-enum gossip_version gossip_versions_begin_syn(
-        struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_fallback);
-
-/* Returns the version that gossip_versions_begin_syn would choose, without counting a Syn. */
+/* Returns the protocol version for a Syn to this address. */
 enum gossip_version gossip_versions_peek(
         const struct gossip_versions *v, const struct addr *to, uint64_t now_ms);
+
+/* Counts a Syn in that version as unanswered, if it is V1. Returns true if the address has just
+ * fallen back to V0, but at most once per GOSSIP_FALLBACK_MS, because a lossy network causes
+ * frequent fallbacks. */
+bool gossip_versions_count_syn(struct gossip_versions *v, const struct addr *to, uint64_t now_ms);
 
 /* Returns the form in which to send a Syn to this address. */
 enum gossip_form gossip_versions_form(const struct gossip_versions *v, const struct addr *to);
 
 /* Decides whether the next Syn to this address gets a compact digest, and records the decision.
- * Always returns false if `is_wanted` is false. Call this after gossip_versions_begin_syn. */
+ * Always returns false if `is_wanted` is false. Call this after gossip_versions_count_syn. */
 bool gossip_versions_choose_compact(struct gossip_versions *v, const struct gossip_members *members,
         const struct addr *to, bool is_wanted);
 

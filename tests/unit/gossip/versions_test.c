@@ -679,12 +679,10 @@ static bool model_reports(struct plain *p, uint64_t now_ms)
 static void open_both(struct both *b, size_t place)
 {
     struct plain *p = &b->plain[place];
-    bool is_news;
     enum gossip_version shown = gossip_versions_peek(&b->table, &b->addrs[place], b->now_ms);
     uint64_t refused_ms = p->fallback_until_ms;
+    bool is_news = gossip_versions_count_syn(&b->table, &b->addrs[place], b->now_ms);
 
-    assert_int_equal(
-            gossip_versions_begin_syn(&b->table, &b->addrs[place], b->now_ms, &is_news), shown);
     assert_int_equal(model_begin_syn(p, b->table.protocol, b->now_ms), shown);
     assert_int_equal(is_news, p->fallback_until_ms != refused_ms && model_reports(p, b->now_ms));
 }
