@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/deadline.h"
 #include "base/macros.h"
 #include "agreement/checkpoint/leader/leader.h"
 #include "agreement/checkpoint/leader/suspension.h"
@@ -348,13 +349,10 @@ static uint64_t storing_refuse_us(const struct checkpoint *c)
 /* Returns when requests are refused because a decision or a reservation is still being stored. */
 static uint64_t disk_refuse_us(const struct checkpoint *c)
 {
-    uint64_t reservation_us = checkpoint_reservation_refuse_us(c);
-    uint64_t storing_us = storing_refuse_us(c);
-
     if (!checkpoint_leads(c) || c->lead.state != LEADER_IDLE) {
         return UINT64_MAX;
     }
-    return MIN(reservation_us, storing_us);
+    return deadline_earlier(checkpoint_reservation_refuse_us(c), storing_refuse_us(c));
 }
 
 /* Refuses the requests that have waited too long for the disk. It loops because a draining node

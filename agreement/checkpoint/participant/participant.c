@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "agreement/checkpoint/participant/requests.h"
@@ -42,11 +43,14 @@ static size_t copy_ids(uint64_t to[static CHECKPOINT_NAMED_MAX], const uint64_t 
 
 /* --- beginning --- */
 
-/* Returns the number by which the streams identify the cut of the attempt. */
+/* Returns the number by which the streams identify the cut of the attempt. For a LaminarDB leader,
+ * the announced id cannot serve, because such leaders reuse it. */
 static uint64_t cut_id_of(const struct checkpoint_entry *e)
 {
     if (e->is_laminar) {
-        return checkpoint_attempt_cut_id(e->leader, e->generation, e->epoch, e->attempt);
+        const uint64_t words[] = {e->leader, e->generation, e->epoch, e->attempt};
+
+        return hash_words(words, COUNT_OF(words));
     }
     return e->checkpoint_id;
 }

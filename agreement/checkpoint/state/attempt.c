@@ -16,14 +16,6 @@ uint64_t checkpoint_attempt_id(uint64_t leader, uint64_t generation, uint64_t ep
     return (epoch & UINT32_MAX) << 32 | (hash_words(words, 2) & UINT32_MAX);
 }
 
-uint64_t checkpoint_attempt_cut_id(
-        uint64_t leader, uint64_t generation, uint64_t epoch, uint64_t version)
-{
-    const uint64_t words[] = {leader, generation, epoch, version};
-
-    return hash_words(words, 4);
-}
-
 /* --- lists --- */
 
 void checkpoint_attempt_copy(

@@ -11,11 +11,6 @@ enum {
  * the leader and its generation. */
 uint64_t checkpoint_attempt_id(uint64_t leader, uint64_t generation, uint64_t epoch);
 
-/* Returns the number by which the streams identify an attempt of a LaminarDB leader. The announced
- * id cannot serve, because such leaders reuse it. */
-uint64_t checkpoint_attempt_cut_id(
-        uint64_t leader, uint64_t generation, uint64_t epoch, uint64_t version);
-
 /* Replaces `to`, which owns its lists, with a copy of the Prepare. */
 void checkpoint_attempt_copy(
         struct control_announcement *to, const struct control_announcement *prepare);

@@ -15,13 +15,6 @@ static const char *keep_text(struct checkpoint *c, const char *text)
     return text == NULL ? NULL : actions_copy(&c->actions, text, strlen(text) + 1);
 }
 
-static void keep_order(struct actions *q, struct shuffle_cut_order *o)
-{
-    o->rotate = control_copy_stages(q, o->rotate, o->rotate_count);
-    o->members = actions_copy(q, o->members, o->members_count * sizeof(*o->members));
-    o->excluded = actions_copy(q, o->excluded, o->excluded_count * sizeof(*o->excluded));
-}
-
 static void push(struct checkpoint *c, const struct checkpoint_action *action)
 {
     *(struct checkpoint_action *)actions_push(&c->actions) = *action;
@@ -29,11 +22,16 @@ static void push(struct checkpoint *c, const struct checkpoint_action *action)
 
 void checkpoint_emit(struct checkpoint *c, struct checkpoint_action action)
 {
+    struct actions *q = &c->actions;
+    struct shuffle_cut_order *o = &action.order;
+
     action.text = keep_text(c, action.text);
     action.outcome.text = keep_text(c, action.outcome.text);
-    keep_order(&c->actions, &action.order);
-    action.outcome.placements = control_copy_placements(
-            &c->actions, action.outcome.placements, action.outcome.placements_count);
+    o->rotate = control_copy_stages(q, o->rotate, o->rotate_count);
+    o->members = actions_copy(q, o->members, o->members_count * sizeof(*o->members));
+    o->excluded = actions_copy(q, o->excluded, o->excluded_count * sizeof(*o->excluded));
+    action.outcome.placements =
+            control_copy_placements(q, action.outcome.placements, action.outcome.placements_count);
     push(c, &action);
 }
 

@@ -181,8 +181,6 @@ TEST(attempts_of_two_leaders_have_different_ids)
     assert_int_not_equal(id, checkpoint_attempt_id(2, 1767225600000, 5));
     assert_int_not_equal(id, checkpoint_attempt_id(1, 1767225600001, 5));
     assert_int_equal(checkpoint_attempt_id(1, 2, (UINT64_C(7) << 32) + 3) >> 32, 3);
-    assert_int_not_equal(
-            checkpoint_attempt_cut_id(1, 2, 3, 4), checkpoint_attempt_cut_id(1, 2, 3, 5));
 }
 
 F_TEST(the_latest_unknown_outcome_is_requested_each_time)

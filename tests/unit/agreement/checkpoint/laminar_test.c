@@ -1,4 +1,5 @@
 /* LaminarDB nodes as leaders and members. Such a leader reuses epochs and reads acks by epoch alone. */
+#include "base/hash.h"
 #include "tests/unit/agreement/checkpoint/fixture.h"
 
 static void receive_from(struct fixture *f, uint64_t from, uint64_t epoch, uint64_t version,
@@ -122,7 +123,7 @@ F_TEST(a_laminar_leader_may_reuse_an_epoch)
     assert_int_equal(f->seen.order.announced, 42);
     assert_int_equal(f->seen.order.members_count, 2);
     assert_int_equal(f->seen.order_weft, 1);
-    assert_int_equal(cut, checkpoint_attempt_cut_id(1, 1001, 5, 10));
+    assert_int_equal(cut, hash_words((const uint64_t[]){1, 1001, 5, 10}, 4));
     assert_string_equal(f->seen.ack, "{\"epoch\":5,\"ok\":true,\"error\":null,"
                                      "\"local_watermark_ms\":null}");
     receive_from(f, 1, 5, 10, CHECKPOINT_PREPARE); /* the same version */
