@@ -35,27 +35,19 @@ void commit_action_queue_push(struct commit *c, struct commit_action action)
 
         action.value = actions_copy(&c->actions, &value, sizeof(value));
     }
-    if (action.members != NULL) {
-        action.members = actions_copy(
-                &c->actions, action.members, action.members_count * sizeof(*action.members));
-    }
-    if (action.spared != NULL) {
-        action.spared = control_copy_stages(&c->actions, action.spared, action.spared_count);
-    }
+    action.members = actions_copy(
+            &c->actions, action.members, action.members_count * sizeof(*action.members));
+    action.spared = control_copy_stages(&c->actions, action.spared, action.spared_count);
     action.name = commit_copy_name(&c->actions, action.name);
     action.previous_name = commit_copy_name(&c->actions, action.previous_name);
-    if (action.partitions.items != NULL) {
-        action.partitions.items = actions_copy(&c->actions, action.partitions.items,
-                action.partitions.count * sizeof(*action.partitions.items));
-    }
+    action.partitions.items = actions_copy(&c->actions, action.partitions.items,
+            action.partitions.count * sizeof(*action.partitions.items));
+    action.write.data = actions_copy_bytes(&c->actions, action.write.data);
     if (action.reason != NULL) {
         action.reason = actions_copy(&c->actions, action.reason, sizeof(*action.reason));
     }
     if (action.text != NULL) {
         action.text = actions_copy(&c->actions, action.text, strlen(action.text) + 1);
-    }
-    if (action.write.data.size > 0) {
-        action.write.data = actions_copy_bytes(&c->actions, action.write.data);
     }
     *(struct commit_action *)actions_push(&c->actions) = action;
 }
