@@ -26,11 +26,10 @@ static bool has_identity(const struct world_node *n, uint64_t id, uint64_t gener
 
 const struct world_node *world_node_with_id(const struct world *w, const struct gossip_id *id)
 {
-    const struct gossip_member m = {.id = *id};
     uint64_t node_id;
     uint64_t number;
 
-    if (!gossip_member_node_id(&m, &node_id)) {
+    if (!gossip_node_id_parse(id->node_id, &node_id)) {
         return NULL;
     }
     number = world_number_of(w, node_id);

@@ -251,8 +251,7 @@ static struct bytes join_pieces(
 
     room = MIN(room, WORLD_READ_BYTES);
     for (size_t i = 0; i < count && size < room; i++) {
-        size_t most = room - size;
-        size_t more = MIN(pieces[i].size, most);
+        size_t more = MIN(pieces[i].size, room - size);
 
         memcpy(w->scratch + size, pieces[i].data, more);
         size += more;
@@ -288,15 +287,15 @@ static bool write_one_link(struct world *w, struct world_node *n)
     if (end->is_reset) {
         close_link(n, end, "broken pipe");
         drain(w, n);
-    } else {
-        if (w->hooks.write_link != NULL) {
-            w->hooks.write_link(w, n, end);
-        } else {
-            (void)world_write_link(w, n, end, WORLD_READ_BYTES);
-        }
-        drain(w, n);
-        world_count_effect(w, n);
+        return true;
     }
+    if (w->hooks.write_link != NULL) {
+        w->hooks.write_link(w, n, end);
+    } else {
+        (void)world_write_link(w, n, end, WORLD_READ_BYTES);
+    }
+    drain(w, n);
+    world_count_effect(w, n);
     return true;
 }
 

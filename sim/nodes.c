@@ -209,10 +209,9 @@ void world_end_process(struct world *w, struct world_node *n, enum world_fault w
     n->phase = WORLD_ASLEEP;
     world_wake_at(w, n, UINT64_MAX);
     drop_connections(w, n);
-    for (size_t i = 0; i < n->socket_count; i++) {
-        free(n->socket[i]);
+    while (n->socket_count > 0) {
+        free(n->socket[--n->socket_count]);
     }
-    n->socket_count = 0;
     drop_programs(w, n);
     if (w->options.ended != NULL) {
         w->options.ended(w->options.owner, n->number, why);
@@ -333,9 +332,7 @@ void world_write_store(
         write.commits = action->write;
         write.commits.data = bytes_of(write.text, data.size);
     } else if (action->type == NODE_STORE_VALUES) {
-        size_t size = strlen(action->text) + 1;
-
-        write.text = xmemdup(action->text, size);
+        write.text = xmemdup(action->text, strlen(action->text) + 1);
     }
     begin_write(w, n, &write, syncs * n->sync_us);
 }

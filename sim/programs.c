@@ -18,11 +18,6 @@ struct world_program *world_program(const struct world *w, size_t number)
     return w->programs[number];
 }
 
-static void wake_node(struct world *w, const struct world_program *c)
-{
-    world_wake(w, w->nodes[c->node]);
-}
-
 static void on_step(struct world *w, const struct world_event *event);
 
 void world_schedule(struct world *w, struct world_program *c, uint64_t at_us)
@@ -35,11 +30,6 @@ void world_schedule(struct world *w, struct world_program *c, uint64_t at_us)
 
 /* --- frames to the node ------------------------------------------------------ */
 
-static struct writer payload_of(const struct world *w)
-{
-    return writer_of(w->scratch, WORLD_SCRATCH_BYTES);
-}
-
 void world_put_frame(struct world *w, struct world_program *c, uint8_t tag, struct bytes payload)
 {
     uint8_t header[FRAME_HEADER_BYTES];
@@ -47,12 +37,12 @@ void world_put_frame(struct world *w, struct world_program *c, uint8_t tag, stru
     frame_put_header(header, tag, payload.size);
     world_bytes_add(&c->to_node, bytes_of(header, sizeof(header)));
     world_bytes_add(&c->to_node, payload);
-    wake_node(w, c);
+    world_wake(w, w->nodes[c->node]);
 }
 
 void world_put(struct world *w, struct world_program *c, uint8_t tag, const void *message)
 {
-    struct writer payload = payload_of(w);
+    struct writer payload = writer_of(w->scratch, WORLD_SCRATCH_BYTES);
 
     shuffle_wire_encode(&payload, tag, message);
     assert(!payload.failed);
@@ -102,7 +92,7 @@ void world_exit_program(
     }
     world_trace(w, c->node, "%s %zu is over (%d), %" PRIu64 " taken of %" PRIu64 ": %s",
             role_name(c), c->number, (int)state, c->taken, c->sent, c->text);
-    wake_node(w, c);
+    world_wake(w, w->nodes[c->node]);
     if (c->on.ended != NULL) {
         c->on.ended(w, c);
     } else if (c->role == WORLD_SOURCE) {
@@ -294,7 +284,7 @@ static bool read_frame(struct world *w, struct world_program *c)
         w->hooks.other_frame(w, c, &frame);
     }
     world_bytes_drop(&c->from_node, size);
-    wake_node(w, c);
+    world_wake(w, w->nodes[c->node]);
     return true;
 }
 
@@ -339,7 +329,7 @@ static bool has_record_due(const struct world *w, const struct world_program *c)
 static void send_batch(struct world *w, struct world_program *c)
 {
     uint64_t end = c->sent + 1 + world_random(w, BATCH_MAX - 1);
-    struct writer payload = payload_of(w);
+    struct writer payload = writer_of(w->scratch, WORLD_SCRATCH_BYTES);
     struct world_program *origin = w->programs[c->origin];
 
     shuffle_wire_encode_data_head(&payload, 0, c->sent - c->base);
