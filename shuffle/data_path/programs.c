@@ -47,26 +47,6 @@ struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_
     return program == NULL ? NULL : program->sink;
 }
 
-/* ---- lookup by delivery mode ---- */
-
-struct shuffle_source *shuffle_source_with_mode(
-        struct shuffle_source *first, const struct shuffle_mode *mode)
-{
-    while (first != NULL && first->mode != mode) {
-        first = first->next;
-    }
-    return first;
-}
-
-struct shuffle_sink *shuffle_sink_with_mode(
-        struct shuffle_sink *first, const struct shuffle_mode *mode)
-{
-    while (first != NULL && first->mode != mode) {
-        first = first->next;
-    }
-    return first;
-}
-
 /* ---- programs with pending work ---- */
 
 void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program *program)

@@ -12,7 +12,6 @@ enum {
     SHUFFLE_PROGRAM_BUCKETS = 256,
 };
 
-struct shuffle_mode;
 struct shuffle_sink;
 struct shuffle_source;
 struct shuffle_streams;
@@ -46,12 +45,6 @@ struct shuffle_program *shuffle_program_find(const struct shuffle_streams *st, u
 /* These return NULL unless the client is a source, or a sink. */
 struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client);
 struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client);
-
-/* These return the first source or sink with that mode in the list from `first` on, or NULL. */
-struct shuffle_source *shuffle_source_with_mode(
-        struct shuffle_source *first, const struct shuffle_mode *mode);
-struct shuffle_sink *shuffle_sink_with_mode(
-        struct shuffle_sink *first, const struct shuffle_mode *mode);
 
 void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program *program);
 
