@@ -220,7 +220,7 @@ static bool receive_for_sink(struct shuffle_streams *st, uint32_t link, uint64_t
     }
     in = shuffle_instream_find(st, link, frame.stream);
     if (in != NULL) {
-        shuffle_programs_wake_sink(st, in->sink);
+        shuffle_program_make_due(st, &in->sink->program);
     } else if (tag == SHUFFLE_TAG_OPEN) {
         shuffle_programs_make_all_due(st);
     }
@@ -260,7 +260,7 @@ static bool receive_for_source(
     }
     out = shuffle_outstream_find(st, link, frame.stream);
     if (out != NULL) {
-        shuffle_programs_wake_source(st, out->source);
+        shuffle_program_make_due(st, &out->source->program);
     }
     switch (tag) {
     case SHUFFLE_TAG_OPENED:
@@ -304,7 +304,7 @@ static void deliver_to_self(struct shuffle_streams *st, const struct shuffle_str
         if (in == NULL) {
             block_free(action->block);
         } else {
-            shuffle_programs_wake_sink(st, in->sink);
+            shuffle_program_make_due(st, &in->sink->program);
             shuffle_instream_block(st, in, action->block);
         }
         return;

@@ -145,7 +145,7 @@ static void hold_source(struct shuffle_streams *st, struct shuffle_source *sourc
     if (source->state == SHUFFLE_SOURCE_RUNNING && !shuffle_source_is_direct(source) &&
             shuffle_cut_moves_stage(cut, source->stage)) {
         shuffle_route_hold(source, offset);
-        shuffle_programs_wake_source(st, source);
+        shuffle_program_make_due(st, &source->program);
         if (!source->mode->is_placed_by_epochs) {
             shuffle_pending_outcomes_add(&source->cut.held_by, cut->cut_id);
         }
@@ -260,7 +260,7 @@ void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffl
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         if (s->mode == cut->mode && s->spill.is_held) {
             shuffle_route_release(s);
-            shuffle_programs_wake_source(st, s);
+            shuffle_program_make_due(st, &s->program);
         }
     }
     st->is_unsettled = true;
@@ -323,7 +323,7 @@ void shuffle_cut_unmark(struct shuffle_streams *st, const struct shuffle_cut *cu
     while ((in = shuffle_cut_next_stream(st, cut, in)) != NULL) {
         if (in->mark.cut_id == cut_id) {
             shuffle_cut_remove_mark(in);
-            shuffle_programs_wake_sink(st, in->sink);
+            shuffle_program_make_due(st, &in->sink->program);
         }
     }
     st->is_unsettled = true;
@@ -365,7 +365,7 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
         if (sink->state != SHUFFLE_SINK_END_SENT && !shuffle_workers_await_partitions(sink) &&
                 shuffle_cut_includes(cut, sink->stage)) {
             sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
-            shuffle_programs_wake_sink(st, sink);
+            shuffle_program_make_due(st, &sink->program);
         } else if (!sink->mode->ends_with_commit) {
             set_marked_and_unpark(st, sink);
         }

@@ -12,10 +12,12 @@ static struct shuffle_program **program_bucket(struct shuffle_streams *st, uint3
     return &st->programs.buckets[client % SHUFFLE_PROGRAM_BUCKETS];
 }
 
-void shuffle_program_add(struct shuffle_streams *st, struct shuffle_program *program)
+void shuffle_program_add(
+        struct shuffle_streams *st, struct shuffle_program *program, uint32_t client)
 {
-    struct shuffle_program **first = program_bucket(st, program->client);
+    struct shuffle_program **first = program_bucket(st, client);
 
+    program->client = client;
     program->next_in_bucket = *first;
     *first = program;
     if (program->worker == NULL) {
@@ -101,42 +103,8 @@ struct shuffle_program *shuffle_programs_due(struct shuffle_streams *st)
     return st->programs.due;
 }
 
-void shuffle_programs_add_source(
-        struct shuffle_streams *st, struct shuffle_source *source, uint32_t client)
-{
-    source->program = (struct shuffle_program){.client = client, .source = source};
-    shuffle_program_add(st, &source->program);
-}
-
-void shuffle_programs_add_sink(
-        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client)
-{
-    sink->program = (struct shuffle_program){.client = client, .sink = sink};
-    shuffle_program_add(st, &sink->program);
-}
-
 void shuffle_source_enter(struct shuffle_source *source, enum shuffle_source_state state)
 {
     assert(!shuffle_source_is_established(source) || state == SHUFFLE_SOURCE_DRAINING);
     source->state = state;
-}
-
-void shuffle_programs_remove_source(struct shuffle_streams *st, struct shuffle_source *source)
-{
-    shuffle_program_remove(st, &source->program);
-}
-
-void shuffle_programs_wake_source(struct shuffle_streams *st, struct shuffle_source *source)
-{
-    shuffle_program_make_due(st, &source->program);
-}
-
-void shuffle_programs_remove_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    shuffle_program_remove(st, &sink->program);
-}
-
-void shuffle_programs_wake_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    shuffle_program_make_due(st, &sink->program);
 }

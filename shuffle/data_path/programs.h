@@ -19,10 +19,14 @@ struct shuffle_worker;
 
 /* Embedded in each source, sink and worker. A worker is never due; its sink is due instead. */
 struct shuffle_program {
-    uint32_t client;
-    struct shuffle_source *source; /* exactly one of these three is set */
+    /* Written by source.c. */
+    struct shuffle_source *source;
+    /* Written by sink.c. */
     struct shuffle_sink *sink;
+    /* Written by workers.c. */
     struct shuffle_worker *worker;
+    /* Written by programs.c. */
+    uint32_t client;
     struct shuffle_program *next_in_bucket;
     struct shuffle_program *next_due;
     struct shuffle_program **due_at;
@@ -35,8 +39,9 @@ struct shuffle_programs {
     bool are_all_due;
 };
 
-/* Registers a program. Its `client`, and one of `source`, `sink` and `worker`, must be set. */
-void shuffle_program_add(struct shuffle_streams *st, struct shuffle_program *program);
+/* Registers a program. Exactly one of its `source`, `sink` and `worker` must be set. */
+void shuffle_program_add(
+        struct shuffle_streams *st, struct shuffle_program *program, uint32_t client);
 void shuffle_program_remove(struct shuffle_streams *st, struct shuffle_program *program);
 
 /* Returns the program with that client number, or NULL. */
@@ -55,17 +60,3 @@ void shuffle_programs_make_all_due(struct shuffle_streams *st);
 
 /* Returns the first due program. The others are linked by `next_due`. */
 struct shuffle_program *shuffle_programs_due(struct shuffle_streams *st);
-
-void shuffle_programs_add_source(
-        struct shuffle_streams *st, struct shuffle_source *source, uint32_t client);
-
-void shuffle_programs_add_sink(
-        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client);
-
-void shuffle_programs_remove_source(struct shuffle_streams *st, struct shuffle_source *source);
-
-void shuffle_programs_wake_source(struct shuffle_streams *st, struct shuffle_source *source);
-
-void shuffle_programs_remove_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
-
-void shuffle_programs_wake_sink(struct shuffle_streams *st, struct shuffle_sink *sink);

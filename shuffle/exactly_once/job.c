@@ -411,7 +411,7 @@ void shuffle_job_on_source_finished(const struct shuffle_instream *in)
 
 static void wake(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    shuffle_programs_wake_sink(st, sink);
+    shuffle_program_make_due(st, &sink->program);
     st->is_unsettled = true;
 }
 

@@ -62,7 +62,7 @@ void shuffle_ack_page_review(struct shuffle_streams *st, struct shuffle_sink *si
     atomic_store(&sink->acks.page->awaited, sink->acks.awaited_records);
     shuffle_ack_page_read(st, sink);
     if (sink->output.acked_records > acked_records) {
-        shuffle_programs_wake_sink(st, sink);
+        shuffle_program_make_due(st, &sink->program);
         shuffle_streams_request_turn(st);
     }
 }

@@ -169,7 +169,7 @@ bool shuffle_streams_on_laminar_data(struct shuffle_streams *st, uint64_t now_ms
     assert(own == NULL); /* The body is the last part of its frame. */
     st->now_ms = now_ms;
     if (laminar->stage.sink != NULL) {
-        shuffle_programs_wake_sink(st, laminar->stage.sink);
+        shuffle_program_make_due(st, &laminar->stage.sink->program);
     }
     if (block == NULL) {
         laminar->is_out_of_memory = true;

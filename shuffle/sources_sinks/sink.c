@@ -118,7 +118,8 @@ void shuffle_sink_attach(
     sink->attached_ms = st->now_ms;
     sink->want = attach->want;
     sink->number |= shuffle_spare_begin(st, sink, attach);
-    shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
+    sink->program.sink = sink;
+    shuffle_program_add(st, &sink->program, is_shared ? shuffle_workers_open(sink) : client);
     sink->next = st->sinks;
     st->sinks = sink;
     stage->sink = sink;
@@ -548,7 +549,7 @@ void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
     LIST_UNLINK(shuffle_sink, &st->sinks, sink, next);
     shuffle_workers_close(st, sink);
-    shuffle_programs_remove_sink(st, sink);
+    shuffle_program_remove(st, &sink->program);
     sink->stage->sink = NULL;
     shuffle_credit_close(sink);
     shuffle_ack_page_close(st, sink);

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Fails if a field of a source, sink or job is written by a file that does not own it.
+"""Fails if a field of a program, source, sink or job is written by a file that does not own it.
 
     owners.py [ROOT]
 
@@ -20,6 +20,7 @@ from collections.abc import Iterator
 FOLDERS = ["shuffle/data_path", "shuffle/peers", "shuffle/sources_sinks", "shuffle/cut",
            "shuffle/barriers", "shuffle/exactly_once", "shuffle"]
 STRUCTS = {
+    "shuffle/data_path/programs.h": "shuffle_program",
     "shuffle/data_path/source_state.h": "shuffle_source",
     "shuffle/data_path/sink_state.h": "shuffle_sink",
     "shuffle/exactly_once/stage_state.h": "shuffle_job",
@@ -27,7 +28,8 @@ STRUCTS = {
 
 OWNER = re.compile(r"/\* Written by (\w+\.c)\. \*/")
 COMMENT = re.compile(r"/\*.*?\*/", re.DOTALL)
-FIELD_NAME = re.compile(r"\w+(\[[^]]*\])?;")
+# An embedded `program` is skipped, because its own fields have owners.
+FIELD_NAME = re.compile(r"\b(?!program;)\w+(\[[^]]*\])?;")
 
 
 def protect(header: str, struct: str, writer: str) -> str:
