@@ -29,7 +29,6 @@
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/source.h"
-#include "shuffle/sources_sinks/timeout.h"
 #include "shuffle/sources_sinks/workers.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/tables/member_table.h"
@@ -333,7 +332,7 @@ static void send_postponed_acks(struct shuffle_streams *st)
 /* True if the clients of the stage are out of time. Otherwise schedules a tick for that time. */
 static bool is_grace_over(struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    return shuffle_timeout_has_expired(st, MIN(stage->drain_until_ms, st->drain_at_ms));
+    return shuffle_streams_has_expired(st, MIN(stage->drain_until_ms, st->drain_at_ms));
 }
 
 /* At the beginning of a shutdown, asks all clients to finish. Later, fails those that are late. */

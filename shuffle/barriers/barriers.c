@@ -29,7 +29,6 @@
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/open_accept.h"
 #include "shuffle/sources_sinks/source.h"
-#include "shuffle/sources_sinks/timeout.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/tables/cut.h"
 #include "shuffle/tables/member_table.h"
@@ -129,7 +128,7 @@ void shuffle_barriers_expire(struct shuffle_streams *st)
     const struct shuffle_barriers *b = st->barriers;
 
     while (b->early_count > 0 &&
-            shuffle_timeout_has_expired(st, b->early[0].since_ms + st->options.align_timeout_ms)) {
+            shuffle_streams_has_expired(st, b->early[0].since_ms + st->options.align_timeout_ms)) {
         discard_early_cut(st, b->early[0].cut_id);
     }
 }
@@ -424,7 +423,7 @@ static void send_barriers(struct shuffle_streams *st)
 {
     struct shuffle_barriers *b = st->barriers;
 
-    if (!b->has_due || b->has_failed_source || !shuffle_timeout_has_expired(st, b->retry_ms)) {
+    if (!b->has_due || b->has_failed_source || !shuffle_streams_has_expired(st, b->retry_ms)) {
         return;
     }
     find_blocked(st);

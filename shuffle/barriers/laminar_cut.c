@@ -5,7 +5,6 @@
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/sources_sinks/laminar.h"
-#include "shuffle/sources_sinks/timeout.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/tables/cut.h"
 
@@ -120,7 +119,7 @@ void shuffle_laminar_expire(struct shuffle_streams *st)
         struct shuffle_laminar_link *link = &st->laminar->links[i];
 
         if (link->has_barrier && !is_held_for_current_cut(st, link) &&
-                shuffle_timeout_has_expired(st, link->since_ms + st->options.align_timeout_ms)) {
+                shuffle_streams_has_expired(st, link->since_ms + st->options.align_timeout_ms)) {
             release_link(st, link);
         }
     }

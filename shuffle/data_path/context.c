@@ -23,6 +23,14 @@ void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms)
     st->deadline_ms = MIN(st->deadline_ms, at_ms);
 }
 
+bool shuffle_streams_has_expired(struct shuffle_streams *st, uint64_t at_ms)
+{
+    if (st->now_ms < at_ms) {
+        shuffle_streams_arm(st, at_ms);
+    }
+    return st->now_ms >= at_ms;
+}
+
 void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms)
 {
     st->turn_ms = MIN(st->turn_ms, at_ms);
@@ -61,15 +69,10 @@ uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st)
 bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
-    uint64_t at_ms;
 
-    if (entry != NULL && entry->is_member && entry->facts.live) {
-        return false;
-    }
-    at_ms = entry == NULL ? 0 : entry->received_ms + shuffle_streams_reconnect_ms(st);
-    if (st->now_ms >= at_ms) {
+    if (entry == NULL) {
         return true;
     }
-    shuffle_streams_arm(st, at_ms);
-    return false;
+    return !(entry->is_member && entry->facts.live) &&
+           shuffle_streams_has_expired(st, entry->received_ms + shuffle_streams_reconnect_ms(st));
 }

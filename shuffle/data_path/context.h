@@ -171,6 +171,10 @@ void shuffle_streams_request_turn(struct shuffle_streams *st);
 /* Requests a timer tick no later than `at_ms`. */
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
 
+/* True if the time `at_ms` has come. Otherwise requests a tick for that time. Timeouts need no
+ * timers of their own, because the streams check all of them in each tick. */
+bool shuffle_streams_has_expired(struct shuffle_streams *st, uint64_t at_ms);
+
 /* Requests an iteration of the event loop no later than `at_ms`. Unlike a timer tick, that
  * iteration visits only programs with pending work. Any earlier iteration clears the request. */
 void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms);

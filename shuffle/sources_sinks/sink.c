@@ -25,7 +25,6 @@
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/spare.h"
-#include "shuffle/sources_sinks/timeout.h"
 #include "shuffle/sources_sinks/workers.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/wire/record.h"
@@ -141,7 +140,7 @@ bool shuffle_sink_has_waited_long(
     if (sink->status.late_ms == 0) {
         sink->status.late_ms = st->now_ms;
     }
-    return shuffle_timeout_has_expired(st, sink->status.late_ms + LATE_NOTIFY_MS);
+    return shuffle_streams_has_expired(st, sink->status.late_ms + LATE_NOTIFY_MS);
 }
 
 static void review_spare(struct shuffle_streams *st, struct shuffle_sink *sink)
