@@ -45,7 +45,7 @@ static bool may_need_memory(const struct shuffle_streams *st, const struct shuff
 /* True if the source needs an epoch, and must therefore stay due. */
 static bool needs_epoch(const struct shuffle_source *source)
 {
-    if (!source->mode->ends_with_commit || shuffle_source_is_lingering(source)) {
+    if (!source->mode->is_exactly_once || shuffle_source_is_lingering(source)) {
         return false;
     }
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -78,7 +78,7 @@ static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuff
             return false;
         }
     }
-    return !sink->mode->retains_records ||
+    return !sink->mode->is_exactly_once ||
            (sink->due == NULL && sink->pace.state == SHUFFLE_SINK_PROMPT &&
                    !shuffle_job_awaits_commit(sink));
 }

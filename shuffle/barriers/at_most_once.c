@@ -217,7 +217,6 @@ static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker 
 
 const struct shuffle_mode shuffle_at_most_once = {
         .name = "at-most-once",
-        .cut_includes_spill = true,
         .lost_source_code = SHUFFLE_FAIL_NODE_LOST,
 
         .cut = cut,

@@ -207,8 +207,8 @@ static void mark_source(struct shuffle_streams *st, struct shuffle_source *sourc
         }
         source->cut.placement_epoch = source->placement.epoch;
         hold_source(st, source,
-                source->mode->cut_includes_spill ? shuffle_route_end(source)
-                                                 : source->spill.routed_bytes);
+                source->mode->is_exactly_once ? source->spill.routed_bytes
+                                              : shuffle_route_end(source));
     }
 }
 
@@ -366,7 +366,7 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
                 shuffle_cut_includes(cut, sink->stage)) {
             sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
             shuffle_program_make_due(st, &sink->program);
-        } else if (!sink->mode->ends_with_commit) {
+        } else if (!sink->mode->is_exactly_once) {
             set_marked_and_unpark(st, sink);
         }
     }

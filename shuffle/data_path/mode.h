@@ -25,31 +25,16 @@ struct shuffle_mode {
     /* --- properties --- */
 
     const char *name;
-    bool is_exactly_once;
 
-    /* If true, a source keeps its records until they are committed, and resends them if their sink
-     * is lost. If false, it frees records once they are acknowledged, and never resends them to
-     * another sink. */
-    bool retains_records;
+    /* If true, a source keeps its records until they are committed, resends them if their sink is
+     * lost, and ends when its last record is committed, which may be after its program has exited.
+     * If false, it frees records once they are acknowledged, never resends them to another sink,
+     * and ends by sending MARK DRAIN on each stream. */
+    bool is_exactly_once;
 
     /* If true, commits decide which sinks the stage uses. If false, the sources choose the sinks,
      * and checkpoints change that choice. */
     bool is_placed_by_epochs;
-
-    /* If true, a source ends when its last record is committed, which may be after its program has
-     * exited. If false, it ends by sending MARK DRAIN on each stream. */
-    bool ends_with_commit;
-
-    /* If true, a cut includes the records that a source has read but not routed yet. If false,
-     * those records are left out, because they may need memory that is freed only after the cut. */
-    bool cut_includes_spill;
-
-    /* If true, workers receive a CSV header only in a HEADER frame, and never as a record. */
-    bool sends_header_separately;
-
-    /* If true, keys move between workers only when all delivered records are committed. If false,
-     * they move as soon as all delivered records are acknowledged. */
-    bool moves_keys_between_epochs;
 
     /* The FAIL code with which the sink's node tells a source that the source is considered
      * lost. */
@@ -115,8 +100,8 @@ struct shuffle_mode {
     bool (*done_received)(struct shuffle_streams *st, struct shuffle_outstream *out,
             const struct shuffle_wire_done *done);
 
-    /* The stream's sink is gone. Returns true if the source survives that. NULL if
-     * `retains_records` is false. */
+    /* The stream's sink is gone. Returns true if the source survives that. NULL in the
+     * at-most-once mode. */
     bool (*sink_lost)(struct shuffle_streams *st, struct shuffle_outstream *out);
 
     /* The source is about to fail. `culprit` is the stream that caused the failure, or NULL.
@@ -124,8 +109,8 @@ struct shuffle_mode {
     void (*source_failed)(struct shuffle_streams *st, const struct shuffle_source *source,
             const struct shuffle_outstream *culprit, const char *why);
 
-    /* A source has resent all records that were meant for lost sinks. NULL if `retains_records` is
-     * false. */
+    /* A source has resent all records that were meant for lost sinks. NULL in the at-most-once
+     * mode. */
     void (*replay_finished)(struct shuffle_streams *st);
 
     /* A source of the stage `laminar` has failed or exited, for the reason in `text`. This callback

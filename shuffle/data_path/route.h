@@ -48,8 +48,9 @@ size_t shuffle_route_spilled_bytes(const struct shuffle_source *source);
 size_t shuffle_route_end(const struct shuffle_source *source);
 
 /* Takes a cut at the current position: sets `records_before_cut` in each stream, and returns the
- * sum. The cut includes all routed records. If the mode has `cut_includes_spill`, it also includes
- * the spill up to shuffle_route_end(). */
+ * sum. The cut includes all routed records. A checkpoint also includes the spill up to
+ * shuffle_route_end(). An epoch does not, because those records may need memory that is freed only
+ * after the cut. */
 uint64_t shuffle_route_cut(struct shuffle_source *source);
 
 /* Sets `accepted_records` in each stream, and includes the stream's records in the spill. */

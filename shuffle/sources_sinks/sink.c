@@ -430,7 +430,7 @@ void shuffle_sink_fail_streams(
 {
     struct shuffle_instream *next;
 
-    assert(!sink->mode->retains_records);
+    assert(!sink->mode->is_exactly_once);
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
         bool has_more = in->state == SHUFFLE_IN_OPEN || in->waiting.blocks.head != NULL;
 
