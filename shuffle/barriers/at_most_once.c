@@ -73,11 +73,6 @@ static void source_failed(struct shuffle_streams *st, const struct shuffle_sourc
             "source %" PRIu32 " of %s has failed: %s", source->number, source->stage->name, why);
 }
 
-static void laminar_source_lost(struct shuffle_streams *st, const char *text)
-{
-    shuffle_barriers_fail(st, 0, "%s", text);
-}
-
 /* ---- sinks ---- */
 
 /* An OPEN waits if the undecided checkpoint will install the placement that it names, or if the
@@ -230,7 +225,7 @@ const struct shuffle_mode shuffle_at_most_once = {
         .source_established = shuffle_cut_on_source_established,
         .done_received = done_received,
         .source_failed = source_failed,
-        .laminar_source_lost = laminar_source_lost,
+        .fail_checkpoint = shuffle_barriers_fail,
         .defers_open = defers_open,
         .admit = shuffle_sink_admit,
         .stream_added = stream_added,

@@ -113,9 +113,9 @@ struct shuffle_mode {
      * mode. */
     void (*replay_finished)(struct shuffle_streams *st);
 
-    /* A source of the stage `laminar` has failed or exited, for the reason in `text`. This callback
-     * is NULL in the exactly-once mode, because `laminar` is always at-most-once. */
-    void (*laminar_source_lost)(struct shuffle_streams *st, const char *text);
+    /* Fails the running checkpoint, like shuffle_barriers_fail. NULL in the exactly-once mode. */
+    void (*fail_checkpoint)(struct shuffle_streams *st, uint64_t node, const char *format, ...)
+            __attribute__((format(printf, 3, 4)));
 
     /* --- events at a sink --- */
 

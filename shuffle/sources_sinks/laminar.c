@@ -12,14 +12,11 @@
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/tables/actions.h"
-#include "shuffle/tables/cut.h"
 #include "shuffle/tables/member_table.h"
 #include "shuffle/wire/record.h"
 
 enum {
     MEMORY_RETRY_MS = 100,
-    /* The part of a source's failure that fits into the reason of a failed cut. */
-    FAILURE_TEXT_MAX = SHUFFLE_CUT_TEXT_BYTES - sizeof("a source of laminar has failed: "),
 };
 
 static void free_source(struct shuffle_laminar_source *source)
@@ -197,11 +194,7 @@ static void remove_source(struct shuffle_laminar *laminar, struct shuffle_lamina
 static void fail_source(struct shuffle_streams *st, struct shuffle_laminar_source *source,
         enum shuffle_fail_code code, const char *text)
 {
-    char reason[SHUFFLE_CUT_TEXT_BYTES];
-
-    (void)snprintf(
-            reason, sizeof(reason), "a source of laminar has failed: %.*s", FAILURE_TEXT_MAX, text);
-    st->at_most_once->laminar_source_lost(st, reason);
+    st->at_most_once->fail_checkpoint(st, 0, "a source of laminar has failed: %s", text);
     shuffle_notify_fail(st, source->client, source->sent_records, code, text);
     shuffle_notify_close(st, source->client);
     remove_source(st->laminar, source);
@@ -504,7 +497,7 @@ void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client)
     struct shuffle_laminar_source *source = shuffle_laminar_find(laminar, client);
 
     if (source != NULL) {
-        st->at_most_once->laminar_source_lost(st, "a source of laminar on this node has left");
+        st->at_most_once->fail_checkpoint(st, 0, "a source of laminar on this node has left");
         remove_source(laminar, source);
     }
 }
