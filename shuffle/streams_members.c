@@ -10,7 +10,6 @@
 #include "shuffle/data_path/programs.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
-#include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/named_source.h"
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/open_accept.h"
@@ -65,18 +64,6 @@ void shuffle_streams_set_last_received(
 
     if (entry != NULL && received_ms > entry->received_ms) {
         entry->received_ms = received_ms;
-    }
-}
-
-void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t now_ms,
-        struct bytes stage, const struct shuffle_wire_sinks *sinks)
-{
-    const struct shuffle_stage *known = shuffle_stage_find(st, stage);
-
-    shuffle_streams_enter(st, now_ms);
-    for (struct shuffle_source *s = known == NULL ? NULL : known->sources; s != NULL;
-            s = s->next_of_stage) {
-        shuffle_open_send_on_placed(st, s, sinks);
     }
 }
 
@@ -141,24 +128,6 @@ void shuffle_streams_on_link_down(struct shuffle_streams *st, uint64_t now_ms, u
         shuffle_members_remove(&st->members, entry->facts.id);
     }
     st->must_recheck = true;
-}
-
-void shuffle_streams_on_connecting(
-        struct shuffle_streams *st, uint64_t now_ms, uint64_t node, const char *to)
-{
-    shuffle_streams_enter(st, now_ms);
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        shuffle_open_send_on_connecting(st, s, node, to);
-    }
-}
-
-void shuffle_streams_on_unreachable(
-        struct shuffle_streams *st, uint64_t now_ms, uint64_t node, const char *text)
-{
-    shuffle_streams_enter(st, now_ms);
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        shuffle_open_send_on_unreachable(st, s, node, text);
-    }
 }
 
 void shuffle_streams_on_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t node,
