@@ -88,11 +88,11 @@ void shuffle_notify_waiting(
 }
 
 /* Writes the first vnode of each sink, as decimal numbers separated by spaces. */
-static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
+static void list_vnodes(const struct shuffle_placement *place, char *text, size_t capacity)
 {
     bool is_named[SHUFFLE_SINKS_MAX] = {false};
     size_t named_count = 0;
-    char number[16];
+    size_t size = 0;
 
     for (uint32_t vnode = 0; vnode < place->vnodes && named_count < place->sinks_count; vnode++) {
         uint16_t owner = place->owners[vnode];
@@ -100,8 +100,7 @@ static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
         if (!is_named[owner]) {
             is_named[owner] = true;
             named_count++;
-            (void)snprintf(number, sizeof(number), "%u ", vnode);
-            writer_put(w, bytes_text(number));
+            size += (size_t)snprintf(text + size, capacity - size, "%u ", vnode);
         }
     }
 }
@@ -145,18 +144,14 @@ void shuffle_notify_separators(struct shuffle_streams *st, struct shuffle_source
 
 void shuffle_notify_attached(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CLIENT_FRAME,
-            .client = source->program.client,
-            .tag = SHUFFLE_TAG_STATE};
-    struct writer w = writer_of(st->scratch, st->scratch_capacity);
+    char vnodes[SHUFFLE_SINKS_MAX * sizeof("4294967295 ")];
 
-    notify_record_max(st, source);
-    writer_u8(&w, SHUFFLE_STATE_ATTACHED);
+    vnodes[0] = '\0';
     if (source->format == SHUFFLE_FORMAT_HASHED) {
-        put_vnodes(&w, &source->placement);
+        list_vnodes(&source->placement, vnodes, sizeof(vnodes));
     }
-    assert(!w.failed);
-    push_to_client(st, &action, writer_bytes(&w));
+    notify_record_max(st, source);
+    shuffle_notify_ready(st, source->program.client, vnodes);
 }
 
 void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client, struct shuffle_wire_mark mark,
