@@ -1,7 +1,5 @@
 #include "shuffle/peers/credit.h"
 
-#include <stdlib.h>
-
 #include "base/array.h"
 #include "base/macros.h"
 #include "base/sort.h"
@@ -102,11 +100,6 @@ void shuffle_credit_on_flags(struct shuffle_sink *sink, uint32_t flags)
 {
     sink->accounts.are_paced = (flags & SHUFFLE_GRANT_PACED) != 0;
     sink->accounts.start_small = (flags & SHUFFLE_GRANT_SMALL_START) != 0;
-}
-
-void shuffle_credit_close(struct shuffle_sink *sink)
-{
-    free(sink->accounts.items);
 }
 
 void shuffle_credit_on_stream_added(struct shuffle_instream *in)

@@ -23,8 +23,6 @@
 /* Notes how the handle paces its senders. `flags` is the set of flags in the handle's GRANT. */
 void shuffle_credit_on_flags(struct shuffle_sink *sink, uint32_t flags);
 
-void shuffle_credit_close(struct shuffle_sink *sink);
-
 /* Sets the initial pacing limit of a new stream. If the sender's window is already used up, also
  * suspends delivery from the stream. */
 void shuffle_credit_on_stream_added(struct shuffle_instream *in);

@@ -14,8 +14,10 @@ enum {
     RATE_PERIOD_MS = 5000, /* A rate covers between one and two of these periods. */
 };
 
-void shuffle_progress_invite(struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_progress_on_grant(
+        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t flags)
 {
+    sink->progress.is_exiting |= (flags & SHUFFLE_GRANT_EXITING) != 0;
     if (!sink->progress.is_reported) {
         sink->progress.is_reported = true;
         sink->progress.reported_ms = st->now_ms;
@@ -138,11 +140,6 @@ bool shuffle_progress_receive(
      * iteration of the event loop ends. */
     shuffle_leave_send_receipts(st, sink);
     return true;
-}
-
-void shuffle_progress_on_flags(struct shuffle_sink *sink, uint32_t flags)
-{
-    sink->progress.is_exiting |= (flags & SHUFFLE_GRANT_EXITING) != 0;
 }
 
 static bool has_read_all(const struct shuffle_sink *sink)

@@ -9,16 +9,15 @@
 
 #include "shuffle/data_path/context.h"
 
-/* Asks a handle to start sending progress reports. This is idempotent. */
-void shuffle_progress_invite(struct shuffle_streams *st, struct shuffle_sink *sink);
+/* Answers a handle's first GRANT by asking for progress reports. Any GRANT may announce that the
+ * handle is about to disconnect on purpose. */
+void shuffle_progress_on_grant(
+        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t flags);
 
 /* Handles PROGRESS. Returns false if the frame is malformed, or if it claims that the program has
  * read more records than the handle has acknowledged. */
 bool shuffle_progress_receive(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes payload);
-
-/* Records whether a handle's GRANT announces that it is about to disconnect on purpose. */
-void shuffle_progress_on_flags(struct shuffle_sink *sink, uint32_t flags);
 
 /* Increments the stage's crash counter, unless the handle has disconnected on purpose. */
 void shuffle_progress_on_disconnect(const struct shuffle_sink *sink);

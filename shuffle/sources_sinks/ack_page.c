@@ -23,14 +23,6 @@ void shuffle_ack_page_offer(struct shuffle_streams *st, struct shuffle_sink *sin
             &(struct shuffle_wire_area){SHUFFLE_AREA_ACK_PAGE, sizeof(*page)});
 }
 
-void shuffle_ack_page_close(const struct shuffle_streams *st, struct shuffle_sink *sink)
-{
-    if (sink->acks.page != NULL) {
-        st->options.unmap_ack_page(st->options.owner, sink->acks.page);
-        sink->acks.page = NULL;
-    }
-}
-
 void shuffle_ack_page_read(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->acks.page != NULL) {

@@ -12,8 +12,6 @@
 /* Offers a page to the handle, unless it has one or the node has no shared memory. */
 void shuffle_ack_page_offer(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-void shuffle_ack_page_close(const struct shuffle_streams *st, struct shuffle_sink *sink);
-
 /* Applies the acknowledgement that the page contains. */
 void shuffle_ack_page_read(struct shuffle_streams *st, struct shuffle_sink *sink);
 

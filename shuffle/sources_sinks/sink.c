@@ -257,12 +257,11 @@ bool shuffle_sink_handle_granted(struct shuffle_streams *st, struct shuffle_sink
                 "was refused, because its library is too old for this node; upgrade the library");
         return true;
     }
-    shuffle_progress_on_flags(sink, flags);
     if ((flags & SHUFFLE_GRANT_ACK_PAGE) != 0) {
         shuffle_ack_page_offer(st, sink);
     }
     shuffle_credit_on_flags(sink, flags);
-    shuffle_progress_invite(st, sink);
+    shuffle_progress_on_grant(st, sink, flags);
     if ((flags & SHUFFLE_GRANT_LEAVING) != 0 && !shuffle_sink_is_ending(sink)) {
         begin_end(st, sink);
         shuffle_leave_announce(st, sink, SHUFFLE_DEPARTURE_LEAVE);
@@ -550,8 +549,10 @@ void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
     shuffle_workers_close(st, sink);
     shuffle_program_remove(st, &sink->program);
     sink->stage->sink = NULL;
-    shuffle_credit_close(sink);
-    shuffle_ack_page_close(st, sink);
+    if (sink->acks.page != NULL) {
+        st->options.unmap_ack_page(st->options.owner, sink->acks.page);
+    }
+    free(sink->accounts.items);
     free(sink->placement.packed);
     free(sink);
 }
