@@ -23,7 +23,6 @@
 #include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/peers/leave.h"
-#include "shuffle/sources_sinks/ack_page.h"
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/open_accept.h"
 #include "shuffle/sources_sinks/open_send.h"
@@ -324,7 +323,7 @@ static void deliver_to_self(struct shuffle_streams *st, const struct shuffle_str
 static void send_postponed_acks(struct shuffle_streams *st)
 {
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
-        shuffle_ack_page_review(st, sink, true);
+        shuffle_sink_review_ack_page(st, sink, true);
     }
     shuffle_instream_send_postponed(st);
 }

@@ -21,7 +21,6 @@
 #include "shuffle/peers/handle.h"
 #include "shuffle/peers/leave.h"
 #include "shuffle/peers/progress.h"
-#include "shuffle/sources_sinks/ack_page.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/spare.h"
@@ -218,7 +217,7 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (state == SHUFFLE_IN_FAILED) {
         sink->mode->sink_left(st, sink);
     }
-    shuffle_ack_page_read(st, sink);
+    shuffle_sink_read_ack_page(st, sink);
     shuffle_spare_end(sink);
     if (sink->mode->sink_detached != NULL) {
         sink->mode->sink_detached(st, sink);
@@ -258,7 +257,7 @@ bool shuffle_sink_handle_granted(struct shuffle_streams *st, struct shuffle_sink
         return true;
     }
     if ((flags & SHUFFLE_GRANT_ACK_PAGE) != 0) {
-        shuffle_ack_page_offer(st, sink);
+        shuffle_sink_offer_ack_page(st, sink);
     }
     shuffle_credit_on_flags(sink, flags);
     shuffle_progress_on_grant(st, sink, flags);
@@ -341,7 +340,7 @@ void shuffle_sink_declared_dead(
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
     if (shuffle_sink_is_handle(sink)) {
-        shuffle_ack_page_read(st, sink);
+        shuffle_sink_read_ack_page(st, sink);
         abort_open_streams(st, sink);
         return;
     }
@@ -475,7 +474,7 @@ static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
             shuffle_sink_remove_due(sink, in);
         }
     }
-    shuffle_ack_page_review(st, sink, is_ack_awaited);
+    shuffle_sink_review_ack_page(st, sink, is_ack_awaited);
     return has_handle && st->instreams_count < streams_before;
 }
 

@@ -158,3 +158,21 @@ void shuffle_sink_clear_placement(struct shuffle_sink *sink);
 
 /* Notes that the placement no longer includes the sink. Its run ends with its last stream. */
 void shuffle_sink_retire(struct shuffle_sink *sink);
+
+/* --- a handle's acknowledgements in shared memory (struct shuffle_ack_page) --- */
+
+/* The node reads the page only when somebody waits for an acknowledgement, when the handle's
+ * streams end, and at most SHUFFLE_POSTPONE_MS after a delivery. The program can write anything to
+ * the page, so a number that GRANT could not contain is ignored. These functions accept a sink that
+ * has no page. */
+
+/* Offers a page to the handle, unless it has one or the node has no shared memory. */
+void shuffle_sink_offer_ack_page(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Applies the acknowledgement that the page contains. */
+void shuffle_sink_read_ack_page(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Call this after a delivery. If the acknowledgement `is_awaited`, the node reads the page, and
+ * makes the handle send GRANT for the remaining records. Otherwise the timer does that later. */
+void shuffle_sink_review_ack_page(
+        struct shuffle_streams *st, struct shuffle_sink *sink, bool is_awaited);
