@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/array.h"
 #include "base/text/format.h"
@@ -24,32 +25,26 @@
 struct description {
     struct shuffle_streams *st;
     struct shuffle_cut_blockers *blockers;
-    size_t size; /* the length of the text so far */
     uint64_t congested_node; /* A node whose part of the cut is crossing the network, or 0. */
     uint64_t stuck_node; /* An awaited node whose connection is stuck, or 0. */
     bool has_fault; /* The cut also waits for something other than a full connection. */
 };
 
 /* Appends an item, separated by a semicolon. An item that does not fit is omitted entirely. */
-
 __attribute__((format(printf, 2, 3))) static void add_blocker(
         struct description *desc, const char *format, ...)
 {
     char part[SHUFFLE_CUT_TEXT_BYTES];
-    const char *separator = desc->size == 0 ? "" : "; ";
+    char *text = desc->blockers->text;
+    const char *separator = text[0] == '\0' ? "" : "; ";
     va_list args;
-    int size;
 
     va_start(args, format);
     (void)vsnprintf(part, sizeof(part), format, args);
     va_end(args);
-    size = snprintf(desc->blockers->text + desc->size, sizeof(desc->blockers->text) - desc->size,
-            "%s%s", separator, part);
-    if ((size_t)size >= sizeof(desc->blockers->text) - desc->size) {
-        desc->blockers->text[desc->size] = '\0';
-        return;
+    if (strlen(text) + strlen(separator) + strlen(part) < SHUFFLE_CUT_TEXT_BYTES) {
+        format_append(text, SHUFFLE_CUT_TEXT_BYTES, "%s%s", separator, part);
     }
-    desc->size += (size_t)size;
 }
 
 /* Notes whether the network explains the wait for a node. */
@@ -75,7 +70,7 @@ static void add_network(struct description *desc)
         add_blocker(desc, "%s", why.text);
     } else if (desc->congested_node != 0 && !desc->has_fault) {
         if (shuffle_network_why_late(desc->st, desc->congested_node, &why)) {
-            desc->size = 0; /* The other items are only symptoms. */
+            desc->blockers->text[0] = '\0'; /* The other items are only symptoms. */
             add_blocker(desc, "%s", why.text);
         } else {
             add_blocker(desc, "data from node %" PRIu64 " is still crossing the network",
