@@ -7,10 +7,12 @@
  * leader asks which placements are stale, and the next checkpoint replaces them. Records before
  * the cut follow the old placement, and records after it follow the new one. Sources therefore
  * hold back what they read after their marks until the commit brings the new placement. They
- * continue when all new sinks have accepted their streams.
+ * continue when all new sinks have accepted their streams. Streams to dropped sinks end with MARK
+ * DRAIN. If the outcome is `aborted` or `unknown`, the old placement stays in force.
  *
  * A source that was not held, because its node took no part or stopped waiting for the outcome,
- * may have sent records to the wrong sink. Such a source fails.
+ * may have sent records to the wrong sink. Such a source fails (FAIL 3), because keys may only move
+ * exactly at a cut.
  *
  * The local sink adopts the new placement. If it is no longer included, it ends its run with its
  * last stream. If it is included for the first time, it stops waiting. */

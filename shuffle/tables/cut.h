@@ -25,29 +25,17 @@
  *             missing, and the Barrier would claim that none are.
  *
  * Only one cut is announced at a time, so beginning a cut ends the previous one. MARKs and Barriers
- * may arrive before their Prepare. They are kept for at most `align_timeout`, or until the same
- * member sends a MARK or Barrier of another cut. MARKs and Barriers of a finished or discarded cut
- * are ignored.
+ * of a finished or discarded cut are ignored.
  *
  * Some nodes may take no part in a checkpoint. An OPEN from such a node is deferred until the
  * outcome is known, and an open stream from it is treated as lost. A source with an open stream to
  * it fails, unless all records of that stream are acknowledged. The leader excludes only suspended
  * members. If `is_exact` is set and a connected node that is neither listed nor excluded has a
  * stream here, the attempt fails before anything is marked, and no records are lost.
- * shuffle/barriers/coverage.h describes the outcome for a source whose sink takes no part.
  *
- * A checkpoint can also *rotate* stages, which means that it gives them a new placement. The
- * sources of these stages hold back their records from the mark until the outcome. A commit
- * supplies the new placements. Streams to dropped sinks then end with MARK DRAIN, streams to new
- * sinks are opened, and the other streams continue. A dropped sink ends its run when all its
- * streams have drained. If the outcome is `aborted` or `unknown`, the old placement stays in force.
- * If an `unknown` checkpoint later turns out to be committed, the local sources of these stages
- * fail (FAIL 3), because keys may only move exactly at a cut.
- *
- * LaminarDB members send no MARK. The node waits for the Barrier of such a member only if it has
- * received VnodeData on an open link from that member. After the Barrier, the link is not read
- * until the node is aligned or the attempt ends. The stage `laminar` is cut like any other
- * stage. */
+ * The headers in shuffle/barriers describe the other cases: marks that arrive before their Prepare
+ * (barriers.h), a source whose sink takes no part (coverage.h), a checkpoint that *rotates* stages
+ * to a new placement (rotate.h), and LaminarDB members, which send no MARK (laminar_cut.h). */
 #pragma once
 
 #include "shuffle/wire/wire.h"
