@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/macros.h"
-#include "agreement/control/leader_choice.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/health.h"
@@ -51,28 +50,18 @@ static void update_candidacy(struct node *n)
     s->is_candidate = is_candidate;
 }
 
-static bool is_live_candidate(const void *entry, const void *node)
-{
-    const struct shuffle_member *m = &((const struct shuffle_member_entry *)entry)->facts;
-
-    return m->live && m->active && node_value_of(node, m->id, NODE_SAMPLING_KEY).size > 0;
-}
-
 static bool is_sampler(const struct node *n)
 {
-    const struct shuffle_members *members = &n->streams.members;
-    struct control_members table = {members->items, members->count, sizeof(members->items[0])};
+    for (size_t i = 0; i < n->streams.members.count; i++) {
+        const struct shuffle_member *m = &n->streams.members.items[i].facts;
 
-    if (n->sampling.is_candidate) {
-        return control_leader(table, n->options.id, is_live_candidate, n) == n->options.id;
-    }
-    for (size_t i = 0; i < members->count; i++) {
-        if (is_live_candidate(&members->items[i], n)) {
+        if (m->live && m->active && node_value_of(n, m->id, NODE_SAMPLING_KEY).size > 0 &&
+                (m->id < n->options.id || !n->sampling.is_candidate)) {
             return false;
         }
     }
-    /* No node is healthy, perhaps because none can connect to another, so each reports its view. */
-    return n->state == NODE_ACTIVE && needs_samples(n);
+    /* If no node is healthy, perhaps because none can connect to another, each reports its view. */
+    return n->sampling.is_candidate || (n->state == NODE_ACTIVE && needs_samples(n));
 }
 
 /* --- the events of nodes --- */
