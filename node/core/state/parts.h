@@ -345,8 +345,8 @@ struct node_sources {
 };
 
 struct node;
-typedef void node_crash_listener(struct node *n, uint64_t node, const char *name, const char *stage,
-        uint64_t exit_code, uint64_t signal, uint64_t age_ms);
+struct node_incident;
+typedef void node_crash_listener(struct node *n, const struct node_incident *crash);
 
 /* The crashes and losses of peers (node/monitor/programs/incidents_json.c). */
 struct node_incidents {

@@ -89,11 +89,8 @@ static size_t find(const struct node_incidents *table, const struct node_inciden
 
 static void notify_listener(struct node *n, const struct node_incident *row)
 {
-    uint64_t age_ms = node_incident_age_ms(n, row);
-
-    if (node_is_peer_crash(row, row->stage) && age_ms < NODE_INCIDENT_MS) {
-        n->incidents.on_crash(
-                n, row->node, row->name, row->stage, row->exit_code, row->signal, age_ms);
+    if (node_is_peer_crash(row, row->stage) && node_incident_age_ms(n, row) < NODE_INCIDENT_MS) {
+        n->incidents.on_crash(n, row);
     }
 }
 

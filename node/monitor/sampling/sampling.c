@@ -1,6 +1,5 @@
 #include "node/monitor/sampling/sampling.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -97,17 +96,17 @@ void node_timeline_note_member(
     timeline_add_node_event(timeline_of(n), &event);
 }
 
-void node_timeline_note_crash(struct node *n, uint64_t node, const char *name, const char *stage,
-        uint64_t exit_code, uint64_t signal, uint64_t age_ms)
+void node_timeline_note_crash(struct node *n, const struct node_incident *crash)
 {
-    struct timeline_node_event event = {.at_ms = (int64_t)n->now_ms - (int64_t)age_ms,
+    struct timeline_node_event event = {
+            .at_ms = (int64_t)n->now_ms - (int64_t)node_incident_age_ms(n, crash),
             .kind = TIMELINE_CRASHED,
-            .node = node,
-            .exit_code = exit_code,
-            .signal = signal};
+            .node = crash->node,
+            .exit_code = crash->exit_code,
+            .signal = crash->signal};
 
-    (void)snprintf(event.name, sizeof(event.name), "%s", name);
-    (void)snprintf(event.stage, sizeof(event.stage), "%s", stage);
+    memcpy(event.name, crash->name, sizeof(event.name));
+    memcpy(event.stage, crash->stage, sizeof(event.stage));
     timeline_add_node_event(timeline_of(n), &event);
 }
 

@@ -35,9 +35,7 @@ void node_receive_sample(struct node *n, struct bytes text);
 void node_timeline_note_member(
         struct node *n, const struct gossip_member *m, enum timeline_node_change kind);
 
-/* Adds a crash to the timeline. The texts may be empty, and an unknown code or signal is 0. A later
- * call for the same node, stage and moment updates the crash. */
-void node_timeline_note_crash(struct node *n, uint64_t node, const char *name, const char *stage,
-        uint64_t exit_code, uint64_t signal, uint64_t age_ms);
+/* Adds a crash to the timeline. A later call for the same node, stage and moment updates it. */
+node_crash_listener node_timeline_note_crash;
 
 void node_sampling_close(struct node *n);
