@@ -567,7 +567,7 @@ static void become_active(struct node *n)
 static void publish_left(struct node *n)
 {
     node_publish_backlog(n);
-    node_store_sources(n, node_publish_sources(n));
+    node_publish_sources(n);
     node_update_runs(n);
     node_publish_incidents(n);
     set_state(n, NODE_LEFT);
@@ -686,7 +686,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     }
     node_check_backlog(n);
     node_check_runs(n);
-    node_store_sources(n, node_check_sources(n));
+    node_check_sources(n);
     node_check_keys(n);
     node_check_values(n);
     local_tick(&n->local, now_ms);

@@ -87,7 +87,7 @@ static int restore(struct node *n, struct bytes stored, uint8_t *buffer, struct 
         }
         if (bytes_equal_text(writer_bytes(&key), NODE_SOURCES_KEY)) {
             node_restore_sources(n, writer_bytes(&value));
-            (void)node_publish_sources(n);
+            node_publish_sources(n);
         } else if (restore_entry(n, writer_bytes(&key), writer_bytes(&value), err) != 0) {
             return ERR_INVALID;
         }
@@ -202,13 +202,6 @@ uint64_t node_value_changed(struct node *n, struct bytes key, bool is_persistent
         start_write(n);
     }
     return n->values.changes;
-}
-
-void node_store_sources(struct node *n, bool has_changed)
-{
-    if (has_changed && n->options.checkpoint.has_disk) {
-        (void)node_value_changed(n, bytes_text(NODE_SOURCES_KEY), true);
-    }
 }
 
 void node_check_values(struct node *n)

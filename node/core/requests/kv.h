@@ -25,9 +25,6 @@ void node_check_values(struct node *n);
  * persistent. */
 uint64_t node_value_changed(struct node *n, struct bytes key, bool is_persistent);
 
-/* Stores the node's own entry NODE_SOURCES_KEY with the persistent entries, if it has changed. */
-void node_store_sources(struct node *n, bool has_changed);
-
 /* Handles the end of a write: answers the clients that waited for it, and starts the next write if
  * there were more changes. `why` is NULL on success. */
 void node_values_written(struct node *n, const char *why);

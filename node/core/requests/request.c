@@ -234,7 +234,7 @@ static void request_source_status(
         struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     node_store_source_status(n, r);
-    node_store_sources(n, node_publish_sources(n));
+    node_publish_sources(n);
     node_answer_report(n, client, call, 0, report_state(n->state));
 }
 

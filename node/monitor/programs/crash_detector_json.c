@@ -150,7 +150,7 @@ static void publish_runs(struct node *n)
         list_stages(names, n);
     }
     json_add_digits(object, "run", n->incidents.first_generation);
-    (void)rows_publish(n, NODE_RUNS_KEY, object);
+    rows_publish(n, NODE_RUNS_KEY, object);
 }
 
 void node_update_runs(struct node *n)

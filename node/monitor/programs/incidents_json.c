@@ -406,5 +406,5 @@ void node_publish_incidents(struct node *n)
             (void)rows_append(rows, write_row(row), &room);
         }
     }
-    (void)rows_publish(n, NODE_INCIDENTS_KEY, rows);
+    rows_publish(n, NODE_INCIDENTS_KEY, rows);
 }

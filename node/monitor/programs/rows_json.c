@@ -159,15 +159,13 @@ bool rows_append(struct json_object *array, struct json_object *object, size_t *
     return true;
 }
 
-bool rows_publish(struct node *n, const char *key, struct json_object *document)
+void rows_publish(struct node *n, const char *key, struct json_object *document)
 {
     struct bytes published = node_member_value(n->gossip.self, key);
     char *text = json_finish(document);
-    bool has_changed = !bytes_equal_text(published.size == 0 ? bytes_text("[]") : published, text);
 
-    if (has_changed) {
+    if (!bytes_equal_text(published.size == 0 ? bytes_text("[]") : published, text)) {
         node_publish(n, key, text);
     }
     free(text);
-    return has_changed;
 }

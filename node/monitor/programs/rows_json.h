@@ -42,5 +42,5 @@ bool rows_read(const struct row_field *table, unsigned uses, void *row, struct j
 bool rows_append(struct json_object *array, struct json_object *object, size_t *room);
 
 /* Frees the document and publishes it, unless the KV entry has that value already. An absent entry
- * equals an empty array. Returns true if the entry has changed. */
-bool rows_publish(struct node *n, const char *key, struct json_object *document);
+ * equals an empty array. */
+void rows_publish(struct node *n, const char *key, struct json_object *document);

@@ -427,14 +427,14 @@ static void append_watched(
 
 /* An entry that has become empty is kept, because other nodes take only an existing entry as the
  * word of its node. */
-bool node_publish_sources(struct node *n)
+void node_publish_sources(struct node *n)
 {
     struct json_object *rows = json_object_new_array();
     size_t room = NODE_SOURCES_ENTRY_BYTES - strlen("[");
 
     append_watched(rows, n, NODE_SOURCE_CRASHED, &room);
     append_watched(rows, n, NODE_SOURCE_RUNNING, &room);
-    return rows_publish(n, NODE_SOURCES_KEY, rows);
+    rows_publish(n, NODE_SOURCES_KEY, rows);
 }
 
 /* --- learning from other nodes and earlier runs --- */
@@ -496,10 +496,10 @@ static void follow_member(struct node *n, const struct gossip_member *m)
     }
 }
 
-bool node_check_sources(struct node *n)
+void node_check_sources(struct node *n)
 {
     if (n->now_ms < n->sources.check_ms) {
-        return false;
+        return;
     }
     n->sources.check_ms = n->now_ms + CHECK_MS;
     expire(n);
@@ -508,5 +508,5 @@ bool node_check_sources(struct node *n)
             i++) {
         follow_member(n, n->gossip.members.list[i]);
     }
-    return node_publish_sources(n);
+    node_publish_sources(n);
 }

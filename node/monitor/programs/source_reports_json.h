@@ -67,9 +67,9 @@ struct json_object *node_read_source_rows(const struct gossip_member *m);
 /* Adopts the sources in the value of NODE_SOURCES_KEY that an earlier run has stored. */
 void node_restore_sources(struct node *n, struct bytes stored);
 
-/* Updates NODE_SOURCES_KEY. Returns true if it has changed, and must be stored. */
-bool node_publish_sources(struct node *n);
+/* Updates NODE_SOURCES_KEY, which the node stores whenever it changes. */
+void node_publish_sources(struct node *n);
 
 /* Call this on every tick. Once a second, it expires entries, logs crashes, adopts the sources of
- * absent members, and returns the result of node_publish_sources. */
-bool node_check_sources(struct node *n);
+ * absent members, and calls node_publish_sources. */
+void node_check_sources(struct node *n);
