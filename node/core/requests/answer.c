@@ -64,12 +64,6 @@ void node_answer_report(struct node *n, uint32_t client, uint32_t call, int exit
     free(report);
 }
 
-void node_answer_error(
-        struct node *n, uint32_t client, uint32_t call, int exit_code, const struct error *err)
-{
-    node_answer_report(n, client, call, exit_code, report_error(err->text));
-}
-
 void node_refuse_request(
         struct node *n, uint32_t client, uint32_t call, int exit_code, const char *format, ...)
 {
@@ -79,7 +73,7 @@ void node_refuse_request(
     va_start(args, format);
     (void)vsnprintf(err.text, sizeof(err.text), format, args);
     va_end(args);
-    node_answer_error(n, client, call, exit_code, &err);
+    node_answer_report(n, client, call, exit_code, report_error(err.text));
 }
 
 bool node_admit_long_lived(struct node *n, uint32_t client, enum local_wait wait, struct error *why)
@@ -121,7 +115,7 @@ bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, u
         return false;
     }
     if (local_wait_is_long_lived(wait) && !node_admit_long_lived(n, client, wait, &err)) {
-        node_answer_error(n, client, call, 1, &err);
+        node_refuse_request(n, client, call, 1, "%s", err.text);
         return false;
     }
     c->wait = wait;

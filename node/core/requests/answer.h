@@ -26,10 +26,6 @@ void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *repo
 void node_answer_report(
         struct node *n, uint32_t client, uint32_t call, int exit_code, char *report);
 
-/* Sends the error as the last answer to a call. */
-void node_answer_error(
-        struct node *n, uint32_t client, uint32_t call, int exit_code, const struct error *err);
-
 /* Formats an error message, and sends it as the last answer to a call. */
 void node_refuse_request(struct node *n, uint32_t client, uint32_t call, int exit_code,
         const char *format, ...) __attribute__((format(printf, 5, 6)));

@@ -315,7 +315,7 @@ void node_forget_voters(struct node *n, uint32_t client, uint32_t call, const st
     code = needs_leader ? commit_forget_begin(&n->commit, &forget.command, &err)
                         : check_dismissal(n, &forget, &err);
     if (code != 0) {
-        node_answer_error(n, client, call, 1, &err);
+        node_refuse_request(n, client, call, 1, "%s", err.text);
     } else if (!needs_leader) {
         node_answer_report(n, client, call, 0, dismiss_members(n, &forget));
     } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET_NODE, call)) {

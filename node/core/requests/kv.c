@@ -247,36 +247,30 @@ static int check_key(const struct request *r, struct error *err)
     return 0;
 }
 
-/* The KV entry often belongs to another node, in which case the message names that node. */
-static void explain_missing_entry(const struct node *n, const struct request *r, struct error *err)
-{
-    struct gossip_kv_cursor cursor = {.index = 0};
-    uint64_t found_id;
-
-    if (r->node == 0 && gossip_kv_scan(&n->gossip, r->key, &cursor, &found_id)) {
-        (void)error_set(err, ERR_NOT_FOUND,
-                "this node has no KV entry \"%.*s\", but node %" PRIu64
-                " does; read it with --node %" PRIu64,
-                (int)r->key.size, (const char *)r->key.data, found_id, found_id);
-        return;
-    }
-    (void)error_set(err, ERR_NOT_FOUND, "there is no KV entry \"%.*s\"", (int)r->key.size,
-            (const char *)r->key.data);
-}
-
+/* A missing KV entry often belongs to another node, in which case the message names that node. */
 void node_kv_get(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     const struct gossip_member *owner = node_requested_member(n, client, call, r);
-    const struct kv_entry *entry = owner == NULL ? NULL : kv_state_get(&owner->state, r->key);
-    struct error err;
+    struct gossip_kv_cursor cursor = {.index = 0};
+    const struct kv_entry *entry;
+    uint64_t found_id;
 
+    if (owner == NULL) {
+        return;
+    }
+    entry = kv_state_get(&owner->state, r->key);
     if (entry != NULL) {
         struct report_kv_entry report = describe_entry(node_member_id(owner), entry);
 
         node_answer_report(n, client, call, 0, report_kv_entry(&report));
-    } else if (owner != NULL) {
-        explain_missing_entry(n, r, &err);
-        node_answer_error(n, client, call, 1, &err);
+    } else if (r->node == 0 && gossip_kv_scan(&n->gossip, r->key, &cursor, &found_id)) {
+        node_refuse_request(n, client, call, 1,
+                "this node has no KV entry \"%.*s\", but node %" PRIu64
+                " does; read it with --node %" PRIu64,
+                (int)r->key.size, (const char *)r->key.data, found_id, found_id);
+    } else {
+        node_refuse_request(n, client, call, 1, "there is no KV entry \"%.*s\"", (int)r->key.size,
+                (const char *)r->key.data);
     }
 }
 
@@ -320,7 +314,7 @@ void node_kv_change(struct node *n, uint32_t client, uint32_t call, const struct
     uint64_t change;
 
     if (check_key(r, &err) != 0 || change_entry(n, r, &err) != 0) {
-        node_answer_error(n, client, call, 1, &err);
+        node_refuse_request(n, client, call, 1, "%s", err.text);
         return;
     }
     /* The other states end with early rounds of their own. */

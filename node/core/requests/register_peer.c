@@ -64,7 +64,7 @@ void node_request_register_peer(
     int code;
 
     if (check_id(n, r->node, &err) != 0 || read_address(r->address, &address, &err) != 0) {
-        node_answer_error(n, client, call, 1, &err);
+        node_refuse_request(n, client, call, 1, "%s", err.text);
         return;
     }
     (void)addr_format(&address, text);

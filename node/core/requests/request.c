@@ -167,7 +167,7 @@ static void request_key_order(
     if (code == 0) {
         node_answer_report(n, client, call, 0, report_key_order(n, &order));
     } else {
-        node_answer_error(n, client, call, 1, &err);
+        node_refuse_request(n, client, call, 1, "%s", err.text);
     }
     keyring_wipe(&order, sizeof(order));
 }
@@ -212,7 +212,7 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
     if (r->report.directory.size > 0) {
         c->wait_text_bytes = 0;
         if (node_store_report(n, client, r, &err) != 0) {
-            node_answer_error(n, client, call, 1, &err);
+            node_refuse_request(n, client, call, 1, "%s", err.text);
         } else {
             node_destinations_read_report(n, r);
             node_answer_report(n, client, call, 0, report_ended_sources(n, r->key));
@@ -274,7 +274,7 @@ void node_request(struct node *n, uint32_t client, const struct shuffle_wire_cal
     struct error err;
 
     if (request_parse(&r, call->json, &err) != 0) {
-        node_answer_error(n, client, call->id, 2, &err);
+        node_refuse_request(n, client, call->id, 2, "%s", err.text);
         return;
     }
     handlers[r.command](n, client, call->id, &r);
