@@ -42,9 +42,9 @@
     X(REQUEST_PROGRAM_STARTED, "program_started", request_program, SOCKET_ONLY)                    \
     X(REQUEST_PROGRAM_ENDED, "program_ended", request_program, SOCKET_ONLY)                        \
     /* Finds the partition and the node that hold a key of `stage`. */                             \
-    X(REQUEST_OWNER, "owner", node_request_owner, SOCKET_ONLY)                                     \
+    X(REQUEST_OWNER, "owner", request_owner, SOCKET_ONLY)                                          \
     /* Sets the `address` at which this node connects to `node`. */                                \
-    X(REQUEST_REGISTER_PEER, "register_peer", node_request_register_peer, SOCKET_ONLY)             \
+    X(REQUEST_REGISTER_PEER, "register_peer", request_register_peer, SOCKET_ONLY)                  \
     /* Fails this node's member of the group `name`, and tells the others the `reason`. */         \
     X(REQUEST_ABORT_GROUP, "abort_group", request_abort_group, SOCKET_ONLY)                        \
     X(REQUEST_KV_GET, "kv_get", node_kv_get, READ("/v1/kv/", 404))                                 \

@@ -1,9 +1,14 @@
 #include "node/core/requests/request.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
 #include "api/request.h"
 #include "api/request_json.h"
 #include "node/admission/destinations.h"
 #include "node/core/cluster/cluster_keys.h"
+#include "node/core/cluster/introductions.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/requests/forget.h"
 #include "node/core/requests/kv.h"
@@ -15,6 +20,11 @@
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/timeline_json.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/exactly_once/placements.h"
+#include "shuffle/sources_sinks/latest_placement.h"
+#include "shuffle/sources_sinks/open_send.h"
+#include "shuffle/tables/key_owners.h"
 
 /* --- members --- */
 
@@ -45,6 +55,82 @@ static void request_members(struct node *n, uint32_t client, uint32_t call, cons
         n->local.clients[client].wait_number = r->wait;
         node_answer_members(n);
     }
+}
+
+static size_t count_other_registrations(const struct shuffle_remotes *peers, uint64_t id)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < peers->count; i++) {
+        if (peers->items[i]->is_registered && peers->items[i]->id != id) {
+            count++;
+        }
+    }
+    return count;
+}
+
+static int check_peer_id(const struct node *n, uint64_t id, struct error *err)
+{
+    if (id == 0) {
+        return error_set(err, ERR_INVALID,
+                "a peer needs a node id from 1 to 2^64-1, which in JSON is a string of digits");
+    }
+    if (id == n->options.id) {
+        return error_set(
+                err, ERR_INVALID, "node %" PRIu64 " is the local node, which needs no address", id);
+    }
+    if (count_other_registrations(&n->pool.remotes, id) >= NODE_REGISTERED_MAX) {
+        return error_set(err, ERR_FULL,
+                "%d peers are already registered, which is the limit; restart the node to remove "
+                "them",
+                NODE_REGISTERED_MAX);
+    }
+    return 0;
+}
+
+static int read_address(struct bytes text, struct addr *address, struct error *err)
+{
+    if (addr_parse(text, address) && addr_is_target(address)) {
+        return 0;
+    }
+    text = request_excerpt(text);
+    return error_set(err, ERR_INVALID,
+            "\"%.*s\" is not the IP address and port of a node, such as 192.0.2.7:7742 or "
+            "[2001:db8::7]:7742",
+            (int)text.size, (const char *)text.data);
+}
+
+/* Sets the address of another node. The connection pool stores the address as it does for the
+ * setting shuffle.peer, until the node stops. */
+static void request_register_peer(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    char answer[64 + ADDR_TEXT_BYTES];
+    char text[ADDR_TEXT_BYTES];
+    struct addr address;
+    struct error err;
+    int code;
+
+    if (check_peer_id(n, r->node, &err) != 0 || read_address(r->address, &address, &err) != 0) {
+        node_refuse_request(n, client, call, 1, "%s", err.text);
+        return;
+    }
+    (void)addr_format(&address, text);
+    code = shuffle_pool_register(&n->pool, n->now_ms, r->node, &address);
+    if (code == ERR_FULL) {
+        node_refuse_request(n, client, call, 1,
+                "the node already knows %zu other nodes, which is the limit",
+                n->pool.remotes.count);
+        return;
+    }
+    if (code != 0) {
+        node_refuse_request(n, client, call, 1, "%s is the address of the local node", text);
+        return;
+    }
+    node_introductions_request(n, r->node);
+    (void)snprintf(
+            answer, sizeof(answer), "{\"node\":\"%" PRIu64 "\",\"address\":\"%s\"}", r->node, text);
+    node_answer(n, client, call, 0, true, bytes_text(answer));
 }
 
 /* --- monitoring --- */
@@ -236,6 +322,88 @@ static void request_source_status(
     node_store_source_status(n, r);
     node_publish_sources(n);
     node_answer_report(n, client, call, 0, report_state(n->state));
+}
+
+/* --- the owners of keys --- */
+
+struct owner {
+    const struct shuffle_partition *partition; /* NULL if the stage has no partitions */
+    uint64_t node; /* 0 while nobody holds the key */
+};
+
+static struct shuffle_sink_id sink_of_hash(
+        const struct node *n, const struct shuffle_wire_sinks *sinks, uint64_t hash)
+{
+    struct shuffle_placement placement;
+    struct shuffle_sink_id sink;
+
+    shuffle_placement_init(&placement, n->streams.owner_tables, sinks);
+    sink = shuffle_placement_sink(&placement, shuffle_placement_owner(&placement, hash));
+    shuffle_placement_close(&placement);
+    return sink;
+}
+
+/* Returns the at-most-once sinks that a new source would use: the sinks that running sources
+ * use, or all of the stage's sinks if no source is running. */
+static struct shuffle_wire_sinks at_most_once_sinks(const struct node *n, struct bytes name)
+{
+    const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
+    struct shuffle_wire_sinks all =
+            shuffle_open_send_list_sinks(&n->streams, name, &(struct shuffle_excluded){0});
+    struct shuffle_wire_sinks in_use = {0};
+    struct shuffle_stage unused = {0};
+
+    memcpy(unused.name, name.data, name.size);
+    shuffle_latest_placement_find(&n->streams, stage != NULL ? stage : &unused, &all, &in_use);
+    return in_use.packed.size > 0 ? in_use : all;
+}
+
+/* Chooses among the kinds of sinks in the same order as a source does. Returns false if the stage is
+ * unknown. */
+static bool find_owner(const struct node *n, struct bytes stage, uint64_t hash, struct owner *owner)
+{
+    const struct shuffle_partition *partitions = commit_find_partitions(&n->commit, stage);
+    const struct shuffle_wire_sinks *placed = commit_find_unpartitioned_sinks(&n->commit, stage);
+    const struct shuffle_stage *local = shuffle_stage_find(&n->streams, stage);
+    struct shuffle_wire_sinks sinks;
+
+    *owner = (struct owner){.node = 0};
+    if (partitions != NULL) {
+        owner->partition = &partitions[hash % partitions->count];
+        owner->node = owner->partition->holder.number != 0 ? owner->partition->holder.node : 0;
+        return true;
+    }
+    if (placed != NULL && shuffle_placements_in_force(&n->streams, stage) != NULL) {
+        struct shuffle_sink_id sink = sink_of_hash(n, placed, hash);
+
+        owner->node = shuffle_sink_is_committing(&n->streams, stage, &sink) ? sink.node : 0;
+        return true;
+    }
+    sinks = at_most_once_sinks(n, stage);
+    if (sinks.packed.size > 0) {
+        owner->node = sink_of_hash(n, &sinks, hash).node;
+    }
+    return placed != NULL || (local != NULL && local->sink != NULL) ||
+           node_has_remote_sink(n, stage);
+}
+
+/* Finds the partition and the node that hold a key. The answer follows from what this node knows,
+ * without asking the leader. */
+static void request_owner(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct owner owner;
+
+    if (!node_check_requested_stage(n, client, call, r)) {
+        return;
+    }
+    if (find_owner(n, r->stage, r->hash, &owner)) {
+        node_answer_report(
+                n, client, call, 0, report_owner(n, r->stage, owner.partition, owner.node));
+        return;
+    }
+    node_refuse_request(n, client, call, 1,
+            "stage %.*s has no partitions and no sinks; check its name, or start its sinks first",
+            (int)r->stage.size, (const char *)r->stage.data);
 }
 
 /* --- launchers --- */

@@ -14,9 +14,6 @@ enum {
 
 void node_request(struct node *n, uint32_t client, const struct shuffle_wire_call *call);
 
-node_handler node_request_owner;
-node_handler node_request_register_peer;
-
 /* Answers clients that wait for a number of members, if there are enough now. */
 void node_answer_members(struct node *n);
 
