@@ -7,7 +7,6 @@
 #include "base/xmalloc.h"
 #include "agreement/commit/policy/quorum.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/sources_sinks/sink.h"
 

@@ -5,7 +5,6 @@
 #include "agreement/commit/diagnosis/waiting.h"
 #include "agreement/commit/state/stages.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/tables/stage_set.h"
 

@@ -4,7 +4,6 @@
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/unknown_senders.h"
-#include "node/core/state/output.h"
 #include "node/monitor/health/health.h"
 
 /* For an address that belongs to no member, such as a seed, encrypted and unencrypted datagrams

@@ -23,7 +23,6 @@
 #include "node/core/requests/kv.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
-#include "node/core/state/output.h"
 #include "node/local/area_transfer.h"
 #include "node/monitor/health/dead_members.h"
 #include "node/monitor/health/fault_log.h"

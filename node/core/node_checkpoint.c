@@ -13,7 +13,6 @@
 #include "node/core/requests/events.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
-#include "node/core/state/output.h"
 #include "shuffle/barriers/rotate.h"
 #include "shuffle/link/info.h"
 

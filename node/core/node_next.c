@@ -29,7 +29,6 @@
 #include <assert.h>
 
 #include "node/core/encrypt.h"
-#include "node/core/state/output.h"
 #include "node/core/trace.h"
 
 enum step {

@@ -11,7 +11,6 @@
 #include "node/core/cluster/published_sinks.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/requests/answer.h"
-#include "node/core/state/output.h"
 #include "node/local/area_transfer.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/health.h"

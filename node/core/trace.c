@@ -2,8 +2,6 @@
 
 #include <inttypes.h>
 
-#include "node/core/state/output.h"
-
 /* --- connections --- */
 
 void node_trace_connection(struct node *n, const struct shuffle_pool_action *action)

@@ -7,7 +7,6 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "shuffle/link/info.h"
 #include "shuffle/wire/wire.h"
 

@@ -4,7 +4,6 @@
 
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/session.h"
-#include "node/core/state/output.h"
 #include "shuffle/link/introduction.h"
 
 static void introduce(struct node *n, uint64_t id)

@@ -2,7 +2,6 @@
 
 #include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 
 enum {
     VERSION_BYTES = 32,

@@ -5,7 +5,6 @@
 
 #include "base/sort.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "shuffle/sources_sinks/spare.h"
 
 static const char *const KEYS[NODE_SINK_LISTS] = {

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 
 #include "node/core/cluster/cluster_keys.h"
-#include "node/core/state/output.h"
 
 /* Returns the sender's row in the table. A new sender replaces the oldest row if that row was
  * logged at least a minute ago. Returns NULL if no row can be replaced. */

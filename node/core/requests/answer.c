@@ -8,7 +8,6 @@
 
 #include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
 
 enum {

@@ -6,7 +6,6 @@
 
 #include "node/admission/destinations.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/dead_members.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"

@@ -11,7 +11,6 @@
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/requests/events.h"
-#include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/programs/source_reports_json.h"
 

@@ -13,7 +13,6 @@
 #include "node/core/requests/forget.h"
 #include "node/core/requests/kv.h"
 #include "node/core/requests/remote.h"
-#include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/metrics/metrics.h"
 #include "node/monitor/programs/crash_detector_json.h"

@@ -1,7 +1,14 @@
 #include "node/core/state/state.h"
 
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
 enum {
     US_PER_MS = 1000,
+    LOG_EVERY_MS = 60000,
+    NUMBER_BYTES = sizeof("18446744073709551615"),
 };
 
 const char *node_state_name(enum node_state state)
@@ -63,4 +70,96 @@ void node_note_clock_reading(struct node *n, uint64_t now_us)
 void node_count_invalid_control(struct node *n)
 {
     n->invalid_control_count++;
+}
+
+/* --- output --- */
+
+void node_queue_action(struct node *n, const struct node_action *action)
+{
+    *(struct node_action *)actions_push(&n->own) = *action;
+}
+
+/* Traces have a limit of their own, so that they displace no other message. */
+static bool has_room(const struct node *n, enum node_log_level urgency)
+{
+    if (urgency == NODE_DEBUG) {
+        return n->queued_traces < NODE_QUEUED_ACTIONS_MAX;
+    }
+    return n->own.count - n->queued_traces < NODE_QUEUED_ACTIONS_MAX;
+}
+
+void node_log(struct node *n, enum node_log_level urgency, const char *format, ...)
+{
+    struct error line;
+    va_list args;
+
+    if (!has_room(n, urgency)) {
+        return;
+    }
+    if (urgency == NODE_DEBUG) {
+        n->queued_traces++;
+    }
+    va_start(args, format);
+    (void)vsnprintf(line.text, sizeof(line.text), format, args);
+    va_end(args);
+    node_queue_action(n, &(struct node_action){.type = NODE_LOG,
+                                 .urgency = urgency,
+                                 .text = actions_copy(&n->own, line.text, strlen(line.text) + 1)});
+}
+
+bool node_may_log_again(const struct node *n, uint64_t *logged_ms)
+{
+    if (*logged_ms != 0 && n->now_ms < *logged_ms + LOG_EVERY_MS) {
+        return false;
+    }
+    *logged_ms = n->now_ms;
+    return true;
+}
+
+void node_publish(struct node *n, const char *key, const char *value)
+{
+    struct error err;
+
+    if (gossip_kv_publish(&n->gossip, bytes_text(key), bytes_text(value), &err) != 0) {
+        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
+    }
+}
+
+void node_publish_number(struct node *n, const char *key, uint64_t number)
+{
+    char value[NUMBER_BYTES];
+
+    (void)snprintf(value, sizeof(value), "%" PRIu64, number);
+    node_publish(n, key, value);
+}
+
+void node_publish_order(struct node *n, const char *key, uint64_t number)
+{
+    char value[NUMBER_BYTES];
+    struct error err;
+
+    (void)snprintf(value, sizeof(value), "%" PRIu64, number);
+    if (gossip_kv_set_with_ttl(&n->gossip, n->now_ms, bytes_text(key), bytes_text(value), &err) !=
+            0) {
+        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
+    }
+}
+
+void node_unpublish(struct node *n, const char *key)
+{
+    (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
+}
+
+bool node_next_own_action(struct node *n, struct node_action *action)
+{
+    const struct node_action *own = actions_pop(&n->own);
+
+    if (own == NULL) {
+        return false;
+    }
+    if (own->type == NODE_LOG && own->urgency == NODE_DEBUG) {
+        n->queued_traces--;
+    }
+    *action = *own;
+    return true;
 }

@@ -1,4 +1,4 @@
-/* The state of a whole node: its options, its actions, and struct node itself.
+/* The state of a whole node: its options, its actions, struct node itself, and its output.
  *
  * This is the lowest layer of node/core. The life cycle and the public functions are in
  * node/core/node.h. */
@@ -140,8 +140,6 @@ struct node {
     bool is_stopping; /* Shutdown was requested, but draining may not have begun yet. */
     uint64_t stop_ms; /* When shutdown was requested. */
     uint64_t invalid_control_count; /* The number of invalid control messages. */
-
-    /* state/output.c */
     struct actions own; /* Actions of the node itself that node_next has yet to return. */
     size_t queued_traces; /* How many of those actions are messages of the level NODE_DEBUG. */
 
@@ -259,3 +257,27 @@ void node_note_clock_reading(struct node *n, uint64_t now_us);
 
 /* Counts a control message that could not be decoded. */
 void node_count_invalid_control(struct node *n);
+
+/* --- output: queued actions, log messages, and the KV entries that the node publishes --- */
+
+void node_queue_action(struct node *n, const struct node_action *action);
+
+/* Queues a log message, or drops it if NODE_QUEUED_ACTIONS_MAX actions are already queued. */
+void node_log(struct node *n, enum node_log_level urgency, const char *format, ...)
+        __attribute__((format(printf, 3, 4)));
+
+/* Limits a log message to once a minute. Returns true, and sets `*logged_ms` to the current
+ * time, if the message was never logged or was last logged at least a minute ago. */
+bool node_may_log_again(const struct node *n, uint64_t *logged_ms);
+
+/* Sets one of the node's own KV entries, and logs an error if that fails. */
+void node_publish(struct node *n, const char *key, const char *value);
+void node_publish_number(struct node *n, const char *key, uint64_t number);
+void node_unpublish(struct node *n, const char *key);
+
+/* Publishes an order to all nodes, as an entry that expires. A repeated order is gossiped again
+ * only if its number differs. */
+void node_publish_order(struct node *n, const char *key, uint64_t number);
+
+/* Removes the oldest queued action. Returns false if there is none. */
+bool node_next_own_action(struct node *n, struct node_action *action);

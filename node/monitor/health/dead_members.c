@@ -8,7 +8,6 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 
 enum {
     REMEMBERED_MS = 7 * 24 * 3600 * 1000,

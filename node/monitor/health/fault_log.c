@@ -5,7 +5,6 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "node/core/cluster/named_text.h"
-#include "node/core/state/output.h"
 #include "node/monitor/health/health.h"
 #include "shuffle/data_path/stage.h"
 

@@ -10,7 +10,6 @@
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/old_members.h"
-#include "node/core/state/output.h"
 #include "node/monitor/health/dead_members.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/stage.h"

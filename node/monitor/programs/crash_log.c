@@ -6,7 +6,6 @@
 #include "base/array.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
-#include "node/core/state/output.h"
 
 #define OTHER_PROGRAMS "another program"
 

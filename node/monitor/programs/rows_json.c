@@ -9,7 +9,6 @@
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "shuffle/report.h"
 
 #define SOURCE(member, kind)                                                                       \

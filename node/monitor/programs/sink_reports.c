@@ -10,7 +10,6 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "shuffle/report.h"

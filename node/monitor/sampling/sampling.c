@@ -5,7 +5,6 @@
 
 #include "base/macros.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/sampling/sample_json.h"

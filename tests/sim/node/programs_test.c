@@ -1,7 +1,6 @@
 /* What a node answers to its programs, and what it logs for its operator. */
 #include "base/macros.h"
 #include "node/core/cluster/named_text.h"
-#include "node/core/state/output.h"
 #include "shuffle/wire/record.h"
 #include "tests/sim/node/requests.h"
 
