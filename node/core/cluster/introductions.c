@@ -3,7 +3,6 @@
 #include <inttypes.h>
 
 #include "node/core/cluster/member_view.h"
-#include "node/core/cluster/session.h"
 #include "shuffle/link/introduction.h"
 
 static void introduce(struct node *n, uint64_t id)

@@ -11,7 +11,6 @@
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/cluster/session.h"
 #include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/data_path/source_state.h"
