@@ -91,13 +91,6 @@ enum node_claim node_find_claim(const struct node *n, const struct gossip_member
     return strongest;
 }
 
-const struct gossip_member *node_duplicate(const struct node *n)
-{
-    const struct gossip_member *claimant;
-
-    return node_find_claim(n, &claimant) == NODE_CLAIM_LIVE ? claimant : NULL;
-}
-
 bool node_id_is_uncontested(const struct node *n)
 {
     const struct gossip_member *claimant;

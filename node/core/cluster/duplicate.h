@@ -6,9 +6,6 @@
 
 #include "node/core/state/state.h"
 
-/* Returns another live member that has this node's id, or NULL. */
-const struct gossip_member *node_duplicate(const struct node *n);
-
 /* Returns true if no other member has, or may turn out to have, a claim on this node's id. */
 bool node_id_is_uncontested(const struct node *n);
 

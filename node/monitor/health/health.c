@@ -531,7 +531,7 @@ static void log_names(struct node *n)
 static bool find_fault(const struct node *n, struct error *reason)
 {
     const struct node_refusal *refusal = find_refusal(n);
-    const struct gossip_member *duplicate = node_duplicate(n);
+    const struct gossip_member *duplicate;
     char text[ADDR_TEXT_BYTES];
 
     if (n->state == NODE_JOINING && refusal != NULL) {
@@ -540,7 +540,7 @@ static bool find_fault(const struct node *n, struct error *reason)
         (void)error_set(reason, 0, "still looking for the cluster");
     } else if (n->state != NODE_ACTIVE) {
         (void)error_set(reason, 0, "leaving");
-    } else if (duplicate != NULL) {
+    } else if (node_find_claim(n, &duplicate) == NODE_CLAIM_LIVE) {
         (void)error_set(reason, 0, "the node at %s has the same node.id as this node",
                 addr_format(&duplicate->id.addr, text));
     } else if (n->checkpoint.is_fenced) {
