@@ -48,10 +48,10 @@ static void add_sink(
     json_add_flag(row, "live", sink->presence != PIPELINE_DEAD && sink->presence != PIPELINE_LEFT);
     json_add_bytes_or_null(row, "kind", report.kind);
     json_add_bytes_or_null(row, "to", report.to);
-    json_add_number_or_null(row, "partition", p->partition != ROW_UNKNOWN, p->partition);
+    rows_add_optional(row, "partition", p->partition);
     json_add_bytes_or_null(row, "directory", report.directory);
-    json_add_number_or_null(row, "worker", report.worker != ROW_UNKNOWN, report.worker);
-    json_add_number_or_null(row, "records", p->records != ROW_UNKNOWN, p->records);
+    rows_add_optional(row, "worker", report.worker);
+    rows_add_optional(row, "records", p->records);
     json_add_number_or_null(row, "age_ms", p->records != ROW_UNKNOWN, sink->age_ms);
     rows_write(request_report_fields, ROW_PIPELINE, &report, row);
     json_add_flag(row, "is_stale", sink->is_stale);
@@ -220,10 +220,8 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
     left_out += add_sinks(json_add_array(object, "sink_rows"), n, stage, limit);
     left_out += add_sources(json_add_array(object, "source_rows"), n, view, stage, limit);
     if (stage->peers_count > 0) {
-        json_add_number_or_null(
-                object, "last_read_ms", stage->last_read_ms != ROW_UNKNOWN, stage->last_read_ms);
-        json_add_number_or_null(object, "last_alignment_ms",
-                stage->last_alignment_ms != ROW_UNKNOWN, stage->last_alignment_ms);
+        rows_add_optional(object, "last_read_ms", stage->last_read_ms);
+        rows_add_optional(object, "last_alignment_ms", stage->last_alignment_ms);
         left_out += pipeline_peers_answer(json_add_array(object, "peer_rows"), n, stage, limit);
     }
     json_add_number(object, "rows_left_out", left_out);

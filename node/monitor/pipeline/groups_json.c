@@ -78,7 +78,7 @@ static void insert_member(struct pipeline_group *group, const struct pipeline_gr
 
 static void read_member(struct pipeline_group *group, uint64_t node, struct json_object *row)
 {
-    struct pipeline_group_member member = {.node = node, .rank = ROW_UNKNOWN};
+    struct pipeline_group_member member = {.node = node, .rank = rows_read_optional(row, "rank")};
     struct bytes wait = json_text(row, "wait");
 
     group->size = json_number(row, "size");
@@ -88,9 +88,6 @@ static void read_member(struct pipeline_group *group, uint64_t node, struct json
     } else {
         group->joining_count++;
         member.activity = SHUFFLE_ACTIVITY_JOINING;
-    }
-    if (json_field(row, "rank") != NULL) {
-        member.rank = json_number(row, "rank");
     }
     member.has_barrier = bytes_to_u64(json_text(row, "barrier"), &member.barrier);
     insert_member(group, &member);
@@ -123,7 +120,7 @@ static void answer_members(
         json_add_digits(row, "node", member->node);
         json_add_bytes_or_null(row, "name", bytes_is_utf8(name) ? name : bytes_text(""));
         json_add_text(row, "state", shuffle_group_activity_name(member->activity));
-        json_add_number_or_null(row, "rank", member->rank != ROW_UNKNOWN, member->rank);
+        rows_add_optional(row, "rank", member->rank);
         if (member->has_barrier) {
             json_add_digits(row, "barrier", member->barrier);
         } else {

@@ -197,13 +197,6 @@ static void read_progress(struct pipeline_peer *peer, struct json_object *own)
     (void)bytes_to_u64(json_text(own, "process"), &peer->process);
 }
 
-static void keep_smallest(uint64_t *smallest, struct json_object *row, const char *field)
-{
-    if (json_field(row, field) != NULL) {
-        *smallest = MIN(*smallest, json_number(row, field));
-    }
-}
-
 void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stage,
         const struct pipeline_node *node, struct json_object *row)
 {
@@ -216,8 +209,9 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
     if (own == NULL) {
         return;
     }
-    keep_smallest(&stage->last_read_ms, own, "last_read_ms");
-    keep_smallest(&stage->last_alignment_ms, own, "last_alignment_ms");
+    stage->last_read_ms = MIN(stage->last_read_ms, rows_read_optional(own, "last_read_ms"));
+    stage->last_alignment_ms =
+            MIN(stage->last_alignment_ms, rows_read_optional(own, "last_alignment_ms"));
     receiver = read_credit_wait(view, stage, row);
     if (json_number(own, "wait") == SHUFFLE_PEER_WAIT_BARRIER) {
         (void)peer_in(view, stage, own, "awaited"); /* An absent peer has no other report. */

@@ -144,6 +144,16 @@ bool rows_read(const struct row_field *table, unsigned uses, void *row, struct j
     return is_valid;
 }
 
+void rows_add_optional(struct json_object *object, const char *name, uint64_t number)
+{
+    json_add_number_or_null(object, name, number != ROW_UNKNOWN, number);
+}
+
+uint64_t rows_read_optional(struct json_object *object, const char *name)
+{
+    return json_field(object, name) == NULL ? ROW_UNKNOWN : json_number(object, name);
+}
+
 bool rows_append(struct json_object *array, struct json_object *object, size_t *room)
 {
     size_t size = strlen(json_object_to_json_string_ext(

@@ -37,6 +37,10 @@ void rows_write_known(
  * left out. Returns false if an id is left out or invalid. */
 bool rows_read(const struct row_field *table, unsigned uses, void *row, struct json_object *object);
 
+/* These write and read a single number that may be ROW_UNKNOWN, which is null in JSON. */
+void rows_add_optional(struct json_object *object, const char *name, uint64_t number);
+uint64_t rows_read_optional(struct json_object *object, const char *name);
+
 /* Appends the object to the array if it fits into `*room` bytes together with a comma, and reduces
  * `*room`. Otherwise releases the object and returns false. */
 bool rows_append(struct json_object *array, struct json_object *object, size_t *room);

@@ -160,11 +160,6 @@ static bool read_state(struct bytes name, enum pipeline_state *state)
     return false;
 }
 
-static uint64_t read_optional(struct json_object *row, const char *name)
-{
-    return json_field(row, name) == NULL ? ROW_UNKNOWN : json_number(row, name);
-}
-
 static char *read_cause(struct json_object *row, const char *name)
 {
     struct bytes cause = bytes_shorten_utf8(json_text(row, name), PIPELINE_CAUSE_BYTES);
@@ -178,13 +173,13 @@ static bool read_stage(struct json_object *row, struct sample_stage *stage)
 
     *stage = (struct sample_stage){.records_in = json_number(row, "records_in"),
             .records_out = json_number(row, "records_out"),
-            .backlog_batches = read_optional(row, "batches"),
-            .backlog_bytes = read_optional(row, "bytes"),
-            .waiting_records = read_optional(row, "waiting_records"),
-            .processed_per_minute = read_optional(row, "processed_per_minute"),
-            .stuck_ms = read_optional(row, "stuck_ms"),
-            .wait_percent = read_optional(row, "wait_percent"),
-            .alignment_ms = read_optional(row, "alignment_ms")};
+            .backlog_batches = rows_read_optional(row, "batches"),
+            .backlog_bytes = rows_read_optional(row, "bytes"),
+            .waiting_records = rows_read_optional(row, "waiting_records"),
+            .processed_per_minute = rows_read_optional(row, "processed_per_minute"),
+            .stuck_ms = rows_read_optional(row, "stuck_ms"),
+            .wait_percent = rows_read_optional(row, "wait_percent"),
+            .alignment_ms = rows_read_optional(row, "alignment_ms")};
     if (!shuffle_wire_is_stage(name) || !read_state(json_text(row, "state"), &stage->state) ||
             !bytes_to_u64(json_text(row, "counters_id"), &stage->counters_id)) {
         return false;

@@ -198,11 +198,6 @@ void timeline_add(struct timeline *t, const struct sample *before, const struct 
 
 /* --- the answer to the request `timeline` --- */
 
-static void add_value(struct json_object *row, const char *name, uint64_t value)
-{
-    json_add_number_or_null(row, name, value != ROW_UNKNOWN, value);
-}
-
 static struct json_object *list_points(const struct timeline_series *series, uint64_t now_ms)
 {
     struct json_object *rows = json_object_new_array();
@@ -215,18 +210,18 @@ static struct json_object *list_points(const struct timeline_series *series, uin
             struct json_object *row = json_append_object(rows);
 
             json_add_number(row, "age_ms", now_ms - point->at_ms);
-            add_value(row, "rate_in", point->rate_in);
-            add_value(row, "rate_out", point->rate_out);
-            add_value(row, "backlog_batches", point->backlog_batches);
-            add_value(row, "backlog_bytes", point->backlog_bytes);
+            rows_add_optional(row, "rate_in", point->rate_in);
+            rows_add_optional(row, "rate_out", point->rate_out);
+            rows_add_optional(row, "backlog_batches", point->backlog_batches);
+            rows_add_optional(row, "backlog_bytes", point->backlog_bytes);
             if (point->processed_per_minute != ROW_UNKNOWN ||
                     point->waiting_records != ROW_UNKNOWN) {
-                add_value(row, "waiting_records", point->waiting_records);
-                add_value(row, "processed_per_minute", point->processed_per_minute);
+                rows_add_optional(row, "waiting_records", point->waiting_records);
+                rows_add_optional(row, "processed_per_minute", point->processed_per_minute);
             }
             if (point->wait_percent != ROW_UNKNOWN) {
-                add_value(row, "wait_percent", point->wait_percent);
-                add_value(row, "alignment_ms", point->alignment_ms);
+                rows_add_optional(row, "wait_percent", point->wait_percent);
+                rows_add_optional(row, "alignment_ms", point->alignment_ms);
             }
         }
     }
