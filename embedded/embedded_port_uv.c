@@ -14,10 +14,6 @@
 #include "node/daemon/shared_memory_posix.h"
 #include "embedded/embedded_uv.h"
 
-enum {
-    PIECES_MAX = 64,
-};
-
 struct embedded_connection {
     struct embedded_port *port;
     struct ring ready_link;
@@ -127,20 +123,9 @@ void embedded_ports_init(struct weft_embedded *e)
 static size_t take_output(struct embedded_connection *c, uint8_t *to, size_t size)
 {
     struct node *node = &c->port->node->process.node;
-    struct bytes pieces[PIECES_MAX];
-    size_t count = node_client_output(node, c->number, pieces, PIECES_MAX);
-    size_t taken = 0;
+    size_t taken = node_client_take_output(node, c->number, to, size);
 
-    for (size_t i = 0; i < count && taken < size; i++) {
-        size_t part = MIN(pieces[i].size, size - taken);
-
-        memcpy(to + taken, pieces[i].data, part);
-        taken += part;
-    }
-    if (taken > 0) {
-        node_client_written(node, c->number, taken);
-        c->port->node->must_end_turn = true;
-    }
+    c->port->node->must_end_turn |= taken > 0;
     c->has_output = !outbox_is_empty(&node->local.clients[c->number].out);
     return taken;
 }

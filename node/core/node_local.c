@@ -2,6 +2,7 @@
  * sinks to the streams. */
 #include "node/core/node_internal.h"
 
+#include "base/macros.h"
 #include "node/admission/destinations.h"
 #include "node/admission/diskless.h"
 #include "node/admission/job_turns.h"
@@ -182,6 +183,21 @@ void node_client_written(struct node *n, uint32_t client, size_t bytes)
     if (c->role == LOCAL_MEMBER && outbox_is_empty(&c->out)) {
         shuffle_groups_on_client_flushed(&n->groups, node_program_of(client));
     }
+}
+
+size_t node_client_take_output(struct node *n, uint32_t client, void *to, size_t size)
+{
+    struct bytes pieces[64];
+    size_t count = node_client_output(n, client, pieces, COUNT_OF(pieces));
+    struct writer w = writer_of(to, size);
+
+    for (size_t i = 0; i < count; i++) {
+        writer_put(&w, bytes_of(pieces[i].data, MIN(pieces[i].size, size - w.size)));
+    }
+    if (w.size > 0) {
+        node_client_written(n, client, w.size);
+    }
+    return w.size;
 }
 
 /* Handles the stored frames, starting with ATTACH. */

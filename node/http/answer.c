@@ -7,7 +7,6 @@
 #include "shuffle/wire/wire.h"
 
 enum {
-    PIECES_MAX = 64,
     RESULT_BYTES = FRAME_HEADER_BYTES + SHUFFLE_RESULT_HEAD_BYTES,
 };
 
@@ -32,24 +31,10 @@ bool admin_answer_request(struct admin_answer *answer, struct node *node, uint64
 /* Moves up to `size` bytes of the node's output to `out`. */
 static size_t take_output(struct admin_answer *answer, void *out, size_t size)
 {
-    struct bytes pieces[PIECES_MAX];
-    size_t taken = 0;
-    size_t count;
-
     if (answer->client == ADMIN_NO_CLIENT) {
         return 0;
     }
-    count = node_client_output(answer->node, answer->client, pieces, PIECES_MAX);
-    for (size_t i = 0; i < count && taken < size; i++) {
-        size_t part = pieces[i].size < size - taken ? pieces[i].size : size - taken;
-
-        memcpy((uint8_t *)out + taken, pieces[i].data, part);
-        taken += part;
-    }
-    if (taken > 0) {
-        node_client_written(answer->node, answer->client, taken);
-    }
-    return taken;
+    return node_client_take_output(answer->node, answer->client, out, size);
 }
 
 /* The node queues each frame as a whole, so a header is either complete or absent. */
