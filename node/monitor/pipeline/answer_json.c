@@ -23,7 +23,7 @@ static void add_identity(struct json_object *row, const struct node *n, uint64_t
             id == 0 ? bytes_text("") : pipeline_cut_text(node_value_of(n, id, NODE_NAME_KEY));
 
     json_add_digits_or_null(row, "node", id);
-    json_add_bytes_or_null(row, "name", bytes_is_utf8(name) ? name : bytes_text(""));
+    json_add_bytes_or_null(row, "name", name);
 }
 
 static void add_node(

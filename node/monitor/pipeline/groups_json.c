@@ -118,7 +118,7 @@ static void answer_members(
         struct json_object *row = json_append_object(rows);
 
         json_add_digits(row, "node", member->node);
-        json_add_bytes_or_null(row, "name", bytes_is_utf8(name) ? name : bytes_text(""));
+        json_add_bytes_or_null(row, "name", name);
         json_add_text(row, "state", shuffle_group_activity_name(member->activity));
         rows_add_optional(row, "rank", member->rank);
         if (member->has_barrier) {

@@ -243,7 +243,7 @@ static struct bytes name_of(const struct node *n, uint64_t node)
             name = bytes_text(n->incidents.items[i].name);
         }
     }
-    return bytes_is_utf8(name) ? name : bytes_text("");
+    return name;
 }
 
 /* True for the earlier ids of a container that keeps crashing, whose latest row has the note. */
