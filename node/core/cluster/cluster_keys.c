@@ -7,7 +7,6 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
-#include "shuffle/link/info.h"
 #include "shuffle/wire/wire.h"
 
 #define FIXED "fixed"
@@ -455,14 +454,9 @@ static void log_rotation(struct node *n)
 /* Returns why the latest connection to the member failed, or an empty string. */
 static const char *connection_error(const struct node *n, uint64_t id)
 {
-    struct shuffle_info row;
+    const struct shuffle_remote *remote = shuffle_remotes_find(&n->pool.remotes, id);
 
-    for (size_t i = 0; shuffle_info_at(&n->pool, i, &row); i++) {
-        if (row.id == id && row.outgoing) {
-            return shuffle_pool_link_to(&n->pool, id) == 0 ? row.last_error : "";
-        }
-    }
-    return "";
+    return remote != NULL && shuffle_pool_link_to(&n->pool, id) == 0 ? remote->why : "";
 }
 
 void node_key_obstacle(
@@ -488,27 +482,19 @@ void node_key_obstacle(
     }
 }
 
-/* Returns the first node that has not carried out the order, or NULL. */
-static const struct gossip_member *find_pending_member(const struct node *n)
-{
-    const struct gossip_member *m;
-    size_t next = 0;
-
-    while ((m = node_next_key_holder(n, &next)) != NULL &&
-            node_key_order_is_done(m, n->key_changes.wait.verb, n->key_changes.wait.key)) {
-    }
-    return m;
-}
-
 static void check_order(struct node *n)
 {
     struct node_key_wait *w = &n->key_changes.wait;
-    const struct gossip_member *pending = w->key == 0 ? NULL : find_pending_member(n);
+    const struct gossip_member *pending;
     char text[NODE_OBSTACLE_BYTES];
+    size_t next = 0;
 
     if (w->key == 0) {
         return;
     }
+    do {
+        pending = node_next_key_holder(n, &next);
+    } while (pending != NULL && node_key_order_is_done(pending, w->verb, w->key));
     if (pending == NULL || n->now_ms >= w->asked_ms + ABANDONED_MS) {
         if (w->is_reported) {
             node_log(n, NODE_NOTICE, "the cluster key change %s",
