@@ -1,13 +1,29 @@
 #include "node/http/answer.h"
 
+#include <assert.h>
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include <zlib.h>
+
 #include "base/frames/frame.h"
+#include "base/xmalloc.h"
 #include "shuffle/wire/wire.h"
 
 enum {
     RESULT_BYTES = FRAME_HEADER_BYTES + SHUFFLE_RESULT_HEAD_BYTES,
+    GZIP_LEVEL = 3, /* This is twice as fast as zlib's default, for 10% more output. */
+    WINDOW_BITS = 13,
+    GZIP_HEADER = 16, /* Adding this to WINDOW_BITS selects the gzip format. */
+    MEMORY_LEVEL = 6,
+    ACCEPT_BYTES = 256, /* The rest of a longer Accept-Encoding header is ignored. */
+};
+
+struct admin_gzip {
+    z_stream stream;
+    bool is_ended; /* All input has been compressed, and all output has been read. */
+    char text[16 * 1024]; /* The piece of the body that is being compressed. */
 };
 
 bool admin_answer_request(struct admin_answer *answer, struct node *node, uint64_t now_ms,
@@ -97,28 +113,62 @@ static bool is_body_read(const struct admin_answer *answer)
            answer->separator == NULL;
 }
 
+/* A weight of zero, as in "gzip;q=0.000", rejects the coding. */
+bool admin_gzip_is_accepted(const char *accept)
+{
+    char codings[ACCEPT_BYTES] = ","; /* The header in lower case, without spaces. */
+    const char *weight;
+    size_t size = 1;
+
+    for (; accept != NULL && *accept != '\0' && size < sizeof(codings) - 2; accept++) {
+        if (!isblank((unsigned char)*accept)) {
+            codings[size++] = (char)tolower((unsigned char)*accept);
+        }
+    }
+    codings[size] = accept != NULL && *accept == '\0' ? ',' : '\0';
+    weight = strstr(codings, ",gzip;q=");
+    if (weight == NULL) {
+        return strstr(codings, ",gzip,") != NULL;
+    }
+    weight += strlen(",gzip;q=");
+    return isdigit((unsigned char)weight[strspn(weight, "0.")]) != 0;
+}
+
 void admin_answer_compress(struct admin_answer *answer)
 {
-    if (!answer->is_last || answer->left_bytes >= ADMIN_COMPRESS_MIN_BYTES) {
-        answer->gzip = admin_gzip_open();
+    int code;
+
+    if (answer->is_last && answer->left_bytes < ADMIN_COMPRESS_MIN_BYTES) {
+        return;
     }
+    answer->gzip = xcalloc(1, sizeof(*answer->gzip));
+    code = deflateInit2(&answer->gzip->stream, GZIP_LEVEL, Z_DEFLATED, WINDOW_BITS + GZIP_HEADER,
+            MEMORY_LEVEL, Z_DEFAULT_STRATEGY);
+    assert(code == Z_OK);
 }
 
 static size_t read_compressed(struct admin_answer *answer, char *out, size_t size)
 {
     struct admin_gzip *gzip = answer->gzip;
-    size_t compressed = 0;
+    z_stream *stream = &gzip->stream;
 
-    while (compressed == 0 && !gzip->is_ended) {
-        if (gzip->left.size == 0) {
-            gzip->left = bytes_of(gzip->text, read_body(answer, gzip->text, sizeof(gzip->text)));
+    stream->next_out = (Bytef *)out;
+    stream->avail_out = (uInt)size;
+    while (stream->avail_out == size && !gzip->is_ended) {
+        int code;
+
+        if (stream->avail_in == 0) {
+            stream->next_in = (Bytef *)gzip->text;
+            stream->avail_in = (uInt)read_body(answer, gzip->text, sizeof(gzip->text));
         }
-        if (gzip->left.size == 0 && !is_body_read(answer)) {
+        if (stream->avail_in == 0 && !is_body_read(answer)) {
             break;
         }
-        compressed = admin_gzip_read(gzip, is_body_read(answer), out, size);
+        code = deflate(stream, is_body_read(answer) ? Z_FINISH : Z_NO_FLUSH);
+        assert(code != Z_STREAM_ERROR);
+        gzip->is_ended = code == Z_STREAM_END;
     }
-    return compressed;
+    return size - stream->avail_out;
 }
 
 size_t admin_answer_read(struct admin_answer *answer, char *out, size_t size)
@@ -136,8 +186,11 @@ void admin_answer_close(struct admin_answer *answer, uint64_t now_ms)
     uint32_t client = answer->client;
 
     answer->client = ADMIN_NO_CLIENT;
-    admin_gzip_close(answer->gzip);
-    answer->gzip = NULL;
+    if (answer->gzip != NULL) {
+        (void)deflateEnd(&answer->gzip->stream);
+        free(answer->gzip);
+        answer->gzip = NULL;
+    }
     if (client != ADMIN_NO_CLIENT) {
         node_client_gone(answer->node, now_ms, client);
     }

@@ -3,14 +3,14 @@
  * The node gets a CALL, as from a client of the local socket, and the body is read from its
  * RESULTs. Limits and the memory for unread answers are those of node/local/local.h.
  *
- * A body of ADMIN_COMPRESS_MIN_BYTES or more can be compressed. Each read compresses input until there
- * is output. That usually takes about 50 KiB of input, and 2 MiB in the worst case of a single
- * repeated letter. */
+ * A body of ADMIN_COMPRESS_MIN_BYTES or more can be compressed with gzip (RFC 1952) as the client
+ * reads it, in 90 KiB of memory regardless of its size. A window of 8 KiB holds many rows of JSON,
+ * and a larger window saves little. Each read compresses input until there is output. That usually
+ * takes about 50 KiB of input, and 2 MiB in the worst case of a single repeated letter. */
 #pragma once
 
 #include "api/request.h"
 #include "node/core/node.h"
-#include "node/http/gzip.h"
 
 #define ADMIN_NO_CLIENT UINT32_MAX
 
@@ -38,6 +38,9 @@ bool admin_answer_request(struct admin_answer *answer, struct node *node, uint64
 
 /* Reads the header of the next RESULT, and sets `exit_code`. Returns false if none has arrived. */
 bool admin_answer_next(struct admin_answer *answer);
+
+/* Returns true if the client accepts gzip. `accept` is its Accept-Encoding header, or NULL. */
+bool admin_gzip_is_accepted(const char *accept);
 
 /* Enables compression if the body is large enough. Call it after the first successful
  * admin_answer_next, and before the first admin_answer_read. */

@@ -119,7 +119,7 @@ LIBRARIES = {
     r"microhttpd\.h": r"base/http/microhttpd_posix\.h",
     r"zstd.*\.h":
         r"gossip/wire/blocks\.c|connectors/formats/decompress\.c|cli/run/cmd_version_uv\.c",
-    r"zlib\.h": r"node/http/gzip\.[ch]|connectors/formats/decompress\.c|cli/run/cmd_version_uv\.c",
+    r"zlib\.h": r"node/http/answer\.c|connectors/formats/decompress\.c|cli/run/cmd_version_uv\.c",
     r"arpa/inet\.h": r"base/addr\.c|.*_(posix|uv)\.c",
     r"xxhash\.h|xxh3\.h":
         r"base/hash\.c|clients/c/(owner|packer)\.c|cli/run/cmd_version_uv\.c",
