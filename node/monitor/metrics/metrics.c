@@ -46,14 +46,8 @@ struct label {
 
 /* --- text --- */
 
-static void put(struct page *p, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static void put_series(struct page *p, const char *format, ...)
-        __attribute__((format(printf, 2, 3)));
-
-static void put_arguments(struct writer *w, const char *format, va_list arguments)
-        __attribute__((format(printf, 2, 0)));
-
-static void put_arguments(struct writer *w, const char *format, va_list arguments)
+__attribute__((format(printf, 2, 0))) static void put_arguments(
+        struct writer *w, const char *format, va_list arguments)
 {
     int size;
 
@@ -63,7 +57,7 @@ static void put_arguments(struct writer *w, const char *format, va_list argument
     w->size += (size_t)size;
 }
 
-static void put(struct page *p, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void put(struct page *p, const char *format, ...)
 {
     va_list arguments;
 
@@ -73,7 +67,8 @@ static void put(struct page *p, const char *format, ...)
 }
 
 /* Writes a line of the current family. The format continues the family's name. */
-static void put_series(struct page *p, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void put_series(
+        struct page *p, const char *format, ...)
 {
     va_list arguments;
 
