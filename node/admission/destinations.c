@@ -104,7 +104,7 @@ static void evict_other_sinks(struct node *n, const struct node_destination *d)
 
         if (strcmp(program->stage, d->stage) == 0 && is_attached(n, client) &&
                 !admits(&d->claim, program)) {
-            node_log(n, NODE_WARNING,
+            node_log(n, LOG_WARN,
                     "detaching a sink of stage %s that is not one of its PostgreSQL workers",
                     d->stage);
             shuffle_streams_enter(&n->streams, n->now_ms);
@@ -177,7 +177,7 @@ static void adopt(struct node *n, struct node_destination *d, struct stage_claim
             change = has_same_holder ? "has followed its PostgreSQL tables to another address"
                                      : "now belongs to new PostgreSQL tables";
         }
-        node_log(n, NODE_NOTICE, "stage %s %s (generation %" PRIu64 ")", d->stage, change,
+        node_log(n, LOG_INFO, "stage %s %s (generation %" PRIu64 ")", d->stage, change,
                 claim.generation);
     }
     d->expects_workers = claim.is_held || (d->expects_workers && claim.tables != 0);

@@ -57,7 +57,7 @@ static void report_unknown_key(struct node *n, uint64_t id)
         remedy = "copy the file \"keys\" from the node.data_dir of a correct node (or, if there is "
                  "none, its security.key_file), and run weft keys add FILE here";
     }
-    node_log(n, NODE_WARNING,
+    node_log(n, LOG_WARN,
             "other nodes use cluster key %s, which this node does not have; compare weft keys list "
             "on all nodes, and only if that key is the right one, %s",
             keyring_id_text(id, key), remedy);

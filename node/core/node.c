@@ -485,7 +485,7 @@ static void review_drain(struct node *n)
             n->now_ms >= n->stop_ms + SHUFFLE_DRAIN_MS) {
         n->life.has_announced_long_drain = true;
         node_publish(n, NODE_LONG_DRAIN_KEY, "1");
-        node_log(n, NODE_NOTICE,
+        node_log(n, LOG_INFO,
                 "still draining, because records are crossing a slow link with %s; the node stops "
                 "at most %" PRIu64 " s after the request (node.stop_timeout)",
                 node_peer_text(n, n->life.long_drain_peer, name),
@@ -504,11 +504,11 @@ static void log_drain_timeout(struct node *n)
         struct shuffle_reason why;
 
         if (shuffle_network_why_late(&n->streams, id, &why)) {
-            node_log(n, NODE_NOTICE, "the time for draining ended while %s", why.text);
+            node_log(n, LOG_INFO, "the time for draining ended while %s", why.text);
             return;
         }
         if (shuffle_streams_condition(&n->streams, id).is_arriving) {
-            node_log(n, NODE_NOTICE,
+            node_log(n, LOG_INFO,
                     "the time for draining ended while data from node %" PRIu64
                     " was still crossing the network",
                     id);
@@ -549,7 +549,7 @@ void node_return_to_joining(struct node *n)
 static void become_active(struct node *n)
 {
     if (node_seeds_never_answered(n)) {
-        node_log(n, NODE_WARNING,
+        node_log(n, LOG_WARN,
                 "no seed has answered in %d s; running alone, and still trying to reach the seeds",
                 ALONE_AFTER_MS / 1000);
     }
@@ -590,7 +590,7 @@ static void finish_joining(struct node *n)
     struct error reason;
 
     if (node_would_split_old_cluster(n, &reason)) {
-        node_log(n, NODE_ERROR, "%s", reason.text);
+        node_log(n, LOG_ERROR, "%s", reason.text);
         node_finish(n, 1);
         return;
     }

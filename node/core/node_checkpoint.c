@@ -215,12 +215,12 @@ static void log_suspension(struct node *n, const struct checkpoint_action *actio
 
     (void)node_name_suffix(n, action->peer, name);
     if (action->on) {
-        node_log(n, NODE_WARNING,
+        node_log(n, LOG_WARN,
                 "node %" PRIu64
                 "%s is suspended from checkpoints, because it made the last ones fail",
                 action->peer, name);
     } else {
-        node_log(n, NODE_NOTICE, "node %" PRIu64 "%s is taking part in checkpoints again",
+        node_log(n, LOG_INFO, "node %" PRIu64 "%s is taking part in checkpoints again",
                 action->peer, name);
     }
 }
@@ -277,7 +277,7 @@ static void perform_action(struct node *n, const struct checkpoint_action *actio
         node_rejoin(n);
         break;
     case CHECKPOINT_LOG:
-        node_log(n, action->is_warning ? NODE_WARNING : NODE_NOTICE, "%s", action->text);
+        node_log(n, action->is_warning ? LOG_WARN : LOG_INFO, "%s", action->text);
         break;
     }
 }

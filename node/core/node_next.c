@@ -122,7 +122,7 @@ static enum step next_of_local(struct node *n, struct node_action *action)
     }
     action->type = NODE_LOCAL;
     if (action->local.type == LOCAL_CLOSE && action->local.unread_bytes > 0) {
-        node_log(n, NODE_WARNING,
+        node_log(n, LOG_WARN,
                 "disconnected a program that has left %zu bytes unread, because the memory for "
                 "output to programs is running out",
                 action->local.unread_bytes);

@@ -125,7 +125,7 @@ static void log_first_contact(struct node *n, const struct shuffle_pool_action *
     char address[ADDR_TEXT_BYTES];
     char name[NODE_PEER_BYTES];
 
-    node_log(n, NODE_NOTICE, "first contact with %s at %s, found in %s",
+    node_log(n, LOG_INFO, "first contact with %s at %s, found in %s",
             node_peer_text(n, action->node, name), addr_format(&action->address, address),
             action->is_registered ? "the setting shuffle.peer or a program's registration"
                                   : "its KV entry shuffle:addr");
@@ -148,7 +148,7 @@ static void log_unreachable(struct node *n, const struct shuffle_pool_action *ac
         struct bytes text =
                 node_named_text(n, peer, bytes_text(action->text), writer_of(named, sizeof(named)));
 
-        node_log(n, NODE_WARNING, "no connection%s %.*s", action->has_tried_address ? " to" : ":",
+        node_log(n, LOG_WARN, "no connection%s %.*s", action->has_tried_address ? " to" : ":",
                 (int)text.size, (const char *)text.data);
     }
 }
@@ -357,7 +357,7 @@ static void log_group_warning(struct node *n, struct bytes text)
     char named[SHUFFLE_REASON_BYTES];
 
     text = node_named_group_text(n, 0, text, writer_of(named, sizeof(named)));
-    node_log(n, NODE_WARNING, "%.*s", (int)text.size, (const char *)text.data);
+    node_log(n, LOG_WARN, "%.*s", (int)text.size, (const char *)text.data);
 }
 
 void node_perform_streams_action(struct node *n, const struct shuffle_streams_action *action)

@@ -12,16 +12,16 @@ void node_trace_connection(struct node *n, const struct shuffle_pool_action *act
         return;
     }
     if (action->type == SHUFFLE_POOL_CONNECT) {
-        node_log(n, NODE_DEBUG, "opening connection %" PRIu32 " to %s", action->link,
+        node_log(n, LOG_DEBUG, "opening connection %" PRIu32 " to %s", action->link,
                 addr_format(&action->address, address));
     } else if (action->type == SHUFFLE_POOL_UP) {
-        node_log(n, NODE_DEBUG, "connection %" PRIu32 " %s node %" PRIu64 " is established",
+        node_log(n, LOG_DEBUG, "connection %" PRIu32 " %s node %" PRIu64 " is established",
                 action->link, action->outgoing ? "to" : "from", action->node);
     } else if (action->type == SHUFFLE_POOL_DOWN) {
-        node_log(n, NODE_DEBUG, "connection %" PRIu32 " %s node %" PRIu64 " has ended: %s",
+        node_log(n, LOG_DEBUG, "connection %" PRIu32 " %s node %" PRIu64 " has ended: %s",
                 action->link, action->outgoing ? "to" : "from", action->node, action->text);
     } else if (action->type == SHUFFLE_POOL_UNREACHABLE) {
-        node_log(n, NODE_DEBUG, "an attempt to connect has failed: %s", action->text);
+        node_log(n, LOG_DEBUG, "an attempt to connect has failed: %s", action->text);
     }
 }
 
@@ -96,10 +96,10 @@ void node_trace_commit_message(struct node *n, const char *event, uint64_t peer,
     }
     summary = summarize(&message);
     if (summary.term.round == 0) {
-        node_log(n, NODE_DEBUG, "%s %s node %" PRIu64, summary.name, event, peer);
+        node_log(n, LOG_DEBUG, "%s %s node %" PRIu64, summary.name, event, peer);
         return;
     }
-    node_log(n, NODE_DEBUG,
+    node_log(n, LOG_DEBUG,
             "%s %s node %" PRIu64 " (epoch %" PRIu64 ", term %" PRIu64 " of node %" PRIu64 ")",
             summary.name, event, peer, summary.epoch, summary.term.round, summary.term.leader);
 }

@@ -408,7 +408,7 @@ void node_receive_key_order(
 void node_note_keys_stored(struct node *n, const char *why)
 {
     if (why != NULL) {
-        node_log(n, NODE_ERROR, "%s", why);
+        node_log(n, LOG_ERROR, "%s", why);
         node_publish(n, NODE_KEYS_OBSTACLE_KEY, why);
         n->key_changes.retry_ms = n->now_ms + RETRY_MS;
         return;
@@ -416,7 +416,7 @@ void node_note_keys_stored(struct node *n, const char *why)
     if (n->key_changes.retry_ms != 0) {
         n->key_changes.retry_ms = 0;
         node_unpublish(n, NODE_KEYS_OBSTACLE_KEY);
-        node_log(n, NODE_NOTICE, "the cluster keys are now stored in node.data_dir");
+        node_log(n, LOG_INFO, "the cluster keys are now stored in node.data_dir");
     }
     node_publish_keys(n);
 }
@@ -441,7 +441,7 @@ static void log_rotation(struct node *n)
             !node_may_log_again(n, &n->key_changes.rotation_logged_ms)) {
         return;
     }
-    node_log(n, NODE_NOTICE,
+    node_log(n, LOG_INFO,
             "now encrypting with cluster key %s instead of %s, as requested by %s%s%s",
             keyring_id_text(key, ids[0]), keyring_id_text(n->key_changes.logged_key, ids[1]),
             by == 0 ? "a program on this node" : node_peer_text(n, by, peer),
@@ -497,13 +497,13 @@ static void check_order(struct node *n)
     } while (pending != NULL && node_key_order_is_done(pending, w->verb, w->key));
     if (pending == NULL || n->now_ms >= w->asked_ms + ABANDONED_MS) {
         if (w->is_reported) {
-            node_log(n, NODE_NOTICE, "the cluster key change %s",
+            node_log(n, LOG_INFO, "the cluster key change %s",
                     pending == NULL ? "is no longer blocked" : "was abandoned");
         }
         *w = (struct node_key_wait){.key = 0};
     } else if (!w->is_reported && n->now_ms >= w->since_ms + REPORT_MS) {
         node_key_obstacle(n, pending, text);
-        node_log(n, NODE_WARNING, "the cluster key change has been blocked for 10 s: %s", text);
+        node_log(n, LOG_WARN, "the cluster key change has been blocked for 10 s: %s", text);
         w->is_reported = true;
     }
 }

@@ -56,7 +56,7 @@ void node_introductions_log_refusal(struct node *n, const struct shuffle_pool_ac
 
     if (!node_member_is_present(node_member(n, action->node)) &&
             node_may_log_again(n, &n->introduction_logged_ms)) {
-        node_log(n, NODE_WARNING,
+        node_log(n, LOG_WARN,
                 "cannot join node %" PRIu64 " through its registered address %s, which answers "
                 "\"%s\"",
                 action->node, addr_format(&action->address, address), action->text);

@@ -58,6 +58,6 @@ void node_log_old_member(struct node *n)
 
     if (n->state == NODE_ACTIVE && node_find_old_member(n, &reason) &&
             node_may_log_again(n, &n->members.old_logged_ms)) {
-        node_log(n, NODE_WARNING, "%s", reason.text);
+        node_log(n, LOG_WARN, "%s", reason.text);
     }
 }

@@ -20,7 +20,7 @@ void node_publish_sink_list(
     if (control_write_sinks(sinks, count, n->scratch->value, sizeof(n->scratch->value)) == 0) {
         node_publish(n, key, n->scratch->value);
     } else {
-        node_log(n, NODE_ERROR, "this node has too many sinks to announce them all to the cluster");
+        node_log(n, LOG_ERROR, "this node has too many sinks to announce them all to the cluster");
     }
 }
 
@@ -116,7 +116,7 @@ void node_publish_placement(struct node *n, const struct shuffle_streams_action 
                        &action->sinks, n->scratch->value, sizeof(n->scratch->value)) == 0) {
         node_publish(n, key, n->scratch->value);
     } else {
-        node_log(n, NODE_ERROR, "%s has too many sinks to announce them to the cluster", key);
+        node_log(n, LOG_ERROR, "%s has too many sinks to announce them to the cluster", key);
     }
 }
 

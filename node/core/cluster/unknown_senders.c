@@ -45,7 +45,7 @@ static void log_refusal(struct node *n, const char *what, const struct node_unkn
                 n->unknown_senders.unlogged_count);
         n->unknown_senders.unlogged_count = 0;
     }
-    node_log(n, NODE_WARNING, "refused %s from %s: %s%s", what, addr_format(&who->from, address),
+    node_log(n, LOG_WARN, "refused %s from %s: %s%s", what, addr_format(&who->from, address),
             who->why, details.text);
 }
 

@@ -85,7 +85,7 @@ bool node_admit_long_lived(struct node *n, uint32_t client, enum local_wait wait
         (void)error_set(why, ERR_FULL,
                 "this node is at its limit of %s attached programs; stop one first", limit);
         if (!n->client_limit_logged) {
-            node_log(n, NODE_WARNING,
+            node_log(n, LOG_WARN,
                     "this node is at its limit of %s attached programs, and refuses more until one "
                     "exits",
                     limit);

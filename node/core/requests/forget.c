@@ -104,7 +104,7 @@ static void log_removal(
         why = is_loss ? "because the table of names is full, and a node still runs Weft 0.15"
                       : "because the table of names is full";
     }
-    node_log(n, is_loss ? NODE_WARNING : NODE_NOTICE,
+    node_log(n, is_loss ? LOG_WARN : LOG_INFO,
             "the source name %.*s of stage %.*s (%" PRIu64 " records) was removed %s%s",
             (int)name->name.size, (const char *)name->name.data, (int)name->stage.size,
             (const char *)name->stage.data, name->records, why,

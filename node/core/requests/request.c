@@ -184,7 +184,7 @@ static void request_leave(struct node *n, uint32_t client, uint32_t call, const 
 {
     (void)r;
     if (node_begin_waiting(n, client, LOCAL_WAIT_LEFT, call)) {
-        node_log(n, NODE_NOTICE, "a local program has requested shutdown");
+        node_log(n, LOG_INFO, "a local program has requested shutdown");
         node_request_stop(n);
     }
 }

@@ -80,15 +80,15 @@ void node_queue_action(struct node *n, const struct node_action *action)
 }
 
 /* Traces have a limit of their own, so that they displace no other message. */
-static bool has_room(const struct node *n, enum node_log_level urgency)
+static bool has_room(const struct node *n, enum log_level urgency)
 {
-    if (urgency == NODE_DEBUG) {
+    if (urgency == LOG_DEBUG) {
         return n->queued_traces < NODE_QUEUED_ACTIONS_MAX;
     }
     return n->own.count - n->queued_traces < NODE_QUEUED_ACTIONS_MAX;
 }
 
-void node_log(struct node *n, enum node_log_level urgency, const char *format, ...)
+void node_log(struct node *n, enum log_level urgency, const char *format, ...)
 {
     struct error line;
     va_list args;
@@ -96,7 +96,7 @@ void node_log(struct node *n, enum node_log_level urgency, const char *format, .
     if (!has_room(n, urgency)) {
         return;
     }
-    if (urgency == NODE_DEBUG) {
+    if (urgency == LOG_DEBUG) {
         n->queued_traces++;
     }
     va_start(args, format);
@@ -121,7 +121,7 @@ void node_publish(struct node *n, const char *key, const char *value)
     struct error err;
 
     if (gossip_kv_publish(&n->gossip, bytes_text(key), bytes_text(value), &err) != 0) {
-        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
+        node_log(n, LOG_ERROR, "cannot publish %s: %s", key, err.text);
     }
 }
 
@@ -141,7 +141,7 @@ void node_publish_order(struct node *n, const char *key, uint64_t number)
     (void)snprintf(value, sizeof(value), "%" PRIu64, number);
     if (gossip_kv_set_with_ttl(&n->gossip, n->now_ms, bytes_text(key), bytes_text(value), &err) !=
             0) {
-        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
+        node_log(n, LOG_ERROR, "cannot publish %s: %s", key, err.text);
     }
 }
 
@@ -157,7 +157,7 @@ bool node_next_own_action(struct node *n, struct node_action *action)
     if (own == NULL) {
         return false;
     }
-    if (own->type == NODE_LOG && own->urgency == NODE_DEBUG) {
+    if (own->type == NODE_LOG && own->urgency == LOG_DEBUG) {
         n->queued_traces--;
     }
     *action = *own;

@@ -63,7 +63,7 @@ struct node_options {
     /* The cluster keys, which are copied. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
     bool is_insecure; /* Allow unencrypted traffic with members that share no cluster key. */
-    bool is_tracing; /* Log messages of the level NODE_DEBUG (node/core/trace.h). */
+    bool is_tracing; /* Log messages of the level LOG_DEBUG (node/core/trace.h). */
 
     /* If not NULL, this callback receives each gossip event before the node handles it. The
      * simulator uses it to observe the node. */
@@ -71,7 +71,8 @@ struct node_options {
     void *trace_owner;
 };
 
-enum node_log_level {
+/* Other names for the levels of the log, which only sim/loop.c uses. */
+enum {
     NODE_ERROR = LOG_ERROR,
     NODE_WARNING = LOG_WARN,
     NODE_NOTICE = LOG_INFO,
@@ -101,7 +102,7 @@ struct node_action {
     struct bytes datagram;
     struct shuffle_pool_action pool;
     struct local_action local;
-    enum node_log_level urgency;
+    enum log_level urgency;
     const char *text;
     uint64_t generation;
     struct checkpoint_decision decision;
@@ -141,7 +142,7 @@ struct node {
     uint64_t stop_ms; /* When shutdown was requested. */
     uint64_t invalid_control_count; /* The number of invalid control messages. */
     struct actions own; /* Actions of the node itself that node_next has yet to return. */
-    size_t queued_traces; /* How many of those actions are messages of the level NODE_DEBUG. */
+    size_t queued_traces; /* How many of those actions are messages of the level LOG_DEBUG. */
 
     /* cluster/: each part belongs to the file of the same name, unless it says otherwise. */
     struct node_encryption encryption;
@@ -263,7 +264,7 @@ void node_count_invalid_control(struct node *n);
 void node_queue_action(struct node *n, const struct node_action *action);
 
 /* Queues a log message, or drops it if NODE_QUEUED_ACTIONS_MAX actions are already queued. */
-void node_log(struct node *n, enum node_log_level urgency, const char *format, ...)
+void node_log(struct node *n, enum log_level urgency, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
 /* Limits a log message to once a minute. Returns true, and sets `*logged_ms` to the current

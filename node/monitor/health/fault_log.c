@@ -35,7 +35,7 @@ static void warn_about_node(struct node *n, uint64_t node, const struct error *l
     struct bytes text =
             node_named_text(n, node, bytes_text(line->text), writer_of(named, sizeof(named)));
 
-    node_log(n, NODE_WARNING, "%.*s", (int)text.size, (const char *)text.data);
+    node_log(n, LOG_WARN, "%.*s", (int)text.size, (const char *)text.data);
 }
 
 static void log_end(struct node *n)
@@ -48,7 +48,7 @@ static void log_end(struct node *n)
     };
     char took[FORMAT_TEXT_BYTES];
 
-    node_log(n, NODE_NOTICE, "%s (after %s)", ends[n->fault_log.trouble.cause],
+    node_log(n, LOG_INFO, "%s (after %s)", ends[n->fault_log.trouble.cause],
             format_ms(n->now_ms - n->fault_log.trouble.since_ms, took));
 }
 
@@ -79,7 +79,7 @@ static void log_voters(struct node *n, const struct commit_roster *roster)
         format_append(ids, sizeof(ids), "%s%" PRIu64 "%s", i == 0 ? "" : ", ", roster->voters[i].id,
                 node_name_suffix(n, roster->voters[i].id, name));
     }
-    node_log(n, NODE_NOTICE,
+    node_log(n, LOG_INFO,
             roster->voters_count == 1 ? "the only voter is now node %s"
                                       : "the voters are now nodes %s",
             ids);
@@ -91,7 +91,7 @@ static void check_voters(struct node *n)
     const struct commit_roster *logged = &n->fault_log.roster;
 
     if (roster->former_history != 0 && roster->former_history == logged->history) {
-        node_log(n, NODE_WARNING,
+        node_log(n, LOG_WARN,
                 "the cluster was recovered by force; commits that only the absent voters knew are "
                 "lost");
     }
@@ -158,7 +158,7 @@ static void log_wait(struct node *n, const struct stage_reason *wait)
     char named[sizeof(struct error)];
     struct bytes text = node_named_text(n, wait->node, wait->text, writer_of(named, sizeof(named)));
 
-    node_log(n, NODE_WARNING, "stage %.*s %s for 10 s: %.*s", (int)wait->stage.size,
+    node_log(n, LOG_WARN, "stage %.*s %s for 10 s: %.*s", (int)wait->stage.size,
             (const char *)wait->stage.data, commits ? "has not committed" : "has been stalled",
             (int)text.size, (const char *)text.data);
 }
@@ -169,7 +169,7 @@ static void log_wait_end(struct node *n, const struct stage_reason *wait)
 {
     char took[FORMAT_TEXT_BYTES];
 
-    node_log(n, NODE_NOTICE, "stage %.*s is no longer waiting (after %s)", (int)wait->stage.size,
+    node_log(n, LOG_INFO, "stage %.*s is no longer waiting (after %s)", (int)wait->stage.size,
             (const char *)wait->stage.data, format_ms(n->now_ms - wait->since_ms, took));
 }
 
@@ -194,11 +194,11 @@ static void log_congestion(struct node *n, uint64_t checked_ms)
             continue;
         }
         if (node_is_starved(n, suspect)) {
-            node_log(n, NODE_NOTICE, "stage %.*s is waiting, because node %" PRIu64 " %s",
+            node_log(n, LOG_INFO, "stage %.*s is waiting, because node %" PRIu64 " %s",
                     (int)wait->stage.size, (const char *)wait->stage.data, suspect,
                     NODE_STARVED_TEXT);
         } else {
-            node_log(n, NODE_NOTICE, "stage %.*s is %.*s", (int)wait->stage.size,
+            node_log(n, LOG_INFO, "stage %.*s is %.*s", (int)wait->stage.size,
                     (const char *)wait->stage.data, (int)wait->text.size,
                     (const char *)wait->text.data);
         }

@@ -367,7 +367,7 @@ static void log_excess(struct node *n)
 
     n->health.exceeds_expect = exceeds_expect(n);
     if (n->health.exceeds_expect && !was_exceeded) {
-        node_log(n, NODE_NOTICE,
+        node_log(n, LOG_INFO,
                 "%zu nodes are active, but checkpoint.expect is %" PRIu32
                 "; if the cluster has grown, raise that setting on every node",
                 node_active_count(n), n->options.checkpoint.expect);
@@ -477,7 +477,7 @@ static void log_limits(struct node *n)
     for (enum gossip_limit limit = 0; limit < GOSSIP_LIMIT_COUNT; limit++) {
         if (gossip_room_is_full(&n->gossip, limit) &&
                 node_may_log_again(n, &n->health.limit_logged_ms[limit])) {
-            node_log(n, NODE_WARNING, "%s; raise the setting if this warning repeats",
+            node_log(n, LOG_WARN, "%s; raise the setting if this warning repeats",
                     limit_texts[limit]);
         }
     }
@@ -523,7 +523,7 @@ static void log_names(struct node *n)
 
     n->health.has_name_warning = commit_find_name_warning(&n->commit, &warning);
     if (n->health.has_name_warning && !was_warned) {
-        node_log(n, NODE_WARNING, "%s", warning.text);
+        node_log(n, LOG_WARN, "%s", warning.text);
     }
 }
 
@@ -634,10 +634,10 @@ void node_check_health(struct node *n)
     log_names(n);
     if ((gossip_is_unreachable(&n->gossip) || are_probes_failing(n)) &&
             !node_is_healthy(n, &reason) && node_may_log_again(n, &n->health.unreached_logged_ms)) {
-        node_log(n, NODE_WARNING, "%s", reason.text);
+        node_log(n, LOG_WARN, "%s", reason.text);
     }
     if (had_others && !n->health.has_others && find_lost(n).count > 0) {
         explain_alone(n, &reason);
-        node_log(n, NODE_WARNING, "%s", reason.text);
+        node_log(n, LOG_WARN, "%s", reason.text);
     }
 }

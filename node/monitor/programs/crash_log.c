@@ -91,12 +91,12 @@ static void write_entry(struct node *n, struct node_crash_log_entry *entry)
     char age[FORMAT_TEXT_BYTES];
 
     if (entry->is_logged) {
-        node_log(n, NODE_WARNING, "%s has crashed %s more time%s, most recently %s ago%s",
+        node_log(n, LOG_WARN, "%s has crashed %s more time%s, most recently %s ago%s",
                 entry->program, format_count(entry->count, count), entry->count == 1 ? "" : "s",
                 format_ms(n->now_ms - entry->crashed_ms, age), entry->ending);
         entry->count = 0;
     } else {
-        node_log(n, NODE_WARNING, "%s has crashed%s", entry->program, entry->ending);
+        node_log(n, LOG_WARN, "%s has crashed%s", entry->program, entry->ending);
         entry->count--;
     }
     entry->is_logged = true;

@@ -176,11 +176,11 @@ static void log_change(struct node *n, struct node_report *report)
     }
     report->logged_error = error;
     if (error != 0) {
-        node_log(n, NODE_WARNING, "the program of stage %s in %s is failing: %s", report->stage,
+        node_log(n, LOG_WARN, "the program of stage %s in %s is failing: %s", report->stage,
                 directory, format_printable(bytes_text(report->error), text, sizeof(text)));
     } else {
-        node_log(n, NODE_NOTICE, "the program of stage %s in %s has recovered after %s",
-                report->stage, directory, format_ms(age_ms(n, report->failing_since_ms), text));
+        node_log(n, LOG_INFO, "the program of stage %s in %s has recovered after %s", report->stage,
+                directory, format_ms(age_ms(n, report->failing_since_ms), text));
     }
 }
 
@@ -408,7 +408,7 @@ static void log_forgotten_backlog(struct node *n, const struct node_report *repo
     char directory[LOGGED_DIRECTORY_BYTES];
 
     if (batches > 0) {
-        node_log(n, NODE_WARNING,
+        node_log(n, LOG_WARN,
                 "no longer reporting %" PRIu64 " unprocessed batch%s of stage %s in %s", batches,
                 batches == 1 ? "" : "es", report->stage,
                 format_printable(bytes_text(report->directory), directory, sizeof(directory)));

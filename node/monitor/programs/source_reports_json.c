@@ -307,7 +307,7 @@ static void store_failure(struct node *n, struct node_source *source, const stru
     source->end = NODE_SOURCE_END_LOGGED;
     source->records = UINT64_MAX; /* The commit of its last records is not a recovery. */
     if (node_may_log_again(n, &source->error_logged_ms)) {
-        node_log(n, NODE_WARNING, "%s%s of stage %s has failed: %s",
+        node_log(n, LOG_WARN, "%s%s of stage %s has failed: %s",
                 r->name.size == 0 ? "a source" : "the source ", source->name, source->stage,
                 source->error);
     }
