@@ -40,12 +40,19 @@ static void buffer_stderr_by_line(void)
     (void)setvbuf(stderr, line, _IOLBF, sizeof(line));
 }
 
-/* Runs the command, once the names of nodes in its flags have been resolved. */
+/* Runs the command, once its socket and the names of nodes in its flags have been resolved. */
 static int run_command(struct cli *cli)
 {
     struct cli_value *node = &cli->flag[cli->flag[CLI_TO].given ? CLI_TO : CLI_NODE];
-    int code = cmd_find_node(cli, node->text, &node->number);
+    int code = CMD_EXIT_DONE;
 
+    if (!cli_verbs[cli->verb].is_standalone) {
+        settings_await_node(cli);
+        code = settings_socket(cli, cli->socket);
+    }
+    if (code == CMD_EXIT_DONE) {
+        code = cmd_find_node(cli, node->text, &node->number);
+    }
     if (code != CMD_EXIT_DONE) {
         return code;
     }
@@ -80,9 +87,6 @@ int main(int argc, char **argv)
     if (cli_verb_is_launcher(cli.verb)) {
         /* A code above 128 comes from a program, and is no signal for this process to raise. */
         return run_command(&cli);
-    }
-    if (!cli_verbs[cli.verb].is_standalone) {
-        settings_await_node(&cli);
     }
     return cmd_end(run_command(&cli));
 }

@@ -13,7 +13,6 @@
 #include "api/client_posix.h"
 #include "base/keyring.h"
 #include "base/text/read_json.h"
-#include "cli/common/settings_posix.h"
 #include "conf/key_file_posix.h"
 #include "connectors/common/progress_posix.h"
 
@@ -188,12 +187,11 @@ static int install_keys(struct change *c)
 int cmd_keys_change(const struct cli *cli)
 {
     struct change c = {.cli = cli, .deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli))};
-    char socket[CONF_SOCKET_BYTES];
     int code;
 
     (void)prctl(PR_SET_DUMPABLE, 0); /* a core file would contain keys */
     progress_init(&c.progress, !cli->flag[CLI_QUIET].given, false);
-    progress_watch_node(&c.progress, settings_peek_socket(cli, socket));
+    progress_watch_node(&c.progress, cli->socket);
     if (cli->verb == CLI_KEYS_USE) {
         code = change(&c, REQUEST_KEYS_USE, bytes_text(cli->arguments[0]), used);
     } else if (cli->verb == CLI_KEYS_REMOVE) {

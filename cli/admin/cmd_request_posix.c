@@ -234,12 +234,11 @@ static int ask_until(const struct cli *cli, const struct goal *goal, uint64_t de
     uint64_t began_ms = client_now_ms();
     uint64_t answer_by_ms = deadline_ms;
     char missing[MISSING_BYTES];
-    char socket[CONF_SOCKET_BYTES];
     struct progress progress;
     int code = CMD_EXIT_DONE;
 
     progress_init(&progress, !cli->flag[CLI_QUIET].given, false);
-    progress_watch_node(&progress, settings_peek_socket(cli, socket));
+    progress_watch_node(&progress, cli->socket);
     while (code == CMD_EXIT_DONE) {
         code = cmd_ask(cli, &request, kind->field, answer_by_ms, client, answer);
         if (code != CMD_EXIT_DONE || !are_missing(cli, goal, answer, missing)) {

@@ -8,7 +8,6 @@
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "cli/common/cli_verbs.h"
-#include "cli/common/settings_posix.h"
 #include "cli/common/show.h"
 #include "cli/common/start_hint_posix.h"
 #include "connectors/common/progress_posix.h"
@@ -86,17 +85,13 @@ static void report_wait(const struct cli *cli, int rc, const struct error *err, 
 int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *client)
 {
     uint64_t began_ms = client_now_ms();
-    char path[CONF_SOCKET_BYTES];
     char waited[FORMAT_TEXT_BYTES];
     struct error err;
     char hint[START_HINT_BYTES] = "";
     bool is_reported = false;
-    int rc = settings_socket(cli, path);
+    int rc;
 
-    if (rc != CMD_EXIT_DONE) {
-        return rc;
-    }
-    while ((rc = client_connect(client, path, &err)) != 0 &&
+    while ((rc = client_connect(client, cli->socket, &err)) != 0 &&
             client_remaining_ms(retry_until_ms(cli, rc, began_ms, deadline_ms)) != 0) {
         report_wait(cli, rc, &err, client_now_ms() - began_ms, &is_reported);
         (void)poll(NULL, 0, CMD_RETRY_MS);
@@ -111,7 +106,7 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
         return cmd_timed_out(cli);
     }
     if (rc == ERR_NOT_FOUND) {
-        start_hint(cli, path, hint);
+        start_hint(cli, cli->socket, hint);
     }
     if (!cli->flag[CLI_TIMEOUT].given) {
         return cmd_fail(CMD_EXIT_NO_NODE, "%s%s", err.text, hint);
@@ -123,11 +118,10 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
 int cmd_await_answer(const struct cli *cli, struct client *client, uint64_t deadline_ms,
         struct client_answer *answer, struct error *err)
 {
-    struct progress progress = {.is_wanted = !cli->flag[CLI_QUIET].given};
+    struct progress progress = {.is_wanted = !cli->flag[CLI_QUIET].given, .socket = cli->socket};
     const char *event = missing_event(cli);
     uint64_t began_ms = client_now_ms();
     uint64_t report_ms = began_ms + CMD_REPORT_MS;
-    char socket[CONF_SOCKET_BYTES];
     struct error sentence;
 
     (void)error_set(
@@ -140,7 +134,6 @@ int cmd_await_answer(const struct cli *cli, struct client *client, uint64_t dead
         if (rc != CLIENT_TIMED_OUT || deadline_ms <= report_ms) {
             return rc;
         }
-        progress.socket = settings_peek_socket(cli, socket);
         progress_tick(&progress, client_now_ms());
         report_ms = client_now_ms() + PROGRESS_LONG_MS;
     }

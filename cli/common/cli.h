@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "conf/conf.h"
 
 #define CLI_PEERS_TOPIC "peers"
 
@@ -176,6 +177,7 @@ struct cli {
     char lists[CLI_LISTS][CLI_LIST_BYTES]; /* The texts of flags whose values were joined. */
     char **arguments;
     size_t arguments_count;
+    char socket[CONF_SOCKET_BYTES]; /* main sets this for every command that needs a node. */
 };
 
 /* Parses main's `argv`. Returns ERR_INVALID with a message for a usage error. With --help,

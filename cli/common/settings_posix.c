@@ -88,33 +88,26 @@ static bool can_read_twice(const char *file)
     return stat(file, &st) != 0 || S_ISREG(st.st_mode);
 }
 
-const char *settings_peek_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES])
-{
-    char file[PATH_MAX];
-    const char *chosen = choose_file(cli, file);
-    struct settings *s;
-    int rc;
-
-    if (chosen != NULL && !can_read_twice(chosen)) {
-        return NULL;
-    }
-    s = settings_open(cli, NULL);
-    rc = socket_path_find(s->conf.node.socket, path, NULL);
-    settings_close(s);
-    return rc == 0 ? path : NULL;
-}
-
 /* The sockets of `weft dev` begin with the default path. Its settings files do not exist
  * yet when it starts for the first time. */
 void settings_await_node(const struct cli *cli)
 {
     char usual[SOCKET_PATH_BYTES];
     char path[CONF_SOCKET_BYTES];
+    char file[PATH_MAX];
+    const char *chosen = choose_file(cli, file);
+    struct settings *s;
 
-    if (socket_path("", usual, NULL) == 0 && settings_peek_socket(cli, path) != NULL &&
+    if (chosen != NULL && !can_read_twice(chosen)) {
+        return;
+    }
+    s = settings_open(cli, chosen);
+    if (socket_path("", usual, NULL) == 0 &&
+            socket_path_find(s->conf.node.socket, path, NULL) == 0 &&
             strncmp(path, usual, strlen(usual)) == 0) {
         socket_path_await(usual, path);
     }
+    settings_close(s);
 }
 
 static bool is_same_file(const char *a, const char *b)

@@ -25,10 +25,6 @@ int settings_check(const struct settings *settings);
 /* Returns checkpoint.align_timeout, or its default if the setting is invalid. */
 uint64_t settings_align_timeout_ms(const struct cli *cli);
 
-/* Like settings_socket, but prints nothing. Returns `path`, or NULL if it is unknown or if the
- * settings come from a pipe, which can be read only once. */
-const char *settings_peek_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES]);
-
 /* If the command would connect to a node of `weft dev`, waits until that cluster has
  * started (see socket_path_await). */
 void settings_await_node(const struct cli *cli);

@@ -14,7 +14,6 @@
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "cli/common/ask.h"
-#include "cli/common/settings_posix.h"
 #include "clients/c/sources_sinks/source_status_posix.h"
 #include "connectors/formats/magic.h"
 #include "connectors/formats/text.h"
@@ -79,6 +78,7 @@ static struct send_options send_options_of(const struct cli *cli)
             .deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli)),
             .is_json = cli_is_json(cli),
             .shows_progress = !flag[CLI_QUIET].given,
+            .socket = cli->socket,
             .stop_fd = -1};
 }
 
@@ -177,13 +177,13 @@ static int fail_when_started(void *context, const struct weft_event *event)
 /* Sinks that are waiting for this source must not receive the records of the next job instead. They
  * are therefore given a source that fails without sending a record, which ends their input. This
  * function prints nothing. */
-static void fail_at_sinks(const char *socket, const struct send_options *options)
+static void fail_at_sinks(const struct send_options *options)
 {
     uint64_t deadline_ms = client_now_ms() + FAIL_MS;
     struct weft_source *source;
     struct client client;
 
-    if (client_connect(&client, socket, NULL) != 0) {
+    if (client_connect(&client, options->socket, NULL) != 0) {
         return;
     }
     source = weft_source_attach(client_release(&client), options->files.stage, options->sinks,
@@ -235,19 +235,14 @@ static void reopen_name(const char *socket, const struct send_input_options *fil
 }
 
 /* Tells the cluster that a source has failed before it was attached. `weft stages` shows why. */
-static void report_failure(
-        const struct cli *cli, const struct send_options *options, const char *why)
+static void report_failure(const struct send_options *options, const char *why)
 {
-    char socket[CONF_SOCKET_BYTES];
     struct source_status status;
 
-    if (settings_socket(cli, socket) != CMD_EXIT_DONE) {
-        return;
-    }
-    fail_at_sinks(socket, options);
-    reopen_name(socket, &options->files);
+    fail_at_sinks(options);
+    reopen_name(options->socket, &options->files);
     source_status_init(&status, options->files.stage, options->files.name);
-    source_status_enable(&status, socket);
+    source_status_enable(&status, options->socket);
     source_status_end(&status, why);
 }
 
@@ -255,14 +250,12 @@ static void report_failure(
 
 static int connect_and_send(const struct cli *cli, struct send_options options)
 {
-    char socket[CONF_SOCKET_BYTES];
     struct client client;
     int code = cmd_connect(cli, options.deadline_ms, &client);
 
     if (code != CMD_EXIT_DONE) {
         return code;
     }
-    options.socket = settings_socket(cli, socket) == CMD_EXIT_DONE ? socket : NULL;
     options.stop_fd = cmd_catch_signals();
     code = send_run(client_release(&client), &options);
     if (code == SEND_AGAIN) {
@@ -315,19 +308,6 @@ static int follow_file(const struct cli *cli, struct send_options options)
     return code;
 }
 
-static int listen_for_records(const struct cli *cli, struct send_options options)
-{
-    char socket[CONF_SOCKET_BYTES];
-    int code = settings_socket(cli, socket);
-
-    if (code != CMD_EXIT_DONE) {
-        return code;
-    }
-    options.socket = socket;
-    return listen_run(&options, cli->flag[CLI_LISTEN].text, cli->flag[CLI_TOKEN_FILE].text,
-            cli->flag[CLI_TIMEOUT].number);
-}
-
 int cmd_send(const struct cli *cli)
 {
     static char *const only_stdin[] = {"-"};
@@ -336,7 +316,8 @@ int cmd_send(const struct cli *cli)
     int code;
 
     if (cli->flag[CLI_LISTEN].given) {
-        return listen_for_records(cli, options);
+        return listen_run(&options, cli->flag[CLI_LISTEN].text, cli->flag[CLI_TOKEN_FILE].text,
+                cli->flag[CLI_TIMEOUT].number);
     }
     options.files.paths = cli->arguments + 1;
     options.files.paths_count = cli->arguments_count - 1;
@@ -356,7 +337,7 @@ int cmd_send(const struct cli *cli)
     }
     if (check_input(&options.files, &err) != 0) {
         cmd_notice("%s", err.text);
-        report_failure(cli, &options, err.text);
+        report_failure(&options, err.text);
         return CMD_EXIT_FAILURE;
     }
     return connect_and_send(cli, options);
@@ -390,17 +371,13 @@ int cmd_pipe(const struct cli *cli)
             .send = send_options_of(cli),
             .connect = connect_node,
             .context = cli};
-    char socket[CONF_SOCKET_BYTES];
-    int code = settings_socket(cli, socket);
+    int code;
 
     (void)cli_read_partition(
             &flag[CLI_PARTITION], &options.partition.index, &options.partition.count);
     (void)cli_read_exit_codes(&flag[CLI_OK_EXIT], options.is_ok_exit);
     options.send.files.stage = cli->arguments[1];
-    options.send.socket = socket;
-    if (code == CMD_EXIT_DONE) {
-        code = pipe_run(&options);
-    }
+    code = pipe_run(&options);
     free(command);
     return cmd_finish(code);
 }

@@ -95,6 +95,7 @@ static inline int command(const char *line, const char *path)
     if (cli_parse(&cli, count, words, &err) != 0) {
         return cmd_fail(CMD_EXIT_USAGE, "%s", err.text);
     }
+    (void)strcpy(cli.socket, path);
     return perform(&cli);
 }
 
