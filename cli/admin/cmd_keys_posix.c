@@ -190,8 +190,7 @@ int cmd_keys_change(const struct cli *cli)
     int code;
 
     (void)prctl(PR_SET_DUMPABLE, 0); /* a core file would contain keys */
-    progress_init(&c.progress, !cli->flag[CLI_QUIET].given, false);
-    progress_watch_node(&c.progress, cli->socket);
+    progress_init(&c.progress, !cli->flag[CLI_QUIET].given, false, cli->socket);
     if (cli->verb == CLI_KEYS_USE) {
         code = change(&c, REQUEST_KEYS_USE, bytes_text(cli->arguments[0]), used);
     } else if (cli->verb == CLI_KEYS_REMOVE) {

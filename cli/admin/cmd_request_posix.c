@@ -237,8 +237,7 @@ static int ask_until(const struct cli *cli, const struct goal *goal, uint64_t de
     struct progress progress;
     int code = CMD_EXIT_DONE;
 
-    progress_init(&progress, !cli->flag[CLI_QUIET].given, false);
-    progress_watch_node(&progress, cli->socket);
+    progress_init(&progress, !cli->flag[CLI_QUIET].given, false, cli->socket);
     while (code == CMD_EXIT_DONE) {
         code = cmd_ask(cli, &request, kind->field, answer_by_ms, client, answer);
         if (code != CMD_EXIT_DONE || !are_missing(cli, goal, answer, missing)) {

@@ -198,7 +198,7 @@ static int read_results(struct sim *sim)
     struct progress progress;
     char text[64];
 
-    progress_init(&progress, !sim->cli->flag[CLI_QUIET].given, false);
+    progress_init(&progress, !sim->cli->flag[CLI_QUIET].given, false, NULL);
     while (all->runs < sim->scenario.runs) {
         const struct worker *worker = &sim->workers[all->runs % sim->workers_count];
 

@@ -18,11 +18,15 @@ enum {
     REFRESH_MS = 1000,
 };
 
-void progress_init(struct progress *p, bool is_wanted, bool is_typed)
+void progress_init(struct progress *p, bool is_wanted, bool is_typed, const char *socket)
 {
     *p = (struct progress){.is_wanted = is_wanted,
             .has_line = is_wanted && !is_typed && terminal_supports_ansi(STDERR_FILENO),
-            .is_typed = is_typed};
+            .is_typed = is_typed,
+            .socket = socket};
+    if (is_wanted && socket != NULL) {
+        p->waits_ms = client_now_ms();
+    }
 }
 
 /* Returns true if the status line may be drawn. It may not in a background command, which shares
@@ -95,14 +99,6 @@ void progress_show(struct progress *p, struct bytes sentence)
 static bool needs_message(const struct progress *p)
 {
     return p->is_truncated || !is_shown(p);
-}
-
-void progress_watch_node(struct progress *p, const char *socket)
-{
-    p->socket = socket;
-    if (p->is_wanted && socket != NULL) {
-        p->waits_ms = client_now_ms();
-    }
 }
 
 static void add_clause(struct error *cause, const char *prefix, struct bytes text)

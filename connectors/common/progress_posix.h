@@ -48,12 +48,10 @@ struct progress {
     struct error cause; /* The clauses that followed `reported` in its message. */
 };
 
-/* `is_typed` means that the command reads its input from a terminal. */
-void progress_init(struct progress *p, bool is_wanted, bool is_typed);
-
-/* Begins a wait that has no reason yet, and is reported only if the node at `socket` has a fault.
- * Later waits ask that node too. `socket` is borrowed, and nothing happens if it is NULL. */
-void progress_watch_node(struct progress *p, const char *socket);
+/* `is_typed` means that the command reads its input from a terminal. `socket` is borrowed. Unless
+ * it is NULL, this begins a wait that has no reason yet, and is reported only if the node at
+ * `socket` has a fault. Later waits ask that node too. */
+void progress_init(struct progress *p, bool is_wanted, bool is_typed, const char *socket);
 
 /* Returns the faults of a node as clauses that each begin with "; ", or "" if it has none. Waits at
  * most a second for the node. */

@@ -12,7 +12,7 @@ enum {
 
 void standby_init(struct standby *s, bool shows_progress, const char *path, uint64_t deadline_ms)
 {
-    progress_init(&s->progress, shows_progress, false);
+    progress_init(&s->progress, shows_progress, false, NULL);
     (void)error_set(&s->reason, 0, SINK_DIR_AWAITED, path);
     s->deadline_ms = deadline_ms;
 }

@@ -684,8 +684,8 @@ int send_run(int fd, const struct send_options *options)
     send_input_init(&s.files, &options->files);
     s.files.print = print_input_message;
     s.files.context = &s;
-    progress_init(&s.progress, options->shows_progress, has_terminal(&options->files));
-    progress_watch_node(&s.progress, options->socket);
+    progress_init(
+            &s.progress, options->shows_progress, has_terminal(&options->files), options->socket);
     if (options->files.spool != NULL && !options->files.spool->is_pipe_output) {
         options->files.spool->report =
                 (struct spool_report){.print = print_input_message, .context = &s};

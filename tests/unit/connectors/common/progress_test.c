@@ -12,7 +12,7 @@ static int wait_unseen(struct client *client, const void *options)
     struct progress p;
 
     (void)client;
-    progress_init(&p, *(const bool *)options, false);
+    progress_init(&p, *(const bool *)options, false, NULL);
     progress_wait(&p, 1000, bytes_text("waits for b"));
     progress_clear(&p); /* the wait has ended */
     progress_wait(&p, 5000, bytes_text("waits for c"));
@@ -45,7 +45,7 @@ static int wait_for_changing_reasons(struct client *client, const void *options)
 
     (void)client;
     (void)options;
-    progress_init(&p, true, false);
+    progress_init(&p, true, false, NULL);
     for (uint64_t i = 0; i < 4; i++) {
         progress_wait(&p, 1 + i * 10000, bytes_text(reasons[i]));
         progress_tick(&p, 1 + i * 10000 + PROGRESS_LONG_MS);
@@ -77,7 +77,7 @@ static int count_on_terminal(struct client *client, const void *options)
     }
     (void)dup2(open(ptsname(terminal), O_RDWR | O_NOCTTY), STDERR_FILENO);
     (void)unsetenv("TERM");
-    progress_init(&p, true, false);
+    progress_init(&p, true, false, NULL);
     for (uint64_t ms = 1000; ms <= 5000; ms += PROGRESS_MS) {
         uint64_t records = ms < 3000 ? ms : 3000; /* 1,000/s, and then none */
         const char *waits;
@@ -124,7 +124,7 @@ static int wait_with_growing_ages(struct client *client, const void *options)
 
     (void)client;
     (void)options;
-    progress_init(&p, true, false);
+    progress_init(&p, true, false, NULL);
     for (uint64_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
         progress_wait(&p, 1, bytes_text(reasons[i]));
         progress_tick(&p, 1 + (i + 1) * PROGRESS_LONG_MS);
