@@ -1,6 +1,7 @@
 #include "connectors/common/progress_posix.h"
 
 #include <ctype.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -16,6 +17,7 @@
 enum {
     ANSWER_MS = 1000,
     REFRESH_MS = 1000,
+    STANDBY_PAUSE_MS = 20,
 };
 
 void progress_init(struct progress *p, bool is_wanted, bool is_typed, const char *socket)
@@ -204,6 +206,21 @@ void progress_tick(struct progress *p, uint64_t now_ms)
             (p->waiting.text[0] != '\0' && needs_message(p))) {
         report_reason(p, p->waiting.text, cause.text);
     }
+}
+
+bool progress_stand_by(struct progress *p, const char *reason, uint64_t deadline_ms)
+{
+    uint64_t now_ms = client_now_ms();
+
+    if (now_ms >= deadline_ms) {
+        progress_clear(p);
+        cmd_notice("timed out: %s", reason);
+        return false;
+    }
+    progress_wait(p, now_ms, bytes_text(reason));
+    progress_tick(p, now_ms);
+    (void)poll(NULL, 0, STANDBY_PAUSE_MS);
+    return true;
 }
 
 void progress_stall(struct progress *p, const char *sentence)

@@ -65,6 +65,10 @@ void progress_show(struct progress *p, struct bytes sentence);
 void progress_wait(struct progress *p, uint64_t now_ms, struct bytes sentence);
 void progress_tick(struct progress *p, uint64_t now_ms);
 
+/* Reports why the standby of a partition is waiting, and sleeps until its next attempt. After the
+ * deadline, it prints an error and returns false. */
+bool progress_stand_by(struct progress *p, const char *reason, uint64_t deadline_ms);
+
 /* Reports why a running stage is stalled, once for each reason. Does nothing if the status line
  * shows all of its text. */
 void progress_stall(struct progress *p, const char *sentence);

@@ -17,7 +17,7 @@
 #include "clients/c/exactly_once/run_file_posix.h"
 #include "clients/c/exactly_once/status_posix.h"
 #include "connectors/common/cmd.h"
-#include "connectors/common/standby_posix.h"
+#include "connectors/common/progress_posix.h"
 
 enum {
     DIRECTORY_MODE = 0777,
@@ -200,10 +200,12 @@ static int check_partition(const struct pipe_directory *d)
 /* The pipe of a partition waits here, as a standby, while another pipe uses the directory. */
 static int lock_directory(struct pipe_directory *d, struct status_reporter *reporter)
 {
-    struct standby standby;
+    uint64_t deadline_ms = cmd_deadline_ms(d->options->timeout_ms);
+    struct progress progress;
+    struct error reason;
 
-    standby_init(&standby, d->options->send.shows_progress, d->path,
-            cmd_deadline_ms(d->options->timeout_ms));
+    progress_init(&progress, d->options->send.shows_progress, false, NULL);
+    (void)error_set(&reason, 0, SINK_DIR_AWAITED, d->path);
     while (directory_lock(d->fd, &d->lock_fd) != 0) {
         if (errno != EWOULDBLOCK) {
             return fail_in_directory(d, "lock", DIRECTORY_LOCK_FILE);
@@ -213,11 +215,11 @@ static int lock_directory(struct pipe_directory *d, struct status_reporter *repo
                     "another pipe is using %s; each pipe needs its own --dir", d->path);
         }
         status_reporter_stand_by(reporter);
-        if (!standby_pause(&standby)) {
+        if (!progress_stand_by(&progress, reason.text, deadline_ms)) {
             return CMD_EXIT_TIMED_OUT;
         }
     }
-    standby_end(&standby);
+    progress_clear(&progress);
     if (!descriptor_has_name(d->fd, AT_FDCWD, d->path, 0)) {
         return cmd_fail(CMD_EXIT_FAILURE,
                 "%s was moved or replaced while this pipe waited for its lock; start it again",

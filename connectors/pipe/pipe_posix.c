@@ -15,7 +15,7 @@
 #include "clients/c/sources_sinks/source_posix.h"
 #include "connectors/common/cmd.h"
 #include "connectors/common/executable_posix.h"
-#include "connectors/common/standby_posix.h"
+#include "connectors/common/progress_posix.h"
 #include "connectors/pipe/dead_letters_posix.h"
 #include "connectors/pipe/handover_posix.h"
 #include "connectors/pipe/pipe_directory_posix.h"
@@ -344,21 +344,22 @@ static bool try_partition(struct pipe *p, struct client *client, struct error *r
  * pipe therefore neither runs its program nor sends anything until the directory is accepted. */
 static int await_partition(struct pipe *p)
 {
-    struct standby standby;
+    struct progress progress;
+    struct error reason;
     struct client client;
     int code = connect_node(p, &client);
 
     if (code != CMD_EXIT_DONE) {
         return code;
     }
-    standby_init(&standby, p->options->send.shows_progress, p->dir.path, p->deadline_ms);
-    while (!try_partition(p, &client, &standby.reason, &code)) {
-        if (!standby_pause(&standby)) {
+    progress_init(&progress, p->options->send.shows_progress, false, NULL);
+    while (!try_partition(p, &client, &reason, &code)) {
+        if (!progress_stand_by(&progress, reason.text, p->deadline_ms)) {
             code = CMD_EXIT_TIMED_OUT;
             break;
         }
     }
-    standby_end(&standby);
+    progress_clear(&progress);
     client_close(&client);
     return code;
 }
@@ -548,16 +549,16 @@ static bool is_node_absent(const struct pipe *p, struct error *why)
 /* A node that has answered before may be restarting, so only --timeout limits the wait for it. */
 static int await_restart(const struct pipe *p)
 {
-    struct standby standby;
+    struct progress progress;
+    struct error reason = {.text = "the node has closed the connection"};
 
-    standby_init(&standby, p->options->send.shows_progress, p->dir.path, p->deadline_ms);
-    (void)error_set(&standby.reason, 0, "the node has closed the connection");
+    progress_init(&progress, p->options->send.shows_progress, false, NULL);
     do {
-        if (!standby_pause(&standby)) {
+        if (!progress_stand_by(&progress, reason.text, p->deadline_ms)) {
             return CMD_EXIT_TIMED_OUT;
         }
-    } while (is_node_absent(p, &standby.reason));
-    standby_end(&standby);
+    } while (is_node_absent(p, &reason));
+    progress_clear(&progress);
     return CMD_EXIT_DONE;
 }
 
