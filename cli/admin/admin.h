@@ -1,10 +1,9 @@
 /* The commands that inspect or change a cluster by sending requests to the local node. */
 #pragma once
 
+#include "api/request.h"
 #include "cli/common/ask.h"
 #include "cli/common/show.h"
-
-struct progress;
 
 int cmd_request(const struct cli *cli); /* handles the commands that get a single answer */
 int cmd_members(const struct cli *cli);
@@ -15,14 +14,21 @@ int cmd_kv_watch(const struct cli *cli);
 int cmd_keys_gen(const struct cli *cli);
 int cmd_keys_change(const struct cli *cli); /* add, use, remove, rotate */
 
-/* Shows what a command is waiting for, and pauses briefly before the command repeats its
- * request. Returns false once the deadline has passed. */
-bool cmd_wait(
-        struct progress *progress, uint64_t began_ms, uint64_t deadline_ms, const char *sentence);
+/* A state of the cluster for which a command waits. The caller sets the first four fields. */
+struct cmd_goal {
+    struct request request;
+    const char *field; /* A field that the answer, or each of its items, must have. */
+    /* Describes what an answer lacks. Returns false if the goal is reached. */
+    bool (*show_missing)(struct json_object *answer, uint64_t wanted, FILE *out);
+    uint64_t wanted;
+    bool is_missing; /* These two fields hold the result of `show_missing` for the latest answer. */
+    char missing[1024];
+};
 
-/* Returns the deadline for a request that a command repeats now. A request that begins just before
- * the command's deadline still gets its answer, so that the command can report what is missing. */
-uint64_t cmd_repeat_deadline_ms(uint64_t deadline_ms);
+/* Works like cmd_ask, but repeats the request until the goal is reached or the deadline has passed.
+ * In both cases, it returns 0 with the latest answer. */
+int cmd_ask_until(const struct cli *cli, struct cmd_goal *goal, uint64_t deadline_ms,
+        struct client *client, struct client_answer *answer);
 
 /* Sets `id` from `text`, which is an id or the name of exactly one member. Does nothing if `text` is
  * NULL. Returns 0, or the exit code after a message. */

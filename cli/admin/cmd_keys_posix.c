@@ -14,12 +14,10 @@
 #include "base/keyring.h"
 #include "base/text/read_json.h"
 #include "conf/key_file_posix.h"
-#include "connectors/common/progress_posix.h"
 
 struct change {
     const struct cli *cli;
     uint64_t deadline_ms;
-    struct progress progress;
 };
 
 /* Prints a new cluster key, and makes the output file private if other users can access it. A
@@ -45,28 +43,19 @@ int cmd_keys_gen(const struct cli *cli)
     return cmd_finish(CMD_EXIT_DONE);
 }
 
-/* Prints a confirmation and returns true if every node has applied the change. Otherwise writes
- * the reason for the delay to `obstacle`. */
-static bool is_applied(struct bytes json, const char *done, struct error *obstacle)
+/* Returns false if every node has applied the change, and otherwise prints the reason. */
+static bool show_obstacle(struct json_object *answer, uint64_t wanted, FILE *out)
 {
-    struct json_object *answer = json_parse(json);
     struct bytes node = json_string(json_item(json_field(answer, "waits_for"), 0));
-    struct bytes id = json_text(answer, "fingerprint");
-    struct bytes reason = json_text(answer, "obstacle");
 
-    if (node.size == 0) {
-        (void)printf("%s key %.*s%s\n", done, (int)id.size, (const char *)id.data,
-                json_count(json_field(answer, "skipped")) == 0
-                        ? ""
-                        : ", except the nodes that have no cluster key at all");
-    } else if (reason.size > 0) {
-        (void)error_set(obstacle, 0, "%.*s", (int)reason.size, (const char *)reason.data);
+    (void)wanted;
+    if (json_text(answer, "obstacle").size > 0) {
+        show_template(out, answer, "{obstacle}");
     } else {
-        (void)error_set(obstacle, 0, "node %.*s has not updated its cluster keys yet",
-                (int)node.size, (const char *)node.data);
+        (void)fprintf(out, "node %.*s has not updated its cluster keys yet", (int)node.size,
+                (const char *)node.data);
     }
-    json_close(answer);
-    return node.size == 0;
+    return node.size > 0;
 }
 
 /* Repeats a request until every node has applied it. `key` is the new cluster key or a
@@ -74,29 +63,31 @@ static bool is_applied(struct bytes json, const char *done, struct error *obstac
 static int change(
         struct change *c, enum request_command command, struct bytes key, const char *done)
 {
-    const struct request request = {.command = command, .key = key};
-    uint64_t began_ms = client_now_ms();
-    uint64_t answer_by_ms = c->deadline_ms;
-    struct error obstacle;
+    struct cmd_goal goal = {.request = {.command = command, .key = key},
+            .field = "fingerprint",
+            .show_missing = show_obstacle};
+    struct client client;
+    struct client_answer answer;
+    int code = cmd_ask_until(c->cli, &goal, c->deadline_ms, &client, &answer);
 
-    do {
-        struct client client;
-        struct client_answer answer;
-        int code = cmd_ask(c->cli, &request, "fingerprint", answer_by_ms, &client, &answer);
-        bool is_done;
+    if (code != CMD_EXIT_DONE) {
+        return code;
+    }
+    if (goal.is_missing) {
+        code = cmd_fail(CMD_EXIT_TIMED_OUT,
+                "timed out: %s; repeat the command when that is resolved", goal.missing);
+    } else {
+        struct json_object *json = json_parse(answer.json);
 
-        if (code != CMD_EXIT_DONE) {
-            return code;
-        }
-        is_done = is_applied(answer.json, done, &obstacle);
-        client_close(&client);
-        if (is_done) {
-            return CMD_EXIT_DONE;
-        }
-        answer_by_ms = cmd_repeat_deadline_ms(c->deadline_ms);
-    } while (cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle.text));
-    return cmd_fail(CMD_EXIT_TIMED_OUT, "timed out: %s; repeat the command when that is resolved",
-            obstacle.text);
+        (void)fputs(done, stdout);
+        show_template(stdout, json, " key {fingerprint}");
+        (void)puts(json_count(json_field(json, "skipped")) == 0
+                           ? ""
+                           : ", except the nodes that have no cluster key at all");
+        json_close(json);
+    }
+    client_close(&client);
+    return code;
 }
 
 static const char added[] = "every node has";
@@ -190,7 +181,6 @@ int cmd_keys_change(const struct cli *cli)
     int code;
 
     (void)prctl(PR_SET_DUMPABLE, 0); /* a core file would contain keys */
-    progress_init(&c.progress, !cli->flag[CLI_QUIET].given, false, cli->socket);
     if (cli->verb == CLI_KEYS_USE) {
         code = change(&c, REQUEST_KEYS_USE, bytes_text(cli->arguments[0]), used);
     } else if (cli->verb == CLI_KEYS_REMOVE) {

@@ -26,7 +26,6 @@ enum {
     REPEAT_FRACTION = 8,
     REPEAT_MIN_MS = 5,
     REPEAT_MAX_MS = 200,
-    MISSING_BYTES = 1024,
 };
 
 static const struct cli_request *kind_of(const struct cli *cli)
@@ -165,7 +164,9 @@ int cmd_request(const struct cli *cli)
 
 /* --- members, which may wait for others --- */
 
-bool cmd_wait(
+/* Shows what a command is waiting for, and pauses briefly before the command repeats its
+ * request. Returns false once the deadline has passed. */
+static bool pause_to_repeat(
         struct progress *progress, uint64_t began_ms, uint64_t deadline_ms, const char *sentence)
 {
     uint64_t pause_ms = (client_now_ms() - began_ms) / REPEAT_FRACTION;
@@ -181,98 +182,86 @@ bool cmd_wait(
     return client_now_ms() < deadline_ms;
 }
 
-uint64_t cmd_repeat_deadline_ms(uint64_t deadline_ms)
+static bool is_missing(struct cmd_goal *goal, struct bytes json)
 {
-    uint64_t earliest_ms = client_now_ms() + CMD_GRACE_MS;
+    struct json_object *answer = json_parse(json);
+    FILE *out = xmalloc_check(fmemopen(goal->missing, sizeof(goal->missing), "w"));
 
-    return MAX(deadline_ms, earliest_ms);
+    goal->is_missing = goal->show_missing(answer, goal->wanted, out);
+    (void)fclose(out);
+    json_close(answer);
+    return goal->is_missing;
 }
 
-/* A number of nodes that `weft members` can wait for. */
-struct goal {
-    enum cli_flag_id flag; /* The flag whose value is that number. */
-    enum cli_verb_id verb; /* The command whose answer shows whether it has been reached. */
-    bool (*show_missing)(struct bytes json, uint64_t wanted, FILE *out);
-};
-
-/* Returns true if the answer falls short of the goal, and describes the shortfall in `text`. */
-static bool are_missing(const struct cli *cli, const struct goal *goal,
-        const struct client_answer *answer, char text[MISSING_BYTES])
-{
-    FILE *out = fmemopen(text, MISSING_BYTES, "w");
-    bool are_missing = false;
-
-    if (out != NULL) {
-        are_missing = goal->show_missing(answer->json, cli->flag[goal->flag].number, out);
-        (void)fclose(out);
-    }
-    return are_missing;
-}
-
-/* Shows the known members or voters, so that the user can see which one is missing. */
-static int fail_goal(const struct cli *cli, const struct goal *goal,
-        const struct client_answer *answer, const char *missing)
-{
-    struct columns_style style = cmd_style(stderr);
-    int code;
-
-    if (goal->flag == CLI_WAIT_VOTERS) {
-        return cmd_fail(CMD_EXIT_TIMED_OUT, "%s (timed out after %s)", missing,
-                cli->flag[CLI_TIMEOUT].text);
-    }
-    code = cmd_timed_out(cli);
-    show_answer(show_members, answer->json, &style, stderr);
-    return code;
-}
-
-/* Works like cmd_ask, but repeats the request until the goal is reached. */
-static int ask_until(const struct cli *cli, const struct goal *goal, uint64_t deadline_ms,
+int cmd_ask_until(const struct cli *cli, struct cmd_goal *goal, uint64_t deadline_ms,
         struct client *client, struct client_answer *answer)
 {
-    const struct cli_request *kind = &cli_verbs[goal->verb].request;
-    const struct request request = {.command = kind->command};
     uint64_t began_ms = client_now_ms();
-    uint64_t answer_by_ms = deadline_ms;
-    char missing[MISSING_BYTES];
     struct progress progress;
-    int code = CMD_EXIT_DONE;
+    int code;
 
     progress_init(&progress, !cli->flag[CLI_QUIET].given, false, cli->socket);
-    while (code == CMD_EXIT_DONE) {
-        code = cmd_ask(cli, &request, kind->field, answer_by_ms, client, answer);
-        if (code != CMD_EXIT_DONE || !are_missing(cli, goal, answer, missing)) {
-            break;
-        }
-        if (!cmd_wait(&progress, began_ms, deadline_ms, missing)) {
-            code = fail_goal(cli, goal, answer, missing);
-        }
+    code = cmd_ask(cli, &goal->request, goal->field, deadline_ms, client, answer);
+    while (code == CMD_EXIT_DONE && is_missing(goal, answer->json) &&
+            pause_to_repeat(&progress, began_ms, deadline_ms, goal->missing)) {
+        /* A request that begins just before the deadline still gets its answer, so that the command
+         * can report what is missing. */
+        uint64_t answer_by_ms = MAX(deadline_ms, client_now_ms() + CMD_GRACE_MS);
+
         client_close(client);
-        answer_by_ms = cmd_repeat_deadline_ms(deadline_ms);
+        code = cmd_ask(cli, &goal->request, goal->field, answer_by_ms, client, answer);
     }
     return code;
+}
+
+static int await_voters(const struct cli *cli, uint64_t deadline_ms)
+{
+    struct cmd_goal goal = {.request.command = REQUEST_INFO,
+            .field = "id",
+            .show_missing = show_missing_voters,
+            .wanted = cli->flag[CLI_WAIT_VOTERS].number};
+    struct client client;
+    struct client_answer answer;
+    int code = cmd_ask_until(cli, &goal, deadline_ms, &client, &answer);
+
+    if (code != CMD_EXIT_DONE) {
+        return code;
+    }
+    client_close(&client);
+    if (goal.is_missing) {
+        return cmd_fail(CMD_EXIT_TIMED_OUT, "%s (timed out after %s)", goal.missing,
+                cli->flag[CLI_TIMEOUT].text);
+    }
+    return CMD_EXIT_DONE;
 }
 
 int cmd_members(const struct cli *cli)
 {
-    static const struct goal voters = {CLI_WAIT_VOTERS, CLI_INFO, show_missing_voters};
-    static const struct goal members = {CLI_WAIT, CLI_MEMBERS, show_missing};
+    struct cmd_goal goal = {.request.command = REQUEST_MEMBERS,
+            .field = "gossip_id",
+            .show_missing = show_missing,
+            .wanted = cli->flag[CLI_WAIT].number};
     uint64_t deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli));
     struct client client;
     struct client_answer answer;
-    int code;
+    int code = cli->flag[CLI_WAIT_VOTERS].given ? await_voters(cli, deadline_ms) : CMD_EXIT_DONE;
 
-    if (cli->flag[CLI_WAIT_VOTERS].given) {
-        code = ask_until(cli, &voters, deadline_ms, &client, &answer);
-        if (code != CMD_EXIT_DONE) {
-            return code;
-        }
-        client_close(&client);
-    }
-    code = ask_until(cli, &members, deadline_ms, &client, &answer);
     if (code == CMD_EXIT_DONE) {
-        cmd_print_answer(cli, show_members, answer.json, &client);
-        client_close(&client);
+        code = cmd_ask_until(cli, &goal, deadline_ms, &client, &answer);
     }
+    if (code != CMD_EXIT_DONE) {
+        return code;
+    }
+    if (goal.is_missing) {
+        struct columns_style style = cmd_style(stderr);
+
+        /* The table lets the user see which member is missing. */
+        code = cmd_timed_out(cli);
+        show_answer(show_members, answer.json, &style, stderr);
+    } else {
+        cmd_print_answer(cli, show_members, answer.json, &client);
+    }
+    client_close(&client);
     return cmd_finish(code);
 }
 

@@ -44,7 +44,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .arguments = "",
         .flags = {FLAGS("Flags", CLI_WAIT, CLI_WAIT_VOTERS)},
         .timeout_ms = 5000,
-        .request = {REQUEST_MEMBERS, "gossip_id", show_members},
         .summary = "list the members of the cluster",
         .example = "weft members --wait 3 --timeout 30s",
     },

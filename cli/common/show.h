@@ -45,8 +45,7 @@ uint64_t show_count_active(struct json_object *members);
 
 /* For a command that waits until `wanted` members are live and active, prints a sentence with
  * their current number and the state of the other members. Returns false if there are enough. */
-bool show_missing(struct bytes json, uint64_t wanted, FILE *out);
+bool show_missing(struct json_object *members, uint64_t wanted, FILE *out);
 
-/* Does the same for a command that waits until `wanted` voters are present. `json` is the answer to
- * `info`. */
-bool show_missing_voters(struct bytes json, uint64_t wanted, FILE *out);
+/* Does the same for a command that waits until `wanted` voters are present. */
+bool show_missing_voters(struct json_object *info, uint64_t wanted, FILE *out);

@@ -362,9 +362,8 @@ static void put_missing(struct json_object *member, FILE *out)
     }
 }
 
-bool show_missing(struct bytes json, uint64_t wanted, FILE *out)
+bool show_missing(struct json_object *members, uint64_t wanted, FILE *out)
 {
-    struct json_object *members = json_parse(json);
     size_t count = json_count(members);
     uint64_t active = show_count_active(members);
     size_t missing = 0;
@@ -380,7 +379,6 @@ bool show_missing(struct bytes json, uint64_t wanted, FILE *out)
         }
     }
     (void)fputs(missing == 0 ? "; no other members are known" : "", out);
-    json_close(members);
     return active < wanted;
 }
 
@@ -397,9 +395,8 @@ static void put_voters(struct json_object *voters, FILE *out)
     }
 }
 
-bool show_missing_voters(struct bytes json, uint64_t wanted, FILE *out)
+bool show_missing_voters(struct json_object *info, uint64_t wanted, FILE *out)
 {
-    struct json_object *info = json_parse(json);
     struct json_object *commits = json_field(info, "commits");
     struct json_object *voters = json_field(commits, "voters");
     uint64_t present = 0;
@@ -417,7 +414,6 @@ bool show_missing_voters(struct bytes json, uint64_t wanted, FILE *out)
         (void)fputs(
                 "this node knows of no voters; a cluster chooses them with its first commit", out);
     }
-    json_close(info);
     return present < wanted;
 }
 

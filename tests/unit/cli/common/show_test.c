@@ -82,6 +82,16 @@ static void show(show_view *view, const char *json, const struct columns_style *
     close_text(out);
 }
 
+static bool lacks_in(bool (*describe)(struct json_object *answer, uint64_t wanted, FILE *out),
+        const char *json, uint64_t wanted, FILE *out)
+{
+    struct json_object *answer = json_parse(bytes_text(json));
+    bool lacks = describe(answer, wanted, out);
+
+    json_close(answer);
+    return lacks;
+}
+
 TEST(columns_are_as_wide_as_their_widest_cell)
 {
     static const struct column columns[] = {
@@ -382,7 +392,7 @@ TEST(missing_members_are_named_with_the_reason)
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
         FILE *out = open_text();
 
-        show_missing(bytes_text(rows[i].members), 4, out);
+        lacks_in(show_missing, rows[i].members, 4, out);
         close_text(out);
         assert_string_equal(text, rows[i].sentence);
     }
@@ -447,7 +457,7 @@ TEST(a_member_that_was_never_heard_is_not_called_dead)
 {
     FILE *out = open_text();
 
-    assert_true(show_missing(bytes_text("[" MEMBER("2", "active", "false", "") "]"), 1, out));
+    assert_true(lacks_in(show_missing, "[" MEMBER("2", "active", "false", "") "]", 1, out));
     close_text(out);
     assert_contains(text, "is not live: this node has never heard from it");
 }
@@ -469,7 +479,7 @@ TEST(each_critical_zone_is_named_once)
 static bool lacks_voters(const char *json, uint64_t wanted)
 {
     FILE *out = open_text();
-    bool lacks = show_missing_voters(bytes_text(json), wanted, out);
+    bool lacks = lacks_in(show_missing_voters, json, wanted, out);
 
     close_text(out);
     return lacks;
