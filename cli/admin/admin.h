@@ -1,7 +1,6 @@
 /* The commands that inspect or change a cluster by sending requests to the local node. */
 #pragma once
 
-#include "api/request.h"
 #include "cli/common/ask.h"
 #include "cli/common/show.h"
 

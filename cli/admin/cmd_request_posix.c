@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "api/client_posix.h"
-#include "base/hash.h"
 #include "base/macros.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
@@ -35,51 +34,17 @@ static const struct cli_request *kind_of(const struct cli *cli)
     return cli->flag[CLI_CHECKPOINTS].given ? &checkpoints : &cli_verbs[cli->verb].request;
 }
 
-static void add_argument(struct request *r, enum cli_argument_kind kind, struct bytes text)
-{
-    switch (kind) {
-    case CLI_ARG_STAGE:
-    case CLI_ARG_UNCHECKED_STAGE:
-        r->stage = text;
-        break;
-    case CLI_ARG_SOURCE:
-        r->name = text;
-        break;
-    case CLI_ARG_PARTITION:
-        /* cli_parse has checked the index. */
-        (void)request_read_partition(text, &r->partition, NULL);
-        break;
-    case CLI_ARG_RECORD_KEY:
-        r->hash = hash_xxh3(text);
-        break;
-    case CLI_ARG_ENTRY:
-        r->key = text;
-        break;
-    case CLI_ARG_PREFIX:
-        r->prefix = text;
-        break;
-    case CLI_ARG_NODES: /* cmd_request adds the nodes, because resolving a name can fail. */
-    case CLI_ARG_TEXT:
-    case CLI_ARG_PROGRAM:
-        break;
-    }
-}
-
 static struct request request_of(const struct cli *cli)
 {
-    struct request r = {
-            .command = kind_of(cli)->command,
-            .node = cli->flag[CLI_NODE].number,
-            .ttl = cli->flag[CLI_TTL].given,
-            .keep = cli->flag[CLI_KEEP].given,
-            .all = cli->flag[CLI_ALL].given,
-            .dead = cli->flag[CLI_DEAD].given,
-            .force = cli->flag[CLI_FORCE].given,
-    };
+    struct request r = cli->request;
 
-    for (size_t i = 0; i < cli->arguments_count; i++) {
-        add_argument(&r, cli_verb_argument_kind(cli->verb, i), bytes_text(cli->arguments[i]));
-    }
+    r.command = kind_of(cli)->command;
+    r.node = cli->flag[CLI_NODE].number;
+    r.ttl = cli->flag[CLI_TTL].given;
+    r.keep = cli->flag[CLI_KEEP].given;
+    r.all = cli->flag[CLI_ALL].given;
+    r.dead = cli->flag[CLI_DEAD].given;
+    r.force = cli->flag[CLI_FORCE].given;
     return r;
 }
 
@@ -145,6 +110,7 @@ int cmd_request(const struct cli *cli)
 {
     struct request r = request_of(cli);
 
+    r.nodes_count = 0; /* The parser has listed only the nodes that were given by their ids. */
     for (size_t i = 0; cli->verb == CLI_FORGET_NODE && i < cli->arguments_count; i++) {
         char digits[sizeof("18446744073709551615")];
         struct error err;

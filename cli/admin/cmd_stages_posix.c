@@ -19,8 +19,7 @@ enum {
 /* Asks the node for the view twice, and prints the second answer with rates. */
 int cmd_stages(const struct cli *cli)
 {
-    const struct request request = {.command = REQUEST_PIPELINE,
-            .stage = bytes_text(cli->arguments_count > 0 ? cli->arguments[0] : "")};
+    const struct request request = {.command = REQUEST_PIPELINE, .stage = cli->request.stage};
     struct client clients[2];
     struct client_answer answers[2];
     uint64_t next_ms = client_now_ms() + SAMPLE_MS;
@@ -51,8 +50,7 @@ int cmd_stages(const struct cli *cli)
  * does not prevent the command. Returns the exit code of connecting. */
 static int fetch_view(const struct cli *cli, struct json_object **view)
 {
-    const struct request request = {
-            .command = REQUEST_PIPELINE, .stage = bytes_text(cli->arguments[0])};
+    const struct request request = {.command = REQUEST_PIPELINE, .stage = cli->request.stage};
     uint64_t deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli));
     struct client client;
     struct client_answer answer;
@@ -72,15 +70,12 @@ static int fetch_view(const struct cli *cli, struct json_object **view)
 /* The commands leave the reports of running programs alone. */
 static bool is_forgotten(const struct cli *cli, struct json_object *sink)
 {
-    uint32_t partition;
-
     if (!json_flag(sink, "is_stale") && !json_flag(sink, "is_missing")) {
         return false;
     }
     return cli->verb == CLI_FORGET_STAGE ||
            (json_field(sink, "partition") != NULL &&
-                   request_read_partition(bytes_text(cli->arguments[1]), &partition, NULL) == 0 &&
-                   json_number(sink, "partition") == partition);
+                   json_number(sink, "partition") == cli->request.partition);
 }
 
 static void warn_of_directory(struct json_object *sink)

@@ -14,6 +14,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "api/request.h"
 #include "base/error.h"
 #include "conf/conf.h"
 
@@ -177,6 +178,7 @@ struct cli {
     char lists[CLI_LISTS][CLI_LIST_BYTES]; /* The texts of flags whose values were joined. */
     char **arguments;
     size_t arguments_count;
+    struct request request; /* The arguments, in the fields that their kinds select. */
     char socket[CONF_SOCKET_BYTES]; /* main sets this for every command that needs a node. */
 };
 

@@ -4,8 +4,8 @@
 #include <getopt.h>
 #include <string.h>
 
-#include "api/request.h"
 #include "base/edit_distance.h"
+#include "base/hash.h"
 #include "base/macros.h"
 #include "cli/common/cli_verbs.h"
 #include "conf/text.h"
@@ -432,20 +432,9 @@ static int check_name(const char *name, const char *kind, struct error *err)
     return 0;
 }
 
-/* `r` collects the nodes of the earlier arguments. */
-static int check_argument(
-        enum cli_argument_kind kind, const char *text, struct request *r, struct error *err)
+static int check_entry(struct bytes name, struct error *err)
 {
-    if (kind == CLI_ARG_STAGE) {
-        return check_name(text, "stage", err);
-    }
-    if (kind == CLI_ARG_PARTITION) {
-        return request_read_partition(bytes_text(text), &r->partition, err);
-    }
-    if (kind == CLI_ARG_NODES && text[strspn(text, "0123456789")] == '\0') {
-        return request_add_node(r, bytes_text(text), err);
-    }
-    if ((kind == CLI_ARG_ENTRY || kind == CLI_ARG_PREFIX) && !bytes_is_utf8(bytes_text(text))) {
+    if (!bytes_is_utf8(name)) {
         return error_set(err, ERR_INVALID,
                 "the name of a KV entry must be valid UTF-8; encode it first, for example with "
                 "base64");
@@ -453,10 +442,45 @@ static int check_argument(
     return 0;
 }
 
-static int check_arguments(const struct cli *cli, struct error *err)
+/* Checks an argument, and stores it in the request. Only the node can resolve a node's name. */
+static int read_argument(
+        enum cli_argument_kind kind, const char *word, struct request *r, struct error *err)
+{
+    struct bytes text = bytes_text(word);
+
+    switch (kind) {
+    case CLI_ARG_STAGE:
+        r->stage = text;
+        return check_name(word, "stage", err);
+    case CLI_ARG_UNCHECKED_STAGE:
+        r->stage = text;
+        break;
+    case CLI_ARG_SOURCE:
+        r->name = text;
+        break;
+    case CLI_ARG_PARTITION:
+        return request_read_partition(text, &r->partition, err);
+    case CLI_ARG_RECORD_KEY:
+        r->hash = hash_xxh3(text);
+        break;
+    case CLI_ARG_ENTRY:
+        r->key = text;
+        return check_entry(text, err);
+    case CLI_ARG_PREFIX:
+        r->prefix = text;
+        return check_entry(text, err);
+    case CLI_ARG_NODES:
+        return strspn(word, "0123456789") == text.size ? request_add_node(r, text, err) : 0;
+    case CLI_ARG_TEXT:
+    case CLI_ARG_PROGRAM:
+        break;
+    }
+    return 0;
+}
+
+static int read_arguments(struct cli *cli, struct error *err)
 {
     const struct cli_verb *verb = &cli_verbs[cli->verb];
-    struct request r = {.nodes_count = 0};
 
     if (cli->arguments_count < verb->arguments_min) {
         return error_set(err, ERR_INVALID, "an argument is missing; usage: weft %s %s", verb->name,
@@ -471,7 +495,8 @@ static int check_arguments(const struct cli *cli, struct error *err)
                 *verb->arguments == '\0' ? "" : " ", verb->arguments);
     }
     for (size_t i = 0; i < cli->arguments_count; i++) {
-        if (check_argument(cli_verb_argument_kind(cli->verb, i), cli->arguments[i], &r, err) != 0) {
+        if (read_argument(cli_verb_argument_kind(cli->verb, i), cli->arguments[i], &cli->request,
+                    err) != 0) {
             return ERR_INVALID;
         }
     }
@@ -674,8 +699,6 @@ static int check_values(const struct cli *cli, struct error *err)
 
 int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
 {
-    static int (*const checks[])(const struct cli *, struct error *) = {
-            check_arguments, check_rules, check_names, check_values};
     struct parse p = {.cli = cli, .argv = argv + 1, .err = err};
     int rc;
 
@@ -699,13 +722,11 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
     if (cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given) {
         return rc;
     }
-    if (check_program(&p) != 0) {
+    if (check_program(&p) != 0 || rc != 0 || read_arguments(cli, err) != 0 ||
+            check_rules(cli, err) != 0 || check_names(cli, err) != 0) {
         return ERR_INVALID;
     }
-    for (size_t i = 0; rc == 0 && i < COUNT_OF(checks); i++) {
-        rc = checks[i](cli, err);
-    }
-    return rc;
+    return check_values(cli, err);
 }
 
 bool cli_is_number_list(const struct cli_value *value)
