@@ -17,6 +17,9 @@ enum {
     CMD_REPORT_MS = 5000, /* a wait for the node is reported after this time */
 };
 
+/* True if systemd runs this machine, and has a unit for the node. */
+bool cmd_has_service(void);
+
 /* Prints the error message of an answer, or that it cannot be read. Returns the exit
  * code. */
 int cmd_fail_answer(const struct client_answer *answer);

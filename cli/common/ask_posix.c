@@ -1,6 +1,8 @@
 #include "cli/common/ask.h"
 
 #include <poll.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "api/client_posix.h"
 #include "base/deadline.h"
@@ -9,8 +11,88 @@
 #include "base/text/read_json.h"
 #include "cli/common/cli_verbs.h"
 #include "cli/common/show.h"
-#include "cli/common/start_hint_posix.h"
 #include "connectors/common/progress_posix.h"
+
+enum {
+    HINT_BYTES = 1024,
+};
+
+/* --- how to start a node that is missing --- */
+
+static const char machine_socket[] = "/run/weft/weft.sock";
+
+static bool exists(const char *path)
+{
+    return access(path, F_OK) == 0;
+}
+
+bool cmd_has_service(void)
+{
+    static const char *const units[] = {
+            "/etc/systemd/system/weft.service",
+            "/usr/local/lib/systemd/system/weft.service",
+            "/usr/lib/systemd/system/weft.service",
+            "/lib/systemd/system/weft.service",
+    };
+    size_t i = 0;
+
+    while (i < COUNT_OF(units) && !exists(units[i])) {
+        i++;
+    }
+    return i < COUNT_OF(units) && exists("/run/systemd/system");
+}
+
+/* Appends a flag to the suggested `weft run`, so that the node starts where this command looks
+ * for it. */
+static void add_flag(char hint[static HINT_BYTES], const char *flag, const char *value)
+{
+    char word[HINT_BYTES / 2];
+
+    format_append(hint, HINT_BYTES, " %s %s", flag, format_shell_word(value, word, sizeof(word)));
+}
+
+static void add_run(const struct cli *cli, char hint[static HINT_BYTES])
+{
+    const struct cli_value *config = &cli->flag[CLI_CONFIG];
+    bool is_usual = !config->given && !cli->flag[CLI_SOCKET].given && cli->sets_count == 0;
+
+    (void)snprintf(hint, HINT_BYTES, "; start %s with `weft run",
+            is_usual ? "a local cluster with `weft dev` or a single node" : "one");
+    if (config->given) {
+        add_flag(hint, "-c", config->text);
+    }
+    for (size_t i = 0; i < cli->sets_count; i++) {
+        add_flag(hint, "-s", cli->sets[i]);
+    }
+    if (cli->flag[CLI_SOCKET].given) {
+        add_flag(hint, "-S", cli->flag[CLI_SOCKET].text);
+    }
+    format_append(hint, HINT_BYTES, "`%s%s", is_usual ? "" : " or a local cluster with `weft dev`",
+            config->given
+                    ? ""
+                    : ", or select a running node's configuration file with -c or $WEFT_CONFIG");
+}
+
+/* Writes the text that follows the message that no node answers. */
+static void write_hint(const struct cli *cli, char hint[static HINT_BYTES])
+{
+    bool is_machines = strcmp(cli->socket, machine_socket) == 0;
+
+    if (is_machines && cmd_has_service()) {
+        (void)strcpy(hint, "; start it with `systemctl start weft`, and check `journalctl -u "
+                           "weft` if it fails to start");
+    } else if (!is_machines && !cli->flag[CLI_CONFIG].given && !cli->flag[CLI_SOCKET].given &&
+               exists(machine_socket)) {
+        (void)snprintf(hint, HINT_BYTES,
+                "; this machine has a node at %s, which is open to root and to members of its "
+                "node.socket_group; to use it, add -S %s",
+                machine_socket, machine_socket);
+    } else {
+        add_run(cli, hint);
+    }
+}
+
+/* --- requests --- */
 
 /* Describes the event that a command was waiting for, or returns NULL if it only waits for an
  * answer. */
@@ -87,7 +169,7 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
     uint64_t began_ms = client_now_ms();
     char waited[FORMAT_TEXT_BYTES];
     struct error err;
-    char hint[START_HINT_BYTES] = "";
+    char hint[HINT_BYTES] = "";
     bool is_reported = false;
     int rc;
 
@@ -106,7 +188,7 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
         return cmd_timed_out(cli);
     }
     if (rc == ERR_NOT_FOUND) {
-        start_hint(cli, cli->socket, hint);
+        write_hint(cli, hint);
     }
     if (!cli->flag[CLI_TIMEOUT].given) {
         return cmd_fail(CMD_EXIT_NO_NODE, "%s%s", err.text, hint);

@@ -17,7 +17,6 @@
 #include "base/text/columns.h"
 #include "base/text/write_json.h"
 #include "cli/common/settings_posix.h"
-#include "cli/common/start_hint_posix.h"
 #include "conf/key_file_posix.h"
 #include "conf/table.h"
 #include "node/daemon/cgroup_posix.h"
@@ -72,7 +71,7 @@ static void become_service_user(const struct settings *s)
     struct stat st;
     int code;
 
-    if (geteuid() != 0 || !start_hint_has_service() || dir[0] == '\0' || stat(dir, &st) != 0 ||
+    if (geteuid() != 0 || !cmd_has_service() || dir[0] == '\0' || stat(dir, &st) != 0 ||
             st.st_uid == 0) {
         return;
     }
@@ -214,7 +213,7 @@ int cmd_check_config(const struct cli *cli)
     struct settings *s;
     bool is_valid;
 
-    if (start_hint_has_service()) {
+    if (cmd_has_service()) {
         (void)setenv("CREDENTIALS_DIRECTORY", CHECK_CREDENTIALS, 0);
     }
     s = settings_open(cli, cli->arguments_count > 0 ? cli->arguments[0] : NULL);
