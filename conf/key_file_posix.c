@@ -36,37 +36,25 @@ static int check_mode(int fd, struct error *err)
     return 0;
 }
 
-/* Reads a whole file, which must be smaller than KEYRING_FILE_MAX_BYTES, and sets `*size`. */
-static int read_all(int fd, uint8_t *text, size_t *size, struct error *err)
+/* Reads a whole file, which must be smaller than `data`, and sets `*text` to its content without a
+ * byte-order mark. The caller must wipe `data` afterwards. */
+static int read_text(
+        int fd, uint8_t data[static KEYRING_FILE_MAX_BYTES], struct bytes *text, struct error *err)
 {
     ssize_t bytes;
 
-    *size = 0;
+    *text = bytes_of(data, 0);
     do {
-        bytes = read(fd, text + *size, KEYRING_FILE_MAX_BYTES - *size);
-        *size += bytes > 0 ? (size_t)bytes : 0;
+        bytes = read(fd, data + text->size, KEYRING_FILE_MAX_BYTES - text->size);
+        text->size += bytes > 0 ? (size_t)bytes : 0;
     } while (bytes > 0 || (bytes < 0 && errno == EINTR));
     if (bytes < 0) {
         return error_set(err, ERR_IO, "cannot be read: %s", strerror(errno));
     }
-    return *size < KEYRING_FILE_MAX_BYTES
-                   ? 0
-                   : error_set(err, ERR_INVALID, "is too large for a key file");
-}
-
-static int parse(uint8_t *data, size_t size, struct keyring *ring, struct error *err)
-{
-    struct bytes text = bytes_of(data, size);
-    size_t before = ring->count;
-    int code = conf_ini_check_encoding(&text, err);
-
-    if (code == 0) {
-        code = keyring_parse(ring, text, err);
+    if (text->size == KEYRING_FILE_MAX_BYTES) {
+        return error_set(err, ERR_INVALID, "is too large for a key file");
     }
-    return code != 0 || ring->count > before
-                   ? code
-                   : error_set(err, ERR_INVALID,
-                             "does not contain a cluster key; create one with \"weft keys gen\"");
+    return conf_ini_check_encoding(text, err);
 }
 
 /* Explains why the file cannot be opened. Typically root has created it, and the node runs as
@@ -96,9 +84,8 @@ static int explain_access_error(int dir_fd, const char *name, struct error *err)
             user == NULL ? names[0] : user->pw_name, group == NULL ? names[1] : group->gr_name);
 }
 
-/* Reads a file that holds a secret into `data`, which the caller must wipe afterwards. */
-static int read_secret(int dir_fd, const char *name, uint8_t data[static KEYRING_FILE_MAX_BYTES],
-        size_t *size, struct error *err)
+/* Opens a file that holds a secret. Returns its descriptor, or an error. */
+static int open_secret(int dir_fd, const char *name, struct error *err)
 {
     int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     int code;
@@ -109,34 +96,39 @@ static int read_secret(int dir_fd, const char *name, uint8_t data[static KEYRING
                                          "cannot be opened: %s", strerror(errno));
     }
     code = check_mode(fd, err);
-    if (code == 0) {
-        code = read_all(fd, data, size, err);
+    if (code != 0) {
+        (void)close(fd);
+        return code;
     }
-    (void)close(fd);
-    return code;
+    return fd;
 }
 
 int key_file_read(int dir_fd, const char *name, struct keyring *ring, struct error *err)
 {
-    uint8_t data[KEYRING_FILE_MAX_BYTES];
-    size_t size = 0;
-    int code = read_secret(dir_fd, name, data, &size, err);
+    int fd = open_secret(dir_fd, name, err);
+    int code;
 
-    if (code == 0) {
-        code = parse(data, size, ring, err);
+    if (fd < 0) {
+        return fd;
     }
-    keyring_wipe(data, sizeof(data));
+    code = key_file_read_stream(fd, ring, err);
+    (void)close(fd);
     return code;
 }
 
 int key_file_read_stream(int fd, struct keyring *ring, struct error *err)
 {
     uint8_t data[KEYRING_FILE_MAX_BYTES];
-    size_t size = 0;
-    int code = read_all(fd, data, &size, err);
+    size_t before = ring->count;
+    struct bytes text;
+    int code = read_text(fd, data, &text, err);
 
     if (code == 0) {
-        code = parse(data, size, ring, err);
+        code = keyring_parse(ring, text, err);
+    }
+    if (code == 0 && ring->count == before) {
+        code = error_set(err, ERR_INVALID,
+                "does not contain a cluster key; create one with \"weft keys gen\"");
     }
     keyring_wipe(data, sizeof(data));
     return code;
@@ -155,13 +147,15 @@ static bool is_token(struct bytes text)
 int key_file_read_token(const char *name, char token[static CONF_TOKEN_BYTES], struct error *err)
 {
     uint8_t data[KEYRING_FILE_MAX_BYTES];
-    size_t size = 0;
-    int code = read_secret(AT_FDCWD, name, data, &size, err);
-    struct bytes text = bytes_of(data, size);
+    int fd = open_secret(AT_FDCWD, name, err);
+    struct bytes text;
+    int code;
 
-    if (code == 0) {
-        code = conf_ini_check_encoding(&text, err);
+    if (fd < 0) {
+        return fd;
     }
+    code = read_text(fd, data, &text, err);
+    (void)close(fd);
     text = conf_text_trim(text);
     if (code == 0 && !is_token(text)) {
         code = error_set(err, ERR_INVALID,
