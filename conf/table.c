@@ -21,7 +21,7 @@ enum {
 
 /* clang-format off */
 const struct conf_setting conf_table[] = {
-    {"node", "id", CONF_ID, AT(node.id), 1, UINT64_MAX, "", "7",
+    {"node", "id", CONF_COUNT, AT(node.id), 1, UINT64_MAX, "", "7",
      "This node's unique id. By default, it is generated randomly and kept in data_dir. Without data_dir, it is derived from the node's name."},
     {"node", "name", CONF_TEXT, AT(node.name), 0, CONF_NAME_BYTES - 1, "", "alpha",
      "The node's name, by default the host name. Commands accept a unique name in place of an id."},

@@ -11,7 +11,6 @@
 
 /* The type of a setting. Each comment gives the C type of the setting's field. */
 enum conf_type {
-    CONF_ID, /* uint64_t. An empty value is stored as 0. */
     CONF_TEXT, /* char[max + 1] */
     CONF_PATH, /* char[max + 1] */
     CONF_BIND, /* struct addr. The address may be a wildcard, and the port may be 0. */
@@ -23,7 +22,7 @@ enum conf_type {
     CONF_INTERVAL, /* uint64_t, in milliseconds. 0 is allowed even if it is below `min`. */
     CONF_SIZE, /* uint64_t, in bytes. */
     CONF_AUTO_SIZE, /* uint64_t, in bytes. The value `auto` is stored as 0. */
-    CONF_COUNT, /* uint64_t */
+    CONF_COUNT, /* uint64_t. An empty value is stored as 0. */
     CONF_RATIO, /* double */
     CONF_YESNO, /* enum conf_yesno */
     CONF_PROTOCOL, /* enum conf_protocol */

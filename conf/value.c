@@ -272,7 +272,6 @@ static void format_peer(const void *in, char *text)
 
 /* clang-format off */
 static const struct type types[CONF_TYPES] = {
-    [CONF_ID] = {"a whole number", parse_number, NULL, bytes_to_u64, format_count, {0}},
     [CONF_COUNT] = {"a whole number", parse_number, NULL, bytes_to_u64, format_count, {0}},
     [CONF_DURATION] = {"a duration", parse_number, NULL, conf_text_to_duration, conf_text_duration, {0}},
     [CONF_INTERVAL] = {"0, or a duration", parse_number, NULL, conf_text_to_duration, conf_text_duration, {0}},

@@ -13,10 +13,9 @@ static int parse(struct fixture *f, const char *section, const char *key, const 
 
 static bool has_bounds(const struct conf_setting *setting)
 {
-    return setting->type == CONF_ID || setting->type == CONF_DURATION ||
-           setting->type == CONF_INTERVAL || setting->type == CONF_SIZE ||
-           setting->type == CONF_AUTO_SIZE || setting->type == CONF_COUNT ||
-           setting->type == CONF_RATIO;
+    return setting->type == CONF_DURATION || setting->type == CONF_INTERVAL ||
+           setting->type == CONF_SIZE || setting->type == CONF_AUTO_SIZE ||
+           setting->type == CONF_COUNT || setting->type == CONF_RATIO;
 }
 
 /* A number in the notation of the setting. */
