@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -11,6 +10,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/addr_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "base/keyring.h"
 #include "base/text/format.h"
@@ -102,31 +102,27 @@ unsigned dev_cluster_console_port(const struct dev_cluster *c, unsigned node)
 }
 
 /* Returns true if the port is free on loopback, and otherwise sets errno. */
-static bool can_bind(int type, unsigned port)
+static bool can_bind(const struct dev_cluster *c, unsigned node, enum port port)
 {
-    const struct sockaddr_in address = {.sin_family = AF_INET,
-            .sin_port = htons((uint16_t)port),
-            .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    /* Connections of an earlier run that are in TIME_WAIT do not occupy a port. */
-    const int reuse = type == SOCK_STREAM;
-    int fd = socket(AF_INET, type | SOCK_CLOEXEC, 0);
-    bool is_bound;
+    struct addr at = addr_ipv4(127, 0, 0, 1, (uint16_t)port_of(c, node, port));
+    struct addr bound;
+    struct error err;
+    int fd = port == GOSSIP_PORT ? addr_posix_listen_udp(&at, &bound, &err)
+                                 : addr_posix_listen(&at, &bound, &err);
 
     if (fd < 0) {
+        errno = err.system_error;
         return false;
     }
-    (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse, sizeof(reuse));
-    is_bound = bind(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
     (void)close(fd);
-    return is_bound;
+    return true;
 }
 
 static bool are_ports_free(const struct dev_cluster *c)
 {
     for (unsigned node = 1; node <= c->nodes_count; node++) {
-        if (!can_bind(SOCK_DGRAM, port_of(c, node, GOSSIP_PORT)) ||
-                !can_bind(SOCK_STREAM, port_of(c, node, SHUFFLE_PORT)) ||
-                !can_bind(SOCK_STREAM, port_of(c, node, CONSOLE_PORT))) {
+        if (!can_bind(c, node, GOSSIP_PORT) || !can_bind(c, node, SHUFFLE_PORT) ||
+                !can_bind(c, node, CONSOLE_PORT)) {
             return false;
         }
     }
