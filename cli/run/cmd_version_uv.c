@@ -6,7 +6,7 @@
 #include "cli/run/run.h"
 
 #include <stdio.h>
-#include <string.h>
+#include <stdlib.h>
 
 #include <json-c/json.h>
 #include <sodium.h>
@@ -15,7 +15,7 @@
 #include <zlib.h>
 #include <zstd.h>
 
-#include "base/text/write_json.h"
+#include "base/text/build_json.h"
 #include "node/core/version.h"
 #include "base/http/microhttpd_posix.h"
 
@@ -79,45 +79,35 @@ static const char *list_libraries(char text[static LIBRARIES_BYTES])
 
 #endif
 
-/* Prints lines of the form "name version" as the members of a JSON object. */
-static void print_libraries_json(const char *lines)
+/* Adds lines of the form "name version" as the members of a JSON object. */
+static void add_libraries(struct json_object *libraries, struct bytes lines)
 {
-    const char *comma = "";
+    while (lines.size > 0) {
+        struct bytes name = bytes_cut(&lines, ' ');
+        char field[LIBRARIES_BYTES];
 
-    while (*lines != '\0') {
-        size_t name = strcspn(lines, " ");
-        size_t size = strcspn(lines, "\n");
-
-        (void)printf("%s\"%.*s\":\"%.*s\"", comma, (int)name, lines, (int)(size - name - 1),
-                lines + name + 1);
-        comma = ",";
-        lines += size + 1;
+        (void)snprintf(field, sizeof(field), "%.*s", (int)name.size, (const char *)name.data);
+        json_add_bytes(libraries, field, bytes_cut(&lines, '\n'));
     }
-}
-
-static void print_notices_json(void)
-{
-    /* JSON needs at most six bytes for each byte of text. */
-    char quoted[6 * sizeof(notices) + 3];
-
-    (void)printf(",\"licenses\":%s",
-            json_quote(bytes_of(notices, sizeof(notices)), quoted, sizeof(quoted)));
 }
 
 static void print_json(bool is_verbose, bool with_licenses)
 {
+    struct json_object *json = json_object_new_object();
     char libraries[LIBRARIES_BYTES];
+    char *text;
 
-    (void)printf("{\"version\":\"%s\"", version_text());
+    json_add_text(json, "version", version_text());
     if (is_verbose) {
-        (void)printf(",\"commit\":\"%s\",\"libraries\":{", WEFT_COMMIT);
-        print_libraries_json(list_libraries(libraries));
-        (void)putchar('}');
+        json_add_text(json, "commit", WEFT_COMMIT);
+        add_libraries(json_add_object(json, "libraries"), bytes_text(list_libraries(libraries)));
     }
     if (with_licenses) {
-        print_notices_json();
+        json_add_bytes(json, "licenses", bytes_of(notices, sizeof(notices)));
     }
-    (void)puts("}");
+    text = json_finish(json);
+    (void)puts(text);
+    free(text);
 }
 
 int cmd_version(const struct cli *cli)
