@@ -143,13 +143,10 @@ struct bytes output_pending(const struct output *o)
     return (struct bytes){o->batch + o->start, o->end - o->start};
 }
 
-static void begin_batch(struct output *o)
+/* Returns the size of the records in the batch that have been written completely. */
+static size_t written_end(const struct output *o)
 {
-    o->start = 0;
-    o->end = 0;
-    o->written_end = 0;
-    o->ends_first = 0;
-    o->ends_count = 0;
+    return o->ends_first == 0 ? 0 : o->ends[o->ends_first - 1];
 }
 
 void output_written(struct output *o, size_t size)
@@ -157,24 +154,23 @@ void output_written(struct output *o, size_t size)
     /* Credit counts each record with its length field, whereas the output has a one-byte
      * separator, and may have a label. */
     size_t head = o->mode == OUTPUT_RAW ? 0 : (size_t)SHUFFLE_WHOLE_HEAD_BYTES - 1;
+    size_t first = o->ends_first;
+    size_t begin = written_end(o);
+    size_t records;
 
     assert(size <= o->end - o->start);
     o->start += size;
     /* Usually the whole batch was written, so the records need not be visited one by one. */
     if (o->start == o->end) {
-        size_t records = o->ends_count - o->ends_first;
-
-        o->written_records += records;
-        o->written_bytes +=
-                o->end - o->written_end + records * head - records * o->batch_label_size;
-        begin_batch(o);
-        return;
+        o->ends_first = o->ends_count;
     }
     while (o->ends_first < o->ends_count && o->ends[o->ends_first] <= o->start) {
-        size_t end = o->ends[o->ends_first++];
-
-        o->written_records++;
-        o->written_bytes += end - o->written_end + head - o->batch_label_size;
-        o->written_end = end;
+        o->ends_first++;
+    }
+    records = o->ends_first - first;
+    o->written_records += records;
+    o->written_bytes += written_end(o) - begin + records * head - records * o->batch_label_size;
+    if (o->start == o->end) {
+        o->start = o->end = o->ends_first = o->ends_count = 0;
     }
 }

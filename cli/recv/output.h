@@ -36,7 +36,6 @@ struct output {
     size_t end;
     size_t *ends; /* positions of the record ends in the batch */
     size_t ends_first; /* index in `ends` of the first record not yet written */
-    size_t written_end; /* end of the last completely written record, or 0 */
     size_t ends_count;
 
     char label[OUTPUT_LABEL_BYTES]; /* The text before each record of the frame. It may be empty. */
