@@ -1,10 +1,10 @@
 #include "connectors/pipe/handover_posix.h"
 
-#include <dirent.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/files/directory_posix.h"
 #include "base/macros.h"
 #include "base/text/read_json.h"
 #include "clients/c/exactly_once/files/batch_files_posix.h"
@@ -22,29 +22,20 @@ struct outputs {
     uint64_t newest;
 };
 
-/* Adds the output files of completed runs. Without its token, the name of such a file ends in an
- * epoch. Returns false if the directory cannot be opened. */
-static bool add_outputs(struct outputs *found, const char *path)
+/* Adds the output file of a completed run. Without its token, the name of such a file ends in an
+ * epoch. */
+static void add_output(void *context, const char *name)
 {
-    DIR *listing = opendir(path);
-    const struct dirent *entry;
+    struct outputs *found = context;
+    size_t size = fence_strip_token(name).size;
+    const char *digits = name + size - MIN(size, PIPE_EPOCH_DIGITS);
 
-    if (listing == NULL) {
-        return false;
+    if (strspn(digits, "0123456789") == PIPE_EPOCH_DIGITS) {
+        uint64_t epoch = strtoull(digits, NULL, 10);
+
+        found->oldest = MIN(found->oldest, epoch);
+        found->newest = MAX(found->newest, epoch);
     }
-    while ((entry = readdir(listing)) != NULL) {
-        struct bytes name = fence_strip_token(entry->d_name);
-        const char *digits = entry->d_name + name.size - MIN(name.size, PIPE_EPOCH_DIGITS);
-
-        if (strspn(digits, "0123456789") == PIPE_EPOCH_DIGITS) {
-            uint64_t epoch = strtoull(digits, NULL, 10);
-
-            found->oldest = MIN(found->oldest, epoch);
-            found->newest = MAX(found->newest, epoch);
-        }
-    }
-    (void)closedir(listing);
-    return true;
 }
 
 /* Records move from DIR/in through DIR to DIR/out, and are looked for in that order. A listing may
@@ -52,12 +43,15 @@ static bool add_outputs(struct outputs *found, const char *path)
 uint64_t handover_find_passed(struct handover *h, uint64_t settled_epoch)
 {
     const struct pipe_directory *d = h->dir;
+    struct directory root = directory_posix(d->fd, d->path);
     struct outputs outputs = {.oldest = UINT64_MAX};
     struct batch_usage input;
 
     if (batch_files_measure(d->in, d->options->stage, 0, &input, NULL) != 0 ||
-            !add_outputs(&outputs, d->path) || !add_outputs(&outputs, d->out) ||
-            !add_outputs(&outputs, d->out) || outputs.oldest <= h->output_epoch) {
+            root.ops->list(&root, ".", add_output, &outputs) != 0 ||
+            root.ops->list(&root, PIPE_OUT, add_output, &outputs) != 0 ||
+            root.ops->list(&root, PIPE_OUT, add_output, &outputs) != 0 ||
+            outputs.oldest <= h->output_epoch) {
         return h->passed_epoch;
     }
     h->passed_epoch = MAX(h->passed_epoch, h->processed_epoch);
