@@ -36,9 +36,10 @@ void cmd_exit_on_signals(void);
 int cmd_catch_signals(void);
 void cmd_release_signals(void);
 
-/* Call this instead of cmd_release_signals after a signal has arrived. Repetitions of that request
- * are ignored (base/stop_requests.h), and a later signal terminates the process. */
-void cmd_await_second_signal(void);
+/* Reads the signal that has arrived at the signalfd, and returns its number. This replaces
+ * cmd_release_signals: repetitions of that request are ignored (base/stop_requests.h), and a later
+ * signal terminates the process. */
+int cmd_accept_signal(int fd);
 
 /* Finishes the program. If `exit` is CMD_EXIT_SIGNAL plus a signal number, the process kills
  * itself with that signal, because only then does a calling shell abort its loop. */

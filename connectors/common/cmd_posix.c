@@ -90,15 +90,18 @@ static void *release_signals_later(void *unused)
     return unused;
 }
 
-void cmd_await_second_signal(void)
+int cmd_accept_signal(int fd)
 {
+    struct signalfd_siginfo signal = {0};
     pthread_t thread;
 
+    (void)!read(fd, &signal, sizeof(signal));
     if (pthread_create(&thread, NULL, release_signals_later, NULL) == 0) {
         (void)pthread_detach(thread);
     } else {
         cmd_release_signals();
     }
+    return (int)signal.ssi_signo;
 }
 
 int cmd_end(int exit)

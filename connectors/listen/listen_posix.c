@@ -20,7 +20,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
-#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -605,10 +604,7 @@ static void accept_client(struct server *s, uint64_t now_ms)
 /* Stops accepting requests. A second signal ends the process at once. */
 static void begin_stop(struct server *s)
 {
-    struct signalfd_siginfo signal;
-
-    (void)!read(s->stop_fd, &signal, sizeof(signal));
-    cmd_await_second_signal();
+    (void)cmd_accept_signal(s->stop_fd);
     descriptor_close(&s->listen_fd);
     s->stop_fd = -1;
     s->is_stopping = true;

@@ -5,7 +5,6 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -328,17 +327,14 @@ static void on_deadline(struct send *s)
 /* Handles SIGINT or SIGTERM by failing the source. A second signal ends the process at once. */
 static void on_signal(struct send *s)
 {
-    struct signalfd_siginfo signal = {0};
     bool has_begun = s->state != WAITING;
 
     if (s->options->files.spool != NULL) {
         atomic_store(&s->options->files.spool->is_interrupted, true);
     }
-    (void)!read(s->options->stop_fd, &signal, sizeof(signal));
-    cmd_await_second_signal();
     progress_clear(&s->progress);
     (void)error_set(&s->failure, ERR_IO, "interrupted");
-    give_up(s, CMD_EXIT_SIGNAL + (int)signal.ssi_signo);
+    give_up(s, CMD_EXIT_SIGNAL + cmd_accept_signal(s->options->stop_fd));
     if (!has_begun) {
         finish_giving_up(s);
     }
