@@ -1,5 +1,5 @@
 /* The background thread of batches: a sink of storage_sink_posix.h whose storage is the batch
- * directory.
+ * directory. batch_access_posix.h decides which of the batches the program may read.
  *
  * The thread syncs the files and confirms the marks, so that the sink stays attached while the
  * program is busy. It waits for a node that restarts. After an error from which it cannot recover,
@@ -15,12 +15,6 @@
  * one commit a second. It returns to its own interval as soon as the program has
  * caught up. A slow program thus receives larger batches instead of more of them, and a batch that
  * is delivered again after a crash still has the same records and the same number.
- *
- * Partitions. The sink of a partition waits for the directory's lock without a limit. The program
- * that held the lock may have processed more batches meanwhile, so the thread then pauses in
- * BATCH_SINK_LOCKED until the program has looked up `after`. The program receives batches only
- * under the lease of lease_posix.h. While the node is gone, the thread unlocks the directory once
- * the program is between two batches, and it waits as a standby when the node is back.
  *
  * Memory: one frame of the sink, and the header of CSV records. */
 #pragma once
@@ -39,7 +33,7 @@ enum {
 
 enum batch_sink_state {
     BATCH_SINK_RUNNING,
-    BATCH_SINK_LOCKED, /* The thread holds the lock, and waits for batch_sink_resume. */
+    BATCH_SINK_LOCKED, /* The thread holds the lock, and waits for batch_access_resume. */
     BATCH_SINK_ENDED, /* The input has ended, and all batches are written. */
     BATCH_SINK_FAILED,
 };
@@ -119,23 +113,9 @@ struct batch_sink *batch_sink_open(
 /* Tells the thread that the program has taken the batches up to this number. */
 void batch_sink_note_taken(struct batch_sink *s, uint64_t number);
 
-/* Returns whether the program may take a batch of its partition, as lease_admit does. If not, the
- * thread tries to renew the lease, and then makes `progress_fd` readable. */
-bool batch_sink_admit(struct batch_sink *s, uint64_t gaps);
-
-/* Sets `after` in the state BATCH_SINK_LOCKED, and lets the thread continue. */
-void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored);
-
 /* Stops the threads, unlocks the directory and closes all descriptors. It may be called again. */
 void batch_sink_stop(struct batch_sink *s);
 
 /* Stops and frees the sink. In a forked child, it only closes the inherited
  * descriptors, because the thread may have left the memory in an inconsistent state. */
 void batch_sink_close(struct batch_sink *s, bool is_child);
-
-/* Copies the thread's progress, and makes `progress_fd` unreadable until the next change. */
-void batch_sink_read_progress(struct batch_sink *s, struct batch_progress *progress);
-
-/* Removes the oldest event, and copies its text. Returns its enum weft_event_type, or 0 if there is
- * no event. A new event makes `progress_fd` readable. */
-int batch_sink_take_event(struct batch_sink *s, struct error *text);

@@ -11,6 +11,7 @@
 
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
+#include "clients/c/batches/batch_access_posix.h"
 #include "clients/c/batches/batch_sink_posix.h"
 #include "clients/c/stream_posix.h"
 
@@ -272,7 +273,7 @@ int weft_batches_has_ended(const struct weft_batches *b)
 
 int weft_batches_next_event(struct weft_batches *b, struct weft_event *event)
 {
-    int type = has_own_sink(b) ? batch_sink_take_event(b->sink, &b->event) : 0;
+    int type = has_own_sink(b) ? batch_access_take_event(b->sink, &b->event) : 0;
 
     if (type == 0) {
         return WEFT_END;
@@ -384,7 +385,7 @@ int weft_batches_set_after(struct weft_batches *b, uint64_t after)
     b->current_number = MAX(after, b->current_number);
     batch_files_close(&b->files);
     if (question == QUESTION_LOCKED) {
-        batch_sink_resume(b->sink, b->current_number, b->stores_number);
+        batch_access_resume(b->sink, b->current_number, b->stores_number);
     } else if (skip_processed(b) != WEFT_OK) {
         return WEFT_ERROR;
     }
@@ -462,7 +463,7 @@ int batches_check_partition(struct weft_batches *b)
     if (check_usable(b) != WEFT_OK) {
         return WEFT_ERROR;
     }
-    batch_sink_read_progress(b->sink, &progress);
+    batch_access_read_progress(b->sink, &progress);
     is_accepted = !b->has_partition || progress.is_accepted || progress.state == BATCH_SINK_ENDED;
     /* A directory with a lost commit is accepted by a probe, and not by a grant. */
     b->sink->lease.is_wanted = !is_accepted;
@@ -508,7 +509,7 @@ static int open_leased(
         b->sink->lease.is_wanted = false;
         return WEFT_AGAIN;
     }
-    if (progress->state != BATCH_SINK_ENDED && !batch_sink_admit(b->sink, b->gaps)) {
+    if (progress->state != BATCH_SINK_ENDED && !batch_access_admit(b->sink, b->gaps)) {
         return WEFT_AGAIN;
     }
     rc = open_next(b, progress->ready, number);
@@ -528,7 +529,7 @@ static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *rea
     for (;;) {
         int rc = WEFT_AGAIN;
 
-        batch_sink_read_progress(b->sink, &progress);
+        batch_access_read_progress(b->sink, &progress);
         b->lost = progress.lost;
         *ready = progress.ready;
         if (b->has_partition) {
