@@ -5,6 +5,10 @@
 #include <stdbool.h>
 #include <time.h>
 
+enum {
+    LINGER_MS = 2, /* A thread sends the records that a program has left unsent for this long. */
+};
+
 /* Starts a thread with all signals blocked, because signals are meant for the program's own
  * threads. */
 bool thread_start(pthread_t *thread, void *(*run)(void *), void *context);

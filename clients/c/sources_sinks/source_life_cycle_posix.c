@@ -1,4 +1,4 @@
-/* Opens and closes a source, and awaits the records of a source that was never finished.
+/* Opens and closes a source, runs its thread, and awaits its records if it was never finished.
  *
  * At exit, each open source awaits its records, as a file would be flushed. If records may have
  * been lost without the program's knowledge, then or earlier, the process prints the reason and
@@ -58,17 +58,75 @@ static void note_loss(const char *stage, const char *cause)
     }
 }
 
-/* The flush function of `linger`. */
-static bool flush_lingering(void *owner)
+/* Returns false if it must be called again after LINGER_MS. */
+static bool flush_lingering(struct weft_source *s)
 {
-    struct weft_source *s = owner;
-
     if (stream_result(&s->stream) == WEFT_OK) {
         source_close_frame(s);
         client_flush(&s->stream.client);
         s->has_lingered = (s->options & WEFT_SOURCE_BACKGROUND) != 0;
     }
     return stream_result(&s->stream) != WEFT_OK || client_queued_bytes(&s->stream.client) == 0;
+}
+
+static void *run_linger_thread(void *context)
+{
+    struct weft_source *s = context;
+    struct linger *l = &s->linger;
+
+    (void)pthread_mutex_lock(&l->mutex);
+    while (!l->is_closing) {
+        if (!l->is_due) {
+            (void)pthread_cond_wait(&l->changed, &l->mutex);
+            continue;
+        }
+        (void)thread_wait(&l->changed, &l->mutex, LINGER_MS);
+        if (!l->is_closing) {
+            l->is_due = !flush_lingering(s);
+        }
+    }
+    (void)pthread_mutex_unlock(&l->mutex);
+    return NULL;
+}
+
+bool source_start_thread(struct weft_source *s)
+{
+    struct linger *l = &s->linger;
+
+    thread_init_recursive_mutex(&l->mutex);
+    thread_init_condition(&l->changed);
+    (void)pthread_mutex_lock(&l->mutex);
+    if (!thread_start(&l->thread, run_linger_thread, s)) {
+        (void)pthread_mutex_unlock(&l->mutex);
+        (void)pthread_mutex_destroy(&l->mutex);
+        (void)pthread_cond_destroy(&l->changed);
+        return false;
+    }
+    s->lock = &l->mutex;
+    return true;
+}
+
+void source_schedule_flush(struct weft_source *s)
+{
+    s->linger.is_due = true;
+    if (s->lock != NULL) {
+        (void)pthread_cond_signal(&s->linger.changed);
+    } else if (!source_start_thread(s)) {
+        s->linger.is_due = false;
+        (void)flush_lingering(s);
+    }
+}
+
+/* The caller must not hold the lock. */
+static void stop_thread(struct linger *l)
+{
+    (void)pthread_mutex_lock(&l->mutex);
+    l->is_closing = true;
+    (void)pthread_cond_signal(&l->changed);
+    (void)pthread_mutex_unlock(&l->mutex);
+    (void)pthread_join(l->thread, NULL);
+    (void)pthread_mutex_destroy(&l->mutex);
+    (void)pthread_cond_destroy(&l->changed);
 }
 
 /* A thread may keep sending through an abandoned source, and the exit does not wait for it. */
@@ -106,11 +164,11 @@ int weft_source_abandon(struct weft_source *s, uint64_t records)
     if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
         return WEFT_ERROR;
     }
-    linger_lock(&s->linger);
+    source_lock(s);
     s->is_abandoned = true;
     s->abandoned_records = MIN(records, s->packer.records);
     rc = is_unconfirmed(s) ? hurry_commit(s) : WEFT_OK;
-    linger_unlock(&s->linger);
+    source_unlock(s);
     return rc;
 }
 
@@ -129,14 +187,14 @@ static void await_unconfirmed(struct weft_source *s)
  * so only the thread that has opened it can tell. */
 static bool lock_at_exit(struct weft_source *s)
 {
-    if (!s->linger.is_running) {
+    if (s->lock == NULL) {
         return s->calls == 0 && pthread_equal(s->opener, pthread_self());
     }
-    if (!thread_lock_briefly(&s->linger.mutex)) {
+    if (!thread_lock_briefly(s->lock)) {
         return false;
     }
     if (s->calls > 0) {
-        linger_unlock(&s->linger);
+        source_unlock(s);
         return false;
     }
     return true;
@@ -152,7 +210,7 @@ static void await_at_exit(struct weft_source *s)
         return;
     }
     await_unconfirmed(s);
-    linger_unlock(&s->linger);
+    source_unlock(s);
 }
 
 int weft_sources_await(void)
@@ -185,7 +243,6 @@ static struct weft_source *open_source(const char *path, int fd, const char *sta
     struct weft_source *s = calloc(1, sizeof(*s));
 
     if (s != NULL) {
-        s->linger = (struct linger){.flush = flush_lingering, .owner = s};
         s->format = format;
         source_state_init(&s->state, name);
         source_status_init(&s->status, stage, name);
@@ -272,7 +329,7 @@ void weft_source_stop(struct weft_source *s, const char *error)
     if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
         return;
     }
-    linger_lock(&s->linger);
+    source_lock(s);
     s->is_abandoned = false;
     if (error != NULL) {
         source_status_end(&s->status, error);
@@ -284,7 +341,7 @@ void weft_source_stop(struct weft_source *s, const char *error)
         (void)stream_fail(&s->stream, "the source is closed");
     }
     stream_shut_down(&s->stream.client, s->stream.process);
-    linger_unlock(&s->linger);
+    source_unlock(s);
 }
 
 /* An abandoned source reports no end, so that `weft stages` shows it as crashed. */
@@ -297,12 +354,15 @@ static void end_in_own_process(struct weft_source *s)
         LIST_UNLINK(weft_source, &list, s, next);
         (void)pthread_mutex_unlock(&list_mutex);
     }
-    linger_lock(&s->linger);
+    source_lock(s);
     if ((awaits || s->is_abandoned) && is_unconfirmed(s)) {
         await_unconfirmed(s);
     }
-    linger_unlock(&s->linger);
-    linger_close(&s->linger);
+    source_unlock(s);
+    if (s->lock != NULL) {
+        stop_thread(&s->linger);
+        s->lock = NULL;
+    }
     if (!s->is_abandoned) {
         report_end(s);
     }

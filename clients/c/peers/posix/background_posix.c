@@ -11,7 +11,6 @@
 #include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
-#include "clients/c/linger_posix.h"
 #include "clients/c/thread_posix.h"
 
 enum {
