@@ -95,7 +95,7 @@ struct batch_sink {
 
     struct status_reporter reporter;
     pthread_t thread;
-    pthread_mutex_t mutex; /* Protects the next three fields. */
+    pthread_mutex_t mutex; /* Protects `lease` and the next three fields. */
     struct batch_progress progress;
     struct byte_queue events; /* Each is a byte for its type, and a text that ends with a NUL. */
     size_t events_count;

@@ -20,24 +20,13 @@ uint64_t lease_now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-void lease_init(struct lease *l)
-{
-    *l = (struct lease){.until_ms = 0};
-    (void)pthread_mutex_init(&l->mutex, NULL);
-}
-
-void lease_close(struct lease *l)
-{
-    (void)pthread_mutex_destroy(&l->mutex);
-}
-
 /* --- for the program --- */
 
 bool lease_admit(struct lease *l, uint64_t gaps)
 {
     bool is_admitted;
 
-    (void)pthread_mutex_lock(&l->mutex);
+    (void)pthread_mutex_lock(l->mutex);
     is_admitted = lease_now_ms() < l->until_ms && gaps == l->gaps;
     l->is_busy = is_admitted;
     l->is_wanted = !is_admitted;
@@ -45,7 +34,7 @@ bool lease_admit(struct lease *l, uint64_t gaps)
         l->until_ms = 0;
         l->is_single = false;
     }
-    (void)pthread_mutex_unlock(&l->mutex);
+    (void)pthread_mutex_unlock(l->mutex);
     return is_admitted;
 }
 
@@ -53,27 +42,27 @@ bool lease_admit(struct lease *l, uint64_t gaps)
 
 void lease_extend(struct lease *l, uint64_t held_ms)
 {
-    (void)pthread_mutex_lock(&l->mutex);
+    (void)pthread_mutex_lock(l->mutex);
     l->until_ms = MAX(l->until_ms, held_ms + LEASE_MS);
-    (void)pthread_mutex_unlock(&l->mutex);
+    (void)pthread_mutex_unlock(l->mutex);
 }
 
 /* Renewing an unused lease adds no gap, so that a slow look-up of the number cannot starve it. */
 void lease_allow_one(struct lease *l)
 {
-    (void)pthread_mutex_lock(&l->mutex);
+    (void)pthread_mutex_lock(l->mutex);
     l->gaps += !l->is_single;
     l->is_single = true;
     l->until_ms = lease_now_ms() + LEASE_MS;
-    (void)pthread_mutex_unlock(&l->mutex);
+    (void)pthread_mutex_unlock(l->mutex);
 }
 
 void lease_revoke(struct lease *l)
 {
-    (void)pthread_mutex_lock(&l->mutex);
+    (void)pthread_mutex_lock(l->mutex);
     l->until_ms = 0;
     l->is_single = false;
-    (void)pthread_mutex_unlock(&l->mutex);
+    (void)pthread_mutex_unlock(l->mutex);
 }
 
 bool lease_needs_probe(const struct lease *l)

@@ -31,7 +31,7 @@ enum {
 
 /* Either thread may use the last three fields directly. */
 struct lease {
-    pthread_mutex_t mutex; /* Makes each function below one step. */
+    pthread_mutex_t *mutex; /* The sink's mutex, which makes each function below one step. */
     _Atomic uint64_t until_ms;
     bool is_single; /* The lease is valid for one batch. */
     _Atomic uint64_t gaps; /* Counts the periods in which another worker may have had batches. */
@@ -41,9 +41,6 @@ struct lease {
 
 /* Reads a clock that keeps running while the machine is suspended. */
 uint64_t lease_now_ms(void);
-
-void lease_init(struct lease *l);
-void lease_close(struct lease *l);
 
 /* --- for the program --- */
 
