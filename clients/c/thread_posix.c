@@ -31,6 +31,14 @@ void thread_init_recursive_mutex(pthread_mutex_t *mutex)
     (void)pthread_mutexattr_destroy(&recursive);
 }
 
+uint64_t thread_clock_us(clockid_t clock)
+{
+    struct timespec now;
+
+    (void)clock_gettime(clock, &now);
+    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+}
+
 static struct timespec deadline_on(clockid_t clock, int timeout_ms)
 {
     struct timespec until;

@@ -1,10 +1,9 @@
 #include "clients/c/batches/lease_posix.h"
 
-#include <time.h>
-
 #include "api/fields.h"
 #include "base/macros.h"
 #include "clients/c/stream_posix.h"
+#include "clients/c/thread_posix.h"
 
 enum {
     ANSWER_MS = 200, /* This is short, because an attached sink reads no records meanwhile. */
@@ -14,10 +13,7 @@ enum {
 
 uint64_t lease_now_ms(void)
 {
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_BOOTTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return thread_clock_us(CLOCK_BOOTTIME) / 1000;
 }
 
 /* --- for the program --- */

@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
@@ -70,21 +69,13 @@ struct file_sync {
     bool is_quick;
 };
 
-static int64_t now_us(void)
-{
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
-}
-
 static void *sync_file(void *context)
 {
     struct file_sync *sync = context;
-    int64_t began_us = now_us();
+    uint64_t began_us = thread_clock_us(CLOCK_MONOTONIC);
 
     sync->error = fsync(sync->fd) == 0 ? 0 : errno;
-    sync->is_quick = now_us() - began_us < QUICK_SYNC_US;
+    sync->is_quick = thread_clock_us(CLOCK_MONOTONIC) - began_us < QUICK_SYNC_US;
     return NULL;
 }
 

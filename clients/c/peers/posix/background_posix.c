@@ -85,21 +85,13 @@ int64_t background_next_linger_us(
     return *quiet_ms <= now_ms + QUIET_DEBT_MS ? FIRST_LINGER_US : FULL_LINGER_US;
 }
 
-static uint64_t now_us(void)
-{
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-}
-
 /* A full wait ends with a whole millisecond, so that one wake-up serves many busy handles. */
 static void begin_linger(struct slot *s)
 {
     uint64_t share_us = s->is_busy ? BUSY_SHARE_US * tender.busy_count : 0;
 
     s->is_resting = false;
-    s->due_us = now_us() + MAX((uint64_t)s->linger_us, share_us);
+    s->due_us = thread_clock_us(CLOCK_MONOTONIC) + MAX((uint64_t)s->linger_us, share_us);
     if (s->linger_us == FULL_LINGER_US) {
         s->due_us -= s->due_us % 1000;
     }
@@ -232,7 +224,7 @@ static void tend_slot(size_t slot)
     }
     (void)pthread_mutex_lock(&tender.mutex);
     if (!is_locked && tender.slots[slot].handle == b) {
-        tender.slots[slot].due_us = now_us() + FULL_LINGER_US;
+        tender.slots[slot].due_us = thread_clock_us(CLOCK_MONOTONIC) + FULL_LINGER_US;
     }
     tender.current = NULL;
     (void)pthread_cond_broadcast(&tender.tended);
@@ -243,7 +235,7 @@ static void sleep_until_due(void)
     struct pollfd set = {tender.epoll_fd, POLLIN, 0};
     struct epoll_event events[EVENTS_MAX];
     uint64_t due_us = UINT64_MAX;
-    uint64_t wait_us = now_us();
+    uint64_t wait_us = thread_clock_us(CLOCK_MONOTONIC);
     struct timespec timeout;
     int count = 0;
 
@@ -275,7 +267,7 @@ static void *run_thread(void *unused)
         uint64_t woken_us;
 
         sleep_until_due();
-        woken_us = now_us();
+        woken_us = thread_clock_us(CLOCK_MONOTONIC);
         for (size_t i = 0; i < tender.slots_count; i++) {
             if (tender.slots[i].due_us <= woken_us) {
                 tend_slot(i);
