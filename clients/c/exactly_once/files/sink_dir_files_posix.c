@@ -19,6 +19,14 @@ enum {
     OLD_PATH_BYTES = 200, /* The size of the old directory's path in a message. */
 };
 
+/* Returns the name of the file that remembers the sources of a job. */
+static const char *name_sources(const struct sink_dir *dir, char name[static SINK_DIR_NAME_BYTES])
+{
+    (void)snprintf(name, SINK_DIR_NAME_BYTES, ".%.*s.sources", (int)dir->stage.size,
+            (const char *)dir->stage.data);
+    return name;
+}
+
 /* --- moving files into the subdirectory --- */
 
 /* Creates and locks a temporary file. Its name is that of a file whose records belong to no cut
@@ -130,7 +138,7 @@ static int move_unlocked(struct sink_dir *dir, const struct sink_dir *old, struc
     while (rc >= 0 && listing_next(&list)) {
         if (!commit_files_parse(&parsed, dir->stage, list.name) &&
                 !commit_files_parse_marker(&parsed, dir->stage, list.name) &&
-                strcmp(list.name, sink_dir_name_sources(dir, sources)) != 0) {
+                strcmp(list.name, name_sources(dir, sources)) != 0) {
             continue;
         }
         rc = sink_dir_lock(old, &file, list.name, err);
@@ -339,7 +347,7 @@ int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct e
 struct bytes sink_dir_read_sources(const struct sink_dir *dir, char *text, size_t size)
 {
     char name[SINK_DIR_NAME_BYTES];
-    int fd = openat(work_directory(dir), sink_dir_name_sources(dir, name),
+    int fd = openat(work_directory(dir), name_sources(dir, name),
             O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     ssize_t count = fd < 0 ? 0 : read(fd, text, size);
 
@@ -358,7 +366,7 @@ void sink_dir_store_sources(struct sink_dir *dir, struct bytes text)
     }
     if (write(file.fd, text.data, text.size) != (ssize_t)text.size || fsync(file.fd) != 0 ||
             renameat(work_directory(dir), file.name, work_directory(dir),
-                    sink_dir_name_sources(dir, name)) != 0 ||
+                    name_sources(dir, name)) != 0 ||
             sync_directory(work_directory(dir)) != 0) {
         (void)sink_dir_remove(dir, &file, NULL);
         sink_dir_remove_sources(dir);
@@ -370,7 +378,7 @@ void sink_dir_remove_sources(const struct sink_dir *dir)
 {
     char name[SINK_DIR_NAME_BYTES];
 
-    if (unlinkat(work_directory(dir), sink_dir_name_sources(dir, name), 0) == 0) {
+    if (unlinkat(work_directory(dir), name_sources(dir, name), 0) == 0) {
         (void)sync_directory(work_directory(dir));
     }
     /* The Python library of release 0.15 leaves this temporary file if it is killed. */

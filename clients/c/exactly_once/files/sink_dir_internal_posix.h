@@ -63,7 +63,3 @@ bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *mar
 
 /* Recreates the lock and the markers of a claimed partition in a replaced subdirectory. */
 int sink_dir_restore_partition(struct sink_dir *dir, struct error *err);
-
-/* Returns the name of the file that remembers the sources of a job. */
-const char *sink_dir_name_sources(
-        const struct sink_dir *dir, char name[static SINK_DIR_NAME_BYTES]);

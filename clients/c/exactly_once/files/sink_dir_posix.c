@@ -62,13 +62,6 @@ int sink_dir_end_list(const struct sink_dir *dir, struct listing *list, int rc, 
     return sink_dir_fail(dir, "list", list->fd == dir->fd ? "" : SINK_DIR_HIDDEN, err);
 }
 
-const char *sink_dir_name_sources(const struct sink_dir *dir, char name[static SINK_DIR_NAME_BYTES])
-{
-    (void)snprintf(name, SINK_DIR_NAME_BYTES, ".%.*s.sources", (int)dir->stage.size,
-            (const char *)dir->stage.data);
-    return name;
-}
-
 /* --- the extended attribute --- */
 
 const char *sink_dir_name_attribute(const struct sink_dir *dir, char name[static ATTRIBUTE_BYTES])
