@@ -67,7 +67,8 @@ void epoch_marker_advance(
             is_recorded |= found.epoch >= file->epoch || renameat(fd, list.name, fd, name) == 0;
         }
     }
-    if (listing_close(&list) && !is_recorded) {
+    (void)listing_close(&list);
+    if (list.stream != NULL && !is_recorded) {
         create_empty(fd, name);
     }
 }
