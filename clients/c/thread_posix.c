@@ -4,8 +4,7 @@
 
 enum {
     MS_PER_S = 1000,
-    NS_PER_MS = 1000000,
-    NS_PER_S = 1000000000,
+    US_PER_S = 1000000,
 };
 
 bool thread_start(pthread_t *thread, void *(*run)(void *), void *context)
@@ -36,18 +35,14 @@ uint64_t thread_clock_us(clockid_t clock)
     struct timespec now;
 
     (void)clock_gettime(clock, &now);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    return (uint64_t)now.tv_sec * US_PER_S + (uint64_t)now.tv_nsec / 1000;
 }
 
 static struct timespec deadline_on(clockid_t clock, int timeout_ms)
 {
-    struct timespec until;
+    uint64_t until_us = thread_clock_us(clock) + (uint64_t)timeout_ms * 1000;
 
-    (void)clock_gettime(clock, &until);
-    until.tv_nsec += (long)(timeout_ms % MS_PER_S) * NS_PER_MS;
-    until.tv_sec += timeout_ms / MS_PER_S + until.tv_nsec / NS_PER_S;
-    until.tv_nsec %= NS_PER_S;
-    return until;
+    return (struct timespec){(time_t)(until_us / US_PER_S), (long)(until_us % US_PER_S) * 1000};
 }
 
 bool thread_lock_within(pthread_mutex_t *mutex, int timeout_ms)
