@@ -21,6 +21,11 @@ enum {
     CLOSED = WEFT_END, /* The program has closed the sink. */
 };
 
+struct batch_event {
+    int type; /* enum weft_event_type */
+    struct error message;
+};
+
 /* --- progress reports for the program --- */
 
 void batch_access_read_progress(struct batch_sink *s, struct batch_progress *progress)
@@ -54,47 +59,33 @@ void batch_access_set_state(struct batch_sink *s, enum batch_sink_state state)
     (void)eventfd_write(s->progress_fd, 1);
 }
 
-/* The caller holds the mutex. */
-static int pop_event(struct batch_sink *s, struct error *text)
-{
-    const char *event;
-
-    if (s->events_count == 0) {
-        return 0;
-    }
-    event = (const char *)s->events.data + s->events.start;
-    s->events.start += strlen(event) + 1;
-    s->events_count--;
-    return error_set(text, event[0], "%s", event + 1);
-}
-
 int batch_access_take_event(struct batch_sink *s, struct error *text)
 {
-    int type;
+    struct batch_event event = {.type = 0};
 
     (void)pthread_mutex_lock(&s->mutex);
-    type = pop_event(s, text);
+    if (byte_queue_size(&s->events) > 0) {
+        memcpy(&event, s->events.data + s->events.start, sizeof(event));
+        s->events.start += sizeof(event);
+        *text = event.message;
+    }
     (void)pthread_mutex_unlock(&s->mutex);
-    return type;
+    return event.type;
 }
 
 void batch_access_add_event(struct batch_sink *s, enum weft_event_type type, const char *text)
 {
-    struct error event;
-    uint8_t *room;
-    size_t size;
+    struct batch_event *event;
 
-    (void)error_set(&event, 0, "%c%s", type, text);
-    size = strlen(event.text) + 1;
     (void)pthread_mutex_lock(&s->mutex);
-    if (s->events_count == BATCH_EVENTS_MAX) {
-        (void)pop_event(s, NULL);
+    if (byte_queue_size(&s->events) == BATCH_EVENTS_MAX * sizeof(*event)) {
+        s->events.start += sizeof(*event);
     }
-    room = byte_queue_reserve(&s->events, size);
-    if (room != NULL) {
-        memcpy(room, event.text, size);
-        s->events.end += size;
-        s->events_count++;
+    event = (void *)byte_queue_reserve(&s->events, sizeof(*event));
+    if (event != NULL) {
+        event->type = (int)type;
+        (void)error_set(&event->message, 0, "%s", text);
+        s->events.end += sizeof(*event);
     }
     (void)pthread_mutex_unlock(&s->mutex);
     (void)eventfd_write(s->progress_fd, 1);

@@ -95,10 +95,9 @@ struct batch_sink {
 
     struct status_reporter reporter;
     pthread_t thread;
-    pthread_mutex_t mutex; /* Protects `lease` and the next three fields. */
+    pthread_mutex_t mutex; /* Protects `lease` and the next two fields. */
     struct batch_progress progress;
-    struct byte_queue events; /* Each is a byte for its type, and a text that ends with a NUL. */
-    size_t events_count;
+    struct byte_queue events; /* Each is a struct batch_event of batch_access_posix.c. */
     int progress_fd; /* An eventfd that becomes readable when `progress` changes. */
     int resume_fd; /* An eventfd that becomes readable when the program needs the thread. */
 };
