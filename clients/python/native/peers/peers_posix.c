@@ -179,7 +179,7 @@ static PyObject *raise_error(struct peers *handle, int rc)
     PyObject *list;
     PyObject *error = NULL;
 
-    handle->failures = (struct peers_items){.items = NULL};
+    handle->failures = (struct peers_items){.is_incomplete = false};
     failures.is_incomplete |= reason == NULL;
     list = peers_to_list(&handle->types, peers_failure, failures);
     if (PyErr_Occurred() == NULL && wake_tasks(handle)) {
@@ -392,7 +392,7 @@ static PyObject *receive(struct peers *p, PyObject *limit)
 static PyObject *drain(struct peers *p)
 {
     NATIVE_EXCLUSIVE(p->handle);
-    struct peers_items items = {.items = NULL};
+    struct peers_items items = {.is_incomplete = false};
     PyObject *messages, *iterator;
     int rc;
 
@@ -401,7 +401,7 @@ static PyObject *drain(struct peers *p)
     if (rc != WEFT_OK) {
         return finish(p, rc);
     }
-    if (items.count == 0) {
+    if (byte_queue_size(&items.queue) == 0) {
         let_other_threads_run();
     }
     messages = peers_to_list(&p->handle->types, peers_message, items);
@@ -537,7 +537,7 @@ static PyObject *has_unsent(struct peers *p, PyObject *Py_UNUSED(nothing))
 static PyObject *list_unflushed(struct peers *p, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(p->handle);
-    struct peers_items items = {.items = NULL};
+    struct peers_items items = {.is_incomplete = false};
 
     weft_peers_list_unflushed(p->c, peers_add_failure, &items);
     return peers_to_list(&p->handle->types, peers_failure, items);

@@ -1,7 +1,5 @@
 #include "clients/python/native/peers/values_posix.h"
 
-#include <stdlib.h>
-
 #include "base/macros.h"
 
 enum {
@@ -12,20 +10,15 @@ enum {
 
 static void add_item(struct peers_items *all, struct peers_item item)
 {
-    if (all->count == all->capacity) {
-        size_t capacity = 2 * all->capacity + 16;
-        struct peers_item *items = realloc(all->items, capacity * sizeof(*items));
+    uint8_t *room = byte_queue_reserve(&all->queue, sizeof(item));
 
-        if (items == NULL) {
-            all->is_incomplete = true;
-            Py_XDECREF(item.bytes);
-            return;
-        }
-        all->items = items;
-        all->capacity = capacity;
+    if (room == NULL || item.bytes == NULL) {
+        all->is_incomplete = true;
+        Py_XDECREF(item.bytes);
+        return;
     }
-    all->is_incomplete |= item.bytes == NULL;
-    all->items[all->count++] = item;
+    memcpy(room, &item, sizeof(item));
+    all->queue.end += sizeof(item);
 }
 
 void peers_add_message(void *items, const struct weft_message *message)
@@ -112,20 +105,21 @@ PyObject *peers_to_list(const struct peers_types *types,
 {
     PyObject *list = items.is_incomplete ? PyErr_NoMemory() : PyList_New(0);
 
-    for (size_t i = 0; i < items.count; i++) {
+    for (size_t at = 0; at < items.queue.end; at += sizeof(struct peers_item)) {
+        const struct peers_item *item = (const void *)(items.queue.data + at);
         PyObject *value;
 
         if (list == NULL) {
-            Py_XDECREF(items.items[i].bytes);
+            Py_XDECREF(item->bytes);
             continue;
         }
-        value = convert(types, items.items[i]);
+        value = convert(types, *item);
         if (value == NULL || PyList_Append(list, value) != 0) {
             Py_CLEAR(list);
         }
         Py_XDECREF(value);
     }
-    free(items.items);
+    byte_queue_close(&items.queue);
     return list;
 }
 

@@ -7,6 +7,8 @@
 
 #include "clients/python/native/binding_posix.h"
 
+#include "base/byte_queue.h"
+
 /* A message, or the failure of one peer. */
 struct peers_item {
     int kind; /* An enum weft_message_kind, or the result for that peer. */
@@ -16,9 +18,7 @@ struct peers_item {
 };
 
 struct peers_items {
-    struct peers_item *items;
-    size_t count;
-    size_t capacity;
+    struct byte_queue queue; /* Each is a struct peers_item. */
     bool is_incomplete; /* Memory has run out. */
 };
 
