@@ -206,21 +206,6 @@ static inline PyObject *finish(const struct peers *p, int rc)
 
 /* --- the calls that may wait, which are the same for threads and for tasks --- */
 
-static PyObject *list_ids(const uint64_t *ids, size_t count)
-{
-    PyObject *list = PyList_New(0);
-
-    for (size_t i = 0; i < count && list != NULL; i++) {
-        PyObject *id = PyLong_FromUnsignedLongLong(ids[i]);
-
-        if (id == NULL || PyList_Append(list, id) != 0) {
-            Py_CLEAR(list);
-        }
-        Py_XDECREF(id);
-    }
-    return list;
-}
-
 static PyObject *list_peers(struct peers *p, PyObject *arguments)
 {
     NATIVE_EXCLUSIVE(p->handle);
@@ -246,7 +231,7 @@ static PyObject *list_peers(struct peers *p, PyObject *arguments)
     result = finish(p, rc);
     if (result == Py_True) {
         Py_DECREF(result);
-        result = list_ids(ids, count);
+        result = PyBytes_FromStringAndSize((const char *)ids, (Py_ssize_t)(count * sizeof(*ids)));
     }
     free(ids);
     return result;

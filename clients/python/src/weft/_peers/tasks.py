@@ -283,9 +283,9 @@ class TaskHandle(Handle):
     # --- calls ---
 
     async def list(self, wait: int, limit: Limit) -> builtins.list[int]:
-        nodes: builtins.list[int] = await self._run(limit, _native.Peers.list, wait)
+        ids = await self._run(limit, _native.Peers.list, wait)
         self._id = self.id
-        return nodes
+        return memoryview(ids).cast("Q").tolist()
 
     def try_send(self, node: object, record: object, limit: Limit,
                  is_checked: bool = False) -> bool:
