@@ -54,7 +54,6 @@ ARROWS = {
     "clients/c/peers": ["clients/c"],
     "clients/c/peers/posix": ["clients/c/peers"],
     "clients/python/native": ["clients/c"],
-    "clients/python/native/peers": ["clients/python/native"],
     "agreement/control": ["base/text", "shuffle/exactly_once/tables"],
     "agreement/checkpoint/state": ["agreement/control"],
     "agreement/checkpoint/participant": ["agreement/checkpoint/state"],
@@ -137,7 +136,6 @@ CORE_HEADERS = {
 SECOND_HOMES = dict.fromkeys(
     ("clients/c/weft.h", "clients/c/weft_extra.h"),
     ("clients/c/batches", "clients/c/groups", "clients/c/peers/posix", "clients/c/sources_sinks"))
-SECOND_HOMES["clients/python/native/binding_posix.h"] = ("clients/python/native/peers",)
 # The installed headers lie side by side, so they cannot name each other from the root.
 INSTALLED_INCLUDES = {("clients/c/weft.h", "weft_extra.h")}
 
