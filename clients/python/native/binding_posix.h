@@ -26,8 +26,6 @@ extern PyType_Spec native_node_spec, native_peers_spec, native_group_spec, nativ
         native_storage_spec;
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
 
-PyObject *peers_owner(PyObject *module, PyObject *const *arguments, Py_ssize_t count);
-
 /* --- the life cycle of an object --- */
 
 /* The first field of each type that wraps an object of the C library. */
@@ -113,6 +111,9 @@ PyObject *native_lock_of(struct native_object *o);
 
 /* Converts a message of the C library to a str. A message may have been cut inside a character. */
 PyObject *native_text(const char *text);
+
+/* Returns the id that an exact int contains, and 0 for any other object. It raises nothing. */
+uint64_t native_node_id(PyObject *node);
 
 /* Returns the descriptor and the events as a tuple. */
 PyObject *native_poll(struct weft_poll what);

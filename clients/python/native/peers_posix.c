@@ -20,7 +20,6 @@
 enum {
     /* A longer str is left to Python, which checks its length before it encodes it. */
     PLAIN_TEXT_MAX = 64 * 1024,
-    CHUNK_NODES = 64,
 };
 
 /* A message, or the failure of one peer. */
@@ -185,67 +184,6 @@ static PyObject *peers_to_list(const struct peers_types *types,
     }
     byte_queue_close(&items.queue);
     return list;
-}
-
-/* --- the ids of nodes and the owner of a key, for the arguments that programs usually pass --- */
-
-/* Returns the id that an exact int contains, and 0 for any other object. It raises nothing. */
-static uint64_t peers_node_id(PyObject *node)
-{
-    uint64_t id = PyLong_CheckExact(node) ? PyLong_AsUnsignedLongLong(node) : 0;
-
-    if (id == UINT64_MAX && PyErr_Occurred() != NULL) {
-        PyErr_Clear();
-        return 0;
-    }
-    return id;
-}
-
-/* Returns 0 if the list or tuple is empty, or contains anything but valid ids. The owner among some
- * nodes competes with the next ones, so any number of nodes needs no allocation. */
-static uint64_t find_owner(PyObject *nodes, const char *key, size_t size)
-{
-    NATIVE_LOCK(nodes);
-    bool is_list = PyList_CheckExact(nodes);
-    uint64_t ids[CHUNK_NODES];
-    size_t count = 0;
-
-    for (Py_ssize_t i = 0; i < Py_SIZE(nodes); i++) {
-        if (count == CHUNK_NODES) {
-            ids[0] = weft_peers_owner(ids, count, key, size);
-            count = 1;
-        }
-        ids[count] = peers_node_id(is_list ? PyList_GetItem(nodes, i) : PyTuple_GetItem(nodes, i));
-        if (ids[count++] == 0) {
-            return 0;
-        }
-    }
-    return count == 0 ? 0 : weft_peers_owner(ids, count, key, size);
-}
-
-PyObject *peers_owner(PyObject *Py_UNUSED(module), PyObject *const *arguments, Py_ssize_t count)
-{
-    const char *key;
-    Py_ssize_t size;
-
-    if (count != 2) {
-        return PyErr_Format(PyExc_TypeError, "owner() takes nodes and a key");
-    }
-    if (!PyList_CheckExact(arguments[0]) && !PyTuple_CheckExact(arguments[0])) {
-        return PyLong_FromLong(0);
-    }
-    if (PyBytes_CheckExact(arguments[1])) {
-        key = PyBytes_AsString(arguments[1]);
-        size = Py_SIZE(arguments[1]);
-    } else if (PyUnicode_CheckExact(arguments[1])) {
-        key = PyUnicode_AsUTF8AndSize(arguments[1], &size);
-    } else {
-        return PyLong_FromLong(0);
-    }
-    if (key == NULL) {
-        return NULL;
-    }
-    return PyLong_FromUnsignedLongLong(find_owner(arguments[0], key, (size_t)size));
 }
 
 /* --- the library's callbacks --- */
@@ -473,7 +411,7 @@ static PyObject *try_send_object(struct peers *p, PyObject *const *arguments, Py
     if (count < 3) {
         return PyErr_Format(PyExc_TypeError, "try_send() takes a node, a record and a limit");
     }
-    node = peers_node_id(arguments[0]);
+    node = native_node_id(arguments[0]);
     record = arguments[1];
     if (node == 0) {
         Py_RETURN_NONE;
@@ -535,7 +473,7 @@ static PyObject *fan_out(struct peers *p, PyObject *arguments)
         return PyErr_NoMemory();
     }
     for (size_t i = 0; i < count; i++) {
-        ids[i] = peers_node_id(PyTuple_GetItem(nodes, (Py_ssize_t)i));
+        ids[i] = native_node_id(PyTuple_GetItem(nodes, (Py_ssize_t)i));
     }
     result = finish(p, weft_peers_fan_out_barrier(p->c, ids, count,
                                &(struct weft_barrier){numbers[0], numbers[1], numbers[2]}, NULL));
@@ -686,7 +624,7 @@ static PyObject *open_task(struct peers *handle, PyObject *id)
         Py_DECREF((PyObject *)p);
         return PyErr_NoMemory();
     }
-    weft_peers_set_task_owner(p->c, (uintptr_t)peers_node_id(id));
+    weft_peers_set_task_owner(p->c, (uintptr_t)native_node_id(id));
     return (PyObject *)p;
 }
 
@@ -754,7 +692,7 @@ static PyObject *resume(struct peers *p, PyObject *node)
 {
     NATIVE_EXCLUSIVE(p->handle);
 
-    weft_peers_resume(p->c, peers_node_id(node));
+    weft_peers_resume(p->c, native_node_id(node));
     Py_RETURN_NONE;
 }
 
@@ -762,7 +700,7 @@ static PyObject *prepare_exit(struct peers *p, PyObject *ending)
 {
     NATIVE_EXCLUSIVE(p->handle);
 
-    weft_peers_prepare_exit(p->c, (unsigned)peers_node_id(ending));
+    weft_peers_prepare_exit(p->c, (unsigned)native_node_id(ending));
     Py_RETURN_NONE;
 }
 
