@@ -1,4 +1,4 @@
-"""The part of a source's interface that never waits, and is the same for threads and asyncio."""
+"""The part of a source's interface that is the same for threads and asyncio."""
 
 from __future__ import annotations
 
@@ -35,7 +35,9 @@ class BaseSource(BoundToProcess):
         self._steps = SourceSteps(path, stage, key, sinks, on_mark, on_outcome, name, to)
         self._unfinished = Unfinished(self._steps)
         self._open(timeout)
-        self._unclosed = Unclosed(self._steps)
+        self._awaited = -1  # The number of records that `_await_records` has awaited.
+        _sources.add(self)
+        _watch_child_process()
 
     def _resumption(self, attribute: str) -> tuple[int, bytes, int]:
         if self._steps.resumption is None:
@@ -74,27 +76,13 @@ class BaseSource(BoundToProcess):
         call it after every record, including the records that you skip when resuming."""
         self._steps.set_position(position)
 
-    def __del__(self) -> None:
-        if hasattr(self, "_unclosed"):  # __init__ may have failed.
-            self._unclosed.drop(self._may_have_reader())
+    def _await_records(self, deadline: float) -> bool:
+        """Awaits the records of a source that the program drops, or leaves open at exit. Returns
+        False if further records may be lost. The C library then makes the process exit with 1 after
+        Python has finished. It polls, because another thread or an event loop may be reading.
 
-
-class Unclosed:
-    """Awaits the records of a source that the program drops, or leaves open at exit. If they remain
-    unconfirmed, the C library makes the process exit with 1 after Python has finished.
-
-    The source is not finished, because nothing tells `sys.exit(1)` from success. It also stays
-    usable, because a later exit function or a `__del__` method may still close it."""
-
-    def __init__(self, steps: SourceSteps) -> None:
-        self._steps = steps
-        self._awaited = -1  # The number of records that have been awaited.
-        _sources.add(self)
-        _watch_child_process()
-
-    def await_records(self, deadline: float) -> bool:
-        """Returns False if further records may be lost. It polls, because another thread or an
-        event loop may be reading the connection."""
+        The source is not finished, because nothing tells `sys.exit(1)` from success. It also stays
+        usable, because a later exit function or a `__del__` method may still close it."""
         left_to_parent.detect_fork()
         link, native = self._steps.link, self._steps.native
         if link is None or link.is_closed or native.sent == self._awaited:
@@ -106,17 +94,19 @@ class Unclosed:
         self._steps.note_reentry()
         return result == _native.OK
 
-    def drop(self, has_reader: bool) -> None:
-        """Called when the program discards the source. The connection is closed when it is freed,
-        unless a reading thread or task would keep it alive."""
+    def __del__(self) -> None:
+        """The connection is closed when it is freed, unless a reading thread or task would keep it
+        alive."""
+        if not hasattr(self, "_awaited"):  # __init__ has failed.
+            return
         steps = self._steps
-        if not self.await_records(time.monotonic() + WAIT_S) and not sys.is_finalizing():
+        if not self._await_records(time.monotonic() + WAIT_S) and not sys.is_finalizing():
             import logging  # noqa: PLC0415
 
             logging.getLogger("weft").error(
                 "a source of stage %s was never closed, and its last records may be lost: %s; call "
                 "close(), or use a `with` block", steps.stage, steps.native.error())
-        if has_reader and steps.link is not None and not sys.is_finalizing():
+        if self._may_have_reader() and steps.link is not None and not sys.is_finalizing():
             with contextlib.suppress(RuntimeError):  # A task waits in an event loop that is closed.
                 steps.link.close()
 
@@ -127,7 +117,7 @@ def _is_crashing() -> bool:
             and not threading.main_thread().is_alive())
 
 
-_sources: weakref.WeakSet[Unclosed] = weakref.WeakSet()
+_sources: weakref.WeakSet[BaseSource] = weakref.WeakSet()
 _watched_children: set[int] = set()
 
 
@@ -137,7 +127,7 @@ _watched_children: set[int] = set()
 def _await_all() -> None:
     deadline = time.monotonic() + WAIT_S
     for source in list(_sources):
-        source.await_records(deadline)
+        source._await_records(deadline)
 
 
 def _watch_child_process() -> None:
