@@ -85,14 +85,12 @@ void sink_dir_mention_attribute(const struct sink_dir *dir, struct error *err)
 {
     char attribute[ATTRIBUTE_BYTES];
     struct commit_file marker;
-    struct error reason;
 
-    if (err != NULL && sink_dir_read_attribute(dir, &marker)) {
-        reason = *err;
-        (void)error_set(err, 0,
-                "%s; emptying this one is not enough, because its extended attribute %s records "
-                "its latest commit",
-                reason.text, sink_dir_name_attribute(dir, attribute));
+    if (sink_dir_read_attribute(dir, &marker)) {
+        error_append(err,
+                "; emptying this one is not enough, because its extended attribute %s records its "
+                "latest commit",
+                sink_dir_name_attribute(dir, attribute));
     }
 }
 
