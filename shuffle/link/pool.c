@@ -305,7 +305,7 @@ static inline bool append_vnode_data(
 {
     struct shuffle_link *link = shuffle_link_find(pool, pool->latest);
 
-    if (link == NULL || link->node != node || link->state != SHUFFLE_LINK_UP ||
+    if (link == NULL || !link->outgoing || link->node != node || link->state != SHUFFLE_LINK_UP ||
             !outbox_append(&link->out, SHUFFLE_TAG_VNODE_DATA, head, arrow)) {
         return false;
     }
