@@ -4,11 +4,11 @@
  * acts on all of it at once, so that frames are filled and acknowledgements are combined. Code that
  * leaves work for later chooses one of four means:
  *
- *   shuffle_program_make_due   One source or sink has work to do in the next turn.
- *   shuffle_streams_request_turn   Any program may have work, and the next turn must run at once.
- *   st->must_recheck           The members, sinks or placements have changed, so the next turn must
- *                              check whether each source and sink can still continue.
- *   shuffle_streams_arm        Something becomes due at a later time. */
+ *   shuffle_program_make_due      One source or sink has work to do in the next turn.
+ *   shuffle_streams_request_turn  Any program may have work, and the next turn must run at once.
+ *   st->must_recheck              The members, sinks or placements have changed, so the next turn
+ *                                 must check whether each source and sink can still continue.
+ *   shuffle_streams_arm           Something becomes due at a later time. */
 #include <assert.h>
 
 #include "shuffle/barriers/barriers.h"
