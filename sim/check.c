@@ -64,7 +64,7 @@ static bool is_present(const struct world *w, const struct shuffle_sink_id *id)
 
 static bool sends_records(const struct shuffle_source *source)
 {
-    return source->state == SHUFFLE_SOURCE_RUNNING && !source->mode->is_placed_by_epochs &&
+    return source->state == SHUFFLE_SOURCE_RUNNING && !source->mode->is_exactly_once &&
            !shuffle_source_is_direct(source) && !source->spill.is_held &&
            source->opening.unanswered == 0;
 }

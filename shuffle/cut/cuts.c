@@ -146,7 +146,7 @@ static void hold_source(struct shuffle_streams *st, struct shuffle_source *sourc
             shuffle_cut_moves_stage(cut, source->stage)) {
         shuffle_route_hold(source, offset);
         shuffle_program_make_due(st, &source->program);
-        if (!source->mode->is_placed_by_epochs) {
+        if (!source->mode->is_exactly_once) {
             shuffle_pending_outcomes_add(&source->cut.held_by, cut->cut_id);
         }
         shuffle_route_resume(st, source);

@@ -26,15 +26,12 @@ struct shuffle_mode {
 
     const char *name;
 
-    /* If true, a source keeps its records until they are committed, resends them if their sink is
-     * lost, and ends when its last record is committed, which may be after its program has exited.
-     * If false, it frees records once they are acknowledged, never resends them to another sink,
-     * and ends by sending MARK DRAIN on each stream. */
+    /* If true, commits decide which sinks the stage uses. A source keeps its records until they are
+     * committed, resends them if their sink is lost, and ends when its last record is committed,
+     * which may be after its program has exited. If false, the sources choose the sinks, and
+     * checkpoints change that choice. A source frees records once they are acknowledged, never
+     * resends them to another sink, and ends by sending MARK DRAIN on each stream. */
     bool is_exactly_once;
-
-    /* If true, commits decide which sinks the stage uses. If false, the sources choose the sinks,
-     * and checkpoints change that choice. */
-    bool is_placed_by_epochs;
 
     /* The FAIL code with which the sink's node tells a source that the source is considered
      * lost. */

@@ -333,7 +333,6 @@ static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker 
 const struct shuffle_mode shuffle_exactly_once = {
         .name = "exactly-once",
         .is_exactly_once = true,
-        .is_placed_by_epochs = true,
         /* The sink keeps what is committed, so the source must not send it to another sink. */
         .lost_source_code = SHUFFLE_FAIL_SOURCE_LOST,
 

@@ -19,7 +19,7 @@ void shuffle_latest_placement_find_local(const struct shuffle_stage *stage,
         const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
 {
     for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
-        if (!s->mode->is_placed_by_epochs && shuffle_source_is_established(s) &&
+        if (!s->mode->is_exactly_once && shuffle_source_is_established(s) &&
                 !shuffle_source_is_direct(s)) {
             struct shuffle_wire_sinks own = shuffle_placement_sinks(&s->placement);
 

@@ -99,7 +99,7 @@ struct shuffle_wire_sinks shuffle_sink_in_force(
 enum shuffle_opened_code shuffle_sink_admit(const struct shuffle_streams *st,
         struct shuffle_sink *sink, const struct shuffle_wire_open *open)
 {
-    assert(!sink->mode->is_placed_by_epochs);
+    assert(!sink->mode->is_exactly_once);
     if (shuffle_placement_is_direct(open->placement_id)) {
         return SHUFFLE_OPENED_OK;
     }
@@ -140,7 +140,7 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
     bool was_in = shuffle_sink_is_placed(st, sink);
     bool is_in = shuffle_sink_is_in(st, sink, sinks);
 
-    assert(!sink->mode->is_placed_by_epochs);
+    assert(!sink->mode->is_exactly_once);
     if (!is_in_time && sinks->epoch <= sink->placement.epoch && sink->placement.packed != NULL) {
         return; /* This placement has already been applied. */
     }
