@@ -167,10 +167,11 @@ static void cut_input(struct shuffle_source *source)
 }
 
 /* A quiet source must not cost its node memory or a write for every commit of its stage. */
-static bool must_tell_client(const struct shuffle_source *source)
+static bool must_tell_client(const struct shuffle_streams *st, const struct shuffle_source *source)
 {
     return !source->mode->is_exactly_once || source->cut.has_changes ||
-           !(source->cut.wants_own_marks || source->cut.is_unread);
+           !(source->cut.wants_own_marks ||
+                   shuffle_streams_has_backlog(st, source->program.client));
 }
 
 void shuffle_cut_on_source_grant(
@@ -178,11 +179,6 @@ void shuffle_cut_on_source_grant(
 {
     source->cut.wants_own_marks = (grant->flags & SHUFFLE_GRANT_OWN_MARKS) != 0;
     source->cut.is_hurried = (grant->flags & SHUFFLE_GRANT_HURRY) != 0;
-}
-
-void shuffle_cut_set_unread(struct shuffle_source *source, bool is_unread)
-{
-    source->cut.is_unread = is_unread;
 }
 
 /* Marks the source's streams. A source that is not established has sent nothing, but some of
@@ -239,7 +235,7 @@ uint64_t shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuff
             mark_source(st, s);
         }
         checksum += s->cut.checksum;
-        if (shuffle_source_can_advance(s) && must_tell_client(s)) {
+        if (shuffle_source_can_advance(s) && must_tell_client(st, s)) {
             shuffle_notify_mark(st, s->program.client, shuffle_cut_make_mark(cut, s->cut.records),
                     &s->cut.outcomes);
         }

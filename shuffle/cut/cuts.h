@@ -100,7 +100,6 @@ void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffl
  * a GRANT, or while it leaves its frames unread. */
 void shuffle_cut_on_source_grant(
         struct shuffle_source *source, const struct shuffle_wire_grant *grant);
-void shuffle_cut_set_unread(struct shuffle_source *source, bool is_unread);
 
 /* Marks a stream that has just been opened, if a cut is undecided. All its records are after the
  * cut. */

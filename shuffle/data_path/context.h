@@ -199,6 +199,13 @@ static inline struct shuffle_condition shuffle_streams_condition(
     return shuffle_condition_of(&st->options.conditions, node);
 }
 
+/* True if the client has not read all frames that were sent to it. */
+static inline bool shuffle_streams_has_backlog(const struct shuffle_streams *st, uint32_t client)
+{
+    return client != 0 && st->options.has_backlog != NULL &&
+           st->options.has_backlog(st->options.owner, client);
+}
+
 /* Returns the size that no window exceeds, except for large records. */
 static inline size_t shuffle_streams_window_max(const struct shuffle_streams *st)
 {

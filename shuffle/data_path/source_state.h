@@ -109,7 +109,6 @@ struct shuffle_source_cut {
     /* The client wants a MARK only if the cut includes new input from this source. */
     bool wants_own_marks;
     bool is_hurried; /* the client cannot continue until its changes are committed */
-    bool is_unread; /* the client has not read all frames that were sent to it */
     struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
     /* The undecided checkpoints that have paused the source's routing. */
     struct shuffle_pending_outcomes held_by;

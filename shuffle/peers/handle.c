@@ -97,8 +97,7 @@ static void put_roster(
 static bool is_reading(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     return sink->output.acked_records > sink->peers.acked_records ||
-           st->options.has_backlog == NULL ||
-           !st->options.has_backlog(st->options.owner, sink->program.client);
+           !shuffle_streams_has_backlog(st, sink->program.client);
 }
 
 static void send_list(struct shuffle_streams *st, uint32_t client, struct bytes roster)
