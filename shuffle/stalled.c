@@ -427,11 +427,6 @@ void shuffle_streams_set_sink_faults(struct shuffle_streams *st, const struct st
     }
 }
 
-void shuffle_streams_set_slow_disk(struct shuffle_streams *st, bool has_slow_disk)
-{
-    st->has_slow_disk = has_slow_disk;
-}
-
 /* ---- streams whose link may be broken ---- */
 
 static void add_suspect(

@@ -22,10 +22,6 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms);
 void shuffle_streams_set_sink_faults(
         struct shuffle_streams *st, const struct stage_reasons *faults);
 
-/* Reports whether the node's own disk is slow, in which case sinks get more time
- * (exactly_once/pace.h). */
-void shuffle_streams_set_slow_disk(struct shuffle_streams *st, bool has_slow_disk);
-
 /* Adds to `stalled` each exactly-once stage whose stream to another node is not open, or has made
  * no progress for two seconds. Returns whether any source needs epochs. `lacks_placement` says that
  * some exactly-once stage has no placement yet. */

@@ -92,7 +92,6 @@ struct shuffle_streams {
     /* This node has stopped taking part in commits because it is idle. Its sources must not open
      * exactly-once streams until it takes part again. */
     bool is_aside;
-    bool has_slow_disk; /* the node's writes of its own state to disk are slow */
 
     /* Stages and their clients. */
     struct shuffle_stage *stages; /* in the order of their creation; `laminar` is always last */

@@ -99,7 +99,7 @@ static bool is_empty(const struct shuffle_sink *sink)
 uint64_t shuffle_pace_patience_ms(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     uint64_t normal_ms = shuffle_commit_wait_max_ms(st);
-    bool is_slow = sink->stage->commit->slow_marks > 0 || st->has_slow_disk;
+    bool is_slow = sink->stage->commit->slow_marks > 0 || st->commit->has_slow_disk;
 
     return is_slow && normal_ms < PATIENCE_MS ? PATIENCE_MS : normal_ms;
 }
