@@ -26,8 +26,7 @@ enum shuffle_streams_action_type {
     SHUFFLE_STREAMS_CLIENT_CLOSE,
     /* Publish the gossip entry `weft:sinks` again, because the local sinks have changed. */
     SHUFFLE_STREAMS_PUBLISH_SINKS,
-    /* Publish `sinks` as the placement of `stage`, or delete the published placement if
-     * `has_placement` is false. */
+    /* Publish `sinks` as the placement of `stage`, or delete that placement if `sinks` is empty. */
     SHUFFLE_STREAMS_PUBLISH_PLACEMENT,
     /* Publish `name` as the gossip entry of the group `stage`, or delete that entry if `name` is
      * empty. */
@@ -103,7 +102,6 @@ struct shuffle_streams_action {
         bool should_read; /* CLIENT_READ */
         bool is_paused; /* LAMINAR_PAUSE and LINK_HOLD */
     };
-    bool has_placement; /* PUBLISH_PLACE */
     struct bytes payload;
     struct bytes stage;
     struct bytes name; /* the name of a source */

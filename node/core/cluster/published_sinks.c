@@ -110,7 +110,7 @@ void node_publish_placement(struct node *n, const struct shuffle_streams_action 
     char key[NODE_STAGE_KEY_BYTES];
 
     (void)node_stage_key(NODE_PLACE_PREFIX, action->stage, key);
-    if (!action->has_placement) {
+    if (action->sinks.packed.size == 0) {
         node_unpublish(n, key);
     } else if (control_write_placement(
                        &action->sinks, n->scratch->value, sizeof(n->scratch->value)) == 0) {
