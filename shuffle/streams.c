@@ -107,7 +107,7 @@ void shuffle_streams_init(
     st->stages = &st->laminar->stage;
     shuffle_stage_add(st, &st->laminar->stage);
     prng_init(&st->prng, options->seed);
-    shuffle_actions_init(&st->actions);
+    actions_init(&st->actions, sizeof(struct shuffle_streams_action));
     block_pool_init(&st->windows, &st->window_budget, KEPT_BYTES);
     block_pool_init(&st->granted, &st->granted_budget, 0);
     block_pool_init(&st->credited, &st->credited_budget, 0);
@@ -119,6 +119,8 @@ void shuffle_streams_init(
 
 void shuffle_streams_close(struct shuffle_streams *st)
 {
+    const struct shuffle_streams_action *action;
+
     while (st->sources != NULL) {
         shuffle_source_close(st, st->sources);
     }
@@ -134,7 +136,10 @@ void shuffle_streams_close(struct shuffle_streams *st)
     stage_reasons_clear(&st->congested);
     stage_reasons_clear(&st->without_epochs);
     stage_reasons_clear(&st->sink_faults);
-    shuffle_actions_close(&st->actions);
+    while ((action = actions_pop(&st->actions)) != NULL) {
+        block_free(action->block);
+    }
+    actions_close(&st->actions);
     shuffle_members_close(&st->members);
     shuffle_stage_close_all(st);
     block_pool_close(&st->windows);
@@ -496,7 +501,10 @@ static bool is_to_self(const struct shuffle_streams_action *action)
 bool shuffle_streams_next(struct shuffle_streams *st, struct shuffle_streams_action *action)
 {
     for (;;) {
-        if (shuffle_actions_pop(&st->actions, action)) {
+        const struct shuffle_streams_action *item = actions_pop(&st->actions);
+
+        if (item != NULL) {
+            *action = *item;
             if (is_to_self(action)) {
                 deliver_to_self(st, action);
             } else if (action->type != SHUFFLE_STREAMS_LAMINAR ||

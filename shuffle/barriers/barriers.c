@@ -8,7 +8,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/array.h"
 #include "base/sort.h"
@@ -77,9 +76,10 @@ static void emit(
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CUT,
             .barrier = {.cut_id = st->barriers->cut.cut_id, .epoch = st->barriers->cut.epoch},
             .event = event,
-            .node = node};
+            .node = node,
+            .text = bytes_text(text)};
 
-    shuffle_actions_push(&st->actions, &action, bytes_of(text, strlen(text) + 1));
+    shuffle_streams_emit(st, &action);
 }
 
 void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t node, const char *format, ...)

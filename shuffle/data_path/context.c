@@ -12,6 +12,32 @@ void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms)
     shuffle_programs_make_all_due(st);
 }
 
+/* Replaces borrowed bytes with a copy that belongs to the queue. */
+static void keep(struct actions *q, struct bytes *field)
+{
+    if (field->size > 0) {
+        *field = actions_copy_bytes(q, *field);
+    }
+}
+
+void shuffle_streams_emit(struct shuffle_streams *st, const struct shuffle_streams_action *action)
+{
+    struct actions *q = &st->actions;
+    struct shuffle_streams_action *item = actions_push(q);
+
+    *item = *action;
+    keep(q, &item->payload);
+    keep(q, &item->stage);
+    keep(q, &item->name);
+    keep(q, &item->sinks.packed);
+    if (item->rows_count > 0) {
+        item->rows = actions_copy(q, item->rows, item->rows_count * sizeof(*item->rows));
+    }
+    if (item->text.data != NULL) {
+        item->text.data = actions_copy(q, item->text.data, item->text.size + 1);
+    }
+}
+
 void shuffle_streams_request_turn(struct shuffle_streams *st)
 {
     st->is_unsettled = true;

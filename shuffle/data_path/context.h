@@ -157,12 +157,8 @@ struct shuffle_streams {
  * affect all sources and sinks must call this first. */
 void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms);
 
-/* Queues an action that has no variable-length data. */
-static inline void shuffle_streams_emit(
-        struct shuffle_streams *st, const struct shuffle_streams_action *action)
-{
-    shuffle_actions_push(&st->actions, action, bytes_of(NULL, 0));
-}
+/* Queues an action, with copies of the bytes and rows that it points to. */
+void shuffle_streams_emit(struct shuffle_streams *st, const struct shuffle_streams_action *action);
 
 /* Requests another pass over all programs before the node waits for input. */
 void shuffle_streams_request_turn(struct shuffle_streams *st);

@@ -17,11 +17,10 @@ enum {
 };
 
 /* Queues an action for a client. Does nothing for client 0, which stands for an exited program. */
-static void push_to_client(struct shuffle_streams *st, const struct shuffle_streams_action *action,
-        struct bytes copied)
+static void push_to_client(struct shuffle_streams *st, const struct shuffle_streams_action *action)
 {
     if (action->client != 0) {
-        shuffle_actions_push(&st->actions, action, copied);
+        shuffle_streams_emit(st, action);
     }
 }
 
@@ -38,11 +37,12 @@ static struct bytes encode(struct shuffle_streams *st, enum shuffle_tag tag, con
 void shuffle_send(
         struct shuffle_streams *st, uint32_t link, enum shuffle_tag tag, const void *frame)
 {
-    const struct shuffle_streams_action action = {
+    struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_FRAME, .link = link, .tag = (uint8_t)tag};
 
     assert(link != 0);
-    shuffle_actions_push(&st->actions, &action, encode(st, tag, frame));
+    action.payload = encode(st, tag, frame);
+    shuffle_streams_emit(st, &action);
 }
 
 void shuffle_send_fail(struct shuffle_streams *st, uint32_t link, uint32_t stream, uint64_t acked,
@@ -56,14 +56,15 @@ void shuffle_send_fail(struct shuffle_streams *st, uint32_t link, uint32_t strea
 void shuffle_notify(
         struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame)
 {
-    const struct shuffle_streams_action action = {
+    struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_CLIENT_FRAME, .client = client, .tag = (uint8_t)tag};
 
     if (client >= SHUFFLE_CLIENT_SHARED) {
         st->fanout.notify(st, client, tag, frame);
         return;
     }
-    push_to_client(st, &action, encode(st, tag, frame));
+    action.payload = encode(st, tag, frame);
+    push_to_client(st, &action);
 }
 
 void shuffle_notify_ready(struct shuffle_streams *st, uint32_t client, const char *text)
@@ -252,7 +253,7 @@ void shuffle_notify_read(struct shuffle_streams *st, uint32_t client, bool on)
     struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_CLIENT_READ, .client = client, .should_read = on};
 
-    push_to_client(st, &action, bytes_of(NULL, 0));
+    push_to_client(st, &action);
 }
 
 void shuffle_notify_close(struct shuffle_streams *st, uint32_t client)
@@ -263,7 +264,7 @@ void shuffle_notify_close(struct shuffle_streams *st, uint32_t client)
         st->fanout.close(st, client);
         return;
     }
-    push_to_client(st, &action, bytes_of(NULL, 0));
+    push_to_client(st, &action);
 }
 
 void shuffle_notify_refused(

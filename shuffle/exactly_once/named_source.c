@@ -1,7 +1,6 @@
 #include "shuffle/exactly_once/named_source.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/macros.h"
@@ -50,11 +49,6 @@ static bool is_finishing(const struct shuffle_source *source)
 
 bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_NAME_WANTED,
-            .stage = bytes_text(source->stage->name),
-            .number = source->number};
-    char text[2 * (SHUFFLE_STAGE_MAX + 1)];
-
     if (source->name == NULL) {
         return true;
     }
@@ -63,9 +57,13 @@ bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *s
     }
     stopwatch_start(&source->name->waiting, st->now_ms);
     if (st->now_ms >= source->name->request_ms) {
+        const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_NAME_WANTED,
+                .stage = bytes_text(source->stage->name),
+                .name = bytes_text(source->name->text),
+                .number = source->number};
+
         source->name->request_ms = st->now_ms + REPEAT_MS;
-        (void)snprintf(text, sizeof(text), "%s%s", source->stage->name, source->name->text);
-        shuffle_actions_push(&st->actions, &action, bytes_text(text));
+        shuffle_streams_emit(st, &action);
     }
     shuffle_streams_arm(st, source->name->request_ms);
     return false;

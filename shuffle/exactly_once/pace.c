@@ -168,7 +168,7 @@ static void on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
             .stage = bytes_text(sink->stage->name),
             .interval_ms = (uint32_t)(st->now_ms - sink->cut.awaited_ms + network_ms)};
 
-    shuffle_actions_push(&st->actions, &action, action.stage);
+    shuffle_streams_emit(st, &action);
     if (sink->pace.state == SHUFFLE_SINK_FILLING &&
             sink->pace.pause_cut == st->commit->cut.cut_id) {
         sink->pace.since_ms = st->now_ms; /* The time spent on the mark is not filling time. */

@@ -44,14 +44,14 @@ const char *shuffle_group_activity_name(enum shuffle_group_activity activity)
 /* Publishes the member's size, ticket and launch, or withdraws them. */
 static void publish(struct shuffle_groups *all, const struct shuffle_group *g, bool is_listed)
 {
-    const struct shuffle_streams_action action = {
+    struct shuffle_streams_action action = {
             .type = SHUFFLE_STREAMS_PUBLISH_GROUP, .stage = bytes_text(g->name)};
     char text[SHUFFLE_GROUP_TEXT_BYTES];
 
-    (void)snprintf(text, sizeof(text), "%s%" PRIu32 " %" PRIu64 " %" PRIu64, g->name, g->size,
-            g->ticket, g->launch);
-    shuffle_actions_push(
-            &all->streams->actions, &action, is_listed ? bytes_text(text) : action.stage);
+    (void)snprintf(
+            text, sizeof(text), "%" PRIu32 " %" PRIu64 " %" PRIu64, g->size, g->ticket, g->launch);
+    action.name = bytes_text(is_listed ? text : "");
+    shuffle_streams_emit(all->streams, &action);
 }
 
 void shuffle_group_take_ticket(struct shuffle_groups *all, struct shuffle_group *g)
@@ -84,9 +84,10 @@ void shuffle_group_start(struct shuffle_groups *all, struct shuffle_group *g)
 
 static void warn(struct shuffle_groups *all, const char *text)
 {
-    shuffle_actions_push(&all->streams->actions,
-            &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_GROUP_WARNING},
-            bytes_of(text, strlen(text) + 1));
+    const struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_GROUP_WARNING, .text = bytes_text(text)};
+
+    shuffle_streams_emit(all->streams, &action);
 }
 
 void shuffle_group_explain(
@@ -182,7 +183,7 @@ void shuffle_group_report_end(
             .duration_ms = (uint32_t)MIN(all->streams->now_ms - g->started_ms, UINT32_MAX),
             .has_failed = has_failed};
 
-    shuffle_actions_push(&all->streams->actions, &action, action.stage);
+    shuffle_streams_emit(all->streams, &action);
 }
 
 /* The records that are held back are dropped, so the member gets its error ahead of them. */

@@ -114,17 +114,3 @@ struct shuffle_streams_action {
     uint64_t stream_checksum;
     struct bytes text; /* NUL-terminated; the size excludes the NUL */
 };
-
-void shuffle_actions_init(struct actions *q);
-
-/* Frees the blocks of actions that were not popped. */
-void shuffle_actions_close(struct actions *q);
-
-/* Queues `action` with a copy of `copied`, which holds its variable-length data: the payload, the
- * rows, the text with its NUL, or the stage followed by a name or by sinks. In the queued
- * action, these fields point into the copy. */
-void shuffle_actions_push(
-        struct actions *q, const struct shuffle_streams_action *action, struct bytes copied);
-
-/* Removes the oldest action. Returns false if the queue is empty. */
-bool shuffle_actions_pop(struct actions *q, struct shuffle_streams_action *action);
