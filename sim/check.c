@@ -73,12 +73,10 @@ static bool sends_records(const struct shuffle_source *source)
 static bool is_covered(const struct world *w, const struct shuffle_placement *p,
         const struct shuffle_placement *other)
 {
-    const struct shuffle_wire_sinks sinks = shuffle_placement_sinks(other);
-
     for (size_t i = 0; i < p->sinks_count; i++) {
-        struct shuffle_sink_id id = shuffle_placement_sink(p, i);
+        struct shuffle_sink_id id = shuffle_wire_sink_at(&p->sinks, i);
 
-        if (!shuffle_wire_has_sink(&sinks, &id) && is_present(w, &id)) {
+        if (!shuffle_wire_has_sink(&other->sinks, &id) && is_present(w, &id)) {
             return false;
         }
     }
@@ -96,14 +94,14 @@ static void compare_owners(
         return;
     }
     for (uint32_t v = 0; v < p->vnodes; v++) {
-        struct shuffle_sink_id x = shuffle_placement_sink(p, p->owners[v]);
-        struct shuffle_sink_id y = shuffle_placement_sink(q, q->owners[v]);
+        struct shuffle_sink_id x = shuffle_wire_sink_at(&p->sinks, p->owners[v]);
+        struct shuffle_sink_id y = shuffle_wire_sink_at(&q->sinks, q->owners[v]);
 
         if (!shuffle_wire_is_same_sink(&x, &y) && is_present(w, &x) && is_present(w, &y)) {
             world_fail(w, 0,
                     "keys of %s have two owners: node %" PRIu64 " (epoch %" PRIu64
                     ") and node %" PRIu64 " (epoch %" PRIu64 ")",
-                    a->stage->name, x.node, p->epoch, y.node, q->epoch);
+                    a->stage->name, x.node, p->sinks.epoch, y.node, q->sinks.epoch);
         }
     }
 }

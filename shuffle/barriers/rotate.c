@@ -39,7 +39,7 @@ static void fail_missed(struct shuffle_streams *st, struct shuffle_source *sourc
 static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks, bool is_in_time)
 {
-    if (!is_in_time && source->placement.epoch >= sinks->epoch) {
+    if (!is_in_time && source->placement.sinks.epoch >= sinks->epoch) {
         return; /* This placement has already been applied. */
     }
     switch (source->state) {
@@ -100,7 +100,7 @@ void shuffle_rotate_on_outcome(
 
         next = s->next;
         if (was_held && is_missed && s->state == SHUFFLE_SOURCE_RUNNING &&
-                s->placement.epoch < outcome->epoch) {
+                s->placement.sinks.epoch < outcome->epoch) {
             fail_missed(st, s);
         }
     }
@@ -190,16 +190,12 @@ size_t shuffle_rotate_find_stale_stages(const struct shuffle_streams *st,
      * matter. */
     for (const struct shuffle_source *source = st->sources; source != NULL; source = source->next) {
         if (source->state == SHUFFLE_SOURCE_RUNNING && follows_rotations(source)) {
-            struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
-
-            check_placement(&s, bytes_text(source->stage->name), &sinks);
+            check_placement(&s, bytes_text(source->stage->name), &source->placement.sinks);
         }
     }
     for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
         if (shuffle_sink_uses_keys(sink)) {
-            struct shuffle_wire_sinks sinks = shuffle_sink_placement(sink);
-
-            check_placement(&s, bytes_text(sink->stage->name), &sinks);
+            check_placement(&s, bytes_text(sink->stage->name), &sink->placement.sinks);
         }
     }
     for (size_t i = 0; i < st->members.count; i++) {

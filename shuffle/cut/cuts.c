@@ -201,7 +201,7 @@ static void mark_source(struct shuffle_streams *st, struct shuffle_source *sourc
         if (source->mode->is_exactly_once && source->cut.first_epoch == 0) {
             source->cut.first_epoch = source->mode->cut(st)->epoch;
         }
-        source->cut.placement_epoch = source->placement.epoch;
+        source->cut.placement_epoch = source->placement.sinks.epoch;
         hold_source(st, source,
                 source->mode->is_exactly_once ? source->spill.routed_bytes
                                               : shuffle_route_end(source));
@@ -215,7 +215,7 @@ static bool is_quiet(const struct shuffle_streams *st, const struct shuffle_cut 
 {
     return cut->only_stages.count > 0 && s->cut.first_epoch != 0 &&
            !shuffle_source_is_unlisted(s) && !shuffle_source_has_changes(s) &&
-           !shuffle_source_has_read_all(s) && s->cut.placement_epoch == s->placement.epoch &&
+           !shuffle_source_has_read_all(s) && s->cut.placement_epoch == s->placement.sinks.epoch &&
            st->now_ms >= s->stage->source_failed_ms + FAILED_MS;
 }
 

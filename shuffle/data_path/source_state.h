@@ -77,8 +77,8 @@ struct shuffle_source_opening {
      * Otherwise 0. An established source waits until that sink has exited. */
     uint64_t unlisted_at;
     struct stopwatch asked; /* Times the wait for this node to choose a placement. */
-    uint8_t *hint; /* the buffer that `hint_sinks` points into */
-    struct shuffle_wire_sinks hint_sinks; /* the placement suggested by a refusing sink */
+    struct shuffle_wire_sinks
+            hint; /* A copy of the placement that a refusing sink has suggested. */
     char obstacle[192]; /* why the latest attempt failed; may be empty */
     uint64_t obstacle_node; /* the node that `obstacle` concerns, or 0 */
     uint64_t connecting; /* The node to which the source is waiting to connect, or 0. */

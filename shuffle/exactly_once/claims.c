@@ -93,7 +93,7 @@ static bool find_local_conflict(const struct shuffle_streams *st, const struct s
                 "node %llu already has a worker of %s that is waiting for partition %u/%u", node,
                 sink->stage->name, sink->workers->first->partition, sink->workers->partitions);
     }
-    if (sink->placement.packed == NULL) {
+    if (!shuffle_sink_was_placed(sink)) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
                 "node %llu already has a sink of %s that has no partition", node,
                 sink->stage->name);

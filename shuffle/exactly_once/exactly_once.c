@@ -198,7 +198,7 @@ static void stream_unlisted(struct shuffle_streams *st, struct shuffle_outstream
     uint64_t node = out->sink.node;
 
     if (shuffle_source_is_unlisted(source) &&
-            shuffle_placement_find(&source->placement, source->opening.unlisted_at) <
+            shuffle_wire_find_node(&source->placement.sinks, source->opening.unlisted_at) <
                     source->placement.sinks_count) {
         node = source->opening.unlisted_at; /* The message must not change with each answer. */
     }
@@ -276,7 +276,7 @@ static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct s
     bool is_moving =
             shuffle_cut_is_undecided(cut(st)) && shuffle_cut_moves_stage(cut(st), sink->stage);
 
-    if (sink->placement.packed == NULL || sink->placement.id != open->placement_id || is_moving) {
+    if (!shuffle_sink_was_placed(sink) || sink->placement.id != open->placement_id || is_moving) {
         return SHUFFLE_OPENED_FULL;
     }
     return shuffle_job_admit(st, sink, &open->source);

@@ -321,7 +321,7 @@ static void suspend_watch(const struct shuffle_streams *st, const struct shuffle
                 shuffle_unfinished_note(bytes_text(in->stage), &in->source, text);
         struct shuffle_name entry = shuffle_unfinished_entry(st->commit->names, &note);
 
-        entry.began = sink->placement.epoch;
+        entry.began = sink->placement.sinks.epoch;
         if (!shuffle_instream_is_delivered(in) && entry.name.size > 0) {
             shuffle_names_set(&watch->interrupted, &entry);
         }
@@ -444,7 +444,7 @@ void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle
     }
     if (tracks_sources(in->sink)) {
         shuffle_unfinished_apply(&stage->commit->job.lost_sources, st->commit->names, &note,
-                in->sink->placement.epoch);
+                in->sink->placement.sinks.epoch);
         wake(st, in->sink);
     }
 }
@@ -615,7 +615,7 @@ void shuffle_job_on_placed(
     struct shuffle_job *job = &sink->stage->commit->job;
 
     if (job->first_epoch == 0) {
-        job->first_epoch = sink->placement.epoch;
+        job->first_epoch = sink->placement.sinks.epoch;
     }
     if (!tracks_sources(sink)) {
         job->watch.placement_epoch = 0;
@@ -624,7 +624,7 @@ void shuffle_job_on_placed(
     if (is_first) {
         resume_watch(st, sink->stage);
     }
-    job->watch.placement_epoch = sink->placement.epoch;
+    job->watch.placement_epoch = sink->placement.sinks.epoch;
 }
 
 void shuffle_job_on_commit(
@@ -883,7 +883,7 @@ static bool needs_no_commit(const struct shuffle_streams *st, const struct shuff
     bool is_listed = sink->stage->commit->job.listed != NULL;
 
     if (!shuffle_sink_has_partitions(sink)) {
-        return is_listed && sink->placement.packed != NULL;
+        return is_listed && shuffle_sink_was_placed(sink);
     }
     return !shuffle_workers_await_partitions(sink) &&
            (is_listed || shuffle_placements_find(st, bytes_text(sink->stage->name)) == NULL);

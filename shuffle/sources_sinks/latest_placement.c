@@ -2,7 +2,6 @@
 
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
-#include "shuffle/sources_sinks/sink.h"
 
 void shuffle_latest_placement_update(const struct shuffle_wire_sinks *present,
         const struct shuffle_wire_sinks *found, struct shuffle_wire_sinks *sinks)
@@ -21,15 +20,11 @@ void shuffle_latest_placement_find_local(const struct shuffle_stage *stage,
     for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
         if (!s->mode->is_exactly_once && shuffle_source_is_established(s) &&
                 !shuffle_source_is_direct(s)) {
-            struct shuffle_wire_sinks own = shuffle_placement_sinks(&s->placement);
-
-            shuffle_latest_placement_update(present, &own, sinks);
+            shuffle_latest_placement_update(present, &s->placement.sinks, sinks);
         }
     }
     if (stage->sink != NULL && shuffle_sink_uses_keys(stage->sink)) {
-        struct shuffle_wire_sinks own = shuffle_sink_placement(stage->sink);
-
-        shuffle_latest_placement_update(present, &own, sinks);
+        shuffle_latest_placement_update(present, &stage->sink->placement.sinks, sinks);
     }
 }
 

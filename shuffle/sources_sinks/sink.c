@@ -552,7 +552,7 @@ void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
         st->options.unmap_ack_page(st->options.owner, sink->acks.page);
     }
     free(sink->accounts.items);
-    free(sink->placement.packed);
+    shuffle_placement_free_sinks(&sink->placement.sinks);
     free(sink);
 }
 

@@ -107,9 +107,6 @@ bool shuffle_sink_has_placed_stream(const struct shuffle_sink *sink);
 struct shuffle_wire_sinks shuffle_sink_in_force(
         const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* Returns the sink's latest placement, whether or not it is still in force. */
-struct shuffle_wire_sinks shuffle_sink_placement(const struct shuffle_sink *sink);
-
 /* Installs the placement from a committed checkpoint, which replaces any that a source has offered.
  * If the commit became known late (`is_in_time` is false), an outdated placement is ignored. A sink
  * that the placement drops ends its run with its last stream. */

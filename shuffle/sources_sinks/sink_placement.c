@@ -1,9 +1,7 @@
 /* Tracks the placement that is in force at a sink. All streams of the sink must use the same
  * placement. The streams of direct sources are an exception, because they have no placement. */
 #include <assert.h>
-#include <stdlib.h>
 
-#include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/sink_state.h"
@@ -24,20 +22,13 @@ bool shuffle_sink_has_placed_stream(const struct shuffle_sink *sink)
 
 bool shuffle_sink_is_placed(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    const struct shuffle_wire_sinks sinks = shuffle_sink_placement(sink);
-
-    return shuffle_sink_is_in(st, sink, &sinks);
+    return shuffle_sink_is_in(st, sink, &sink->placement.sinks);
 }
 
 void shuffle_sink_set_placement(
         struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id)
 {
-    uint8_t *packed = xmemdup(sinks->packed.data, sinks->packed.size);
-
-    free(sink->placement.packed);
-    sink->placement.packed = packed;
-    sink->placement.packed_bytes = sinks->packed.size;
-    sink->placement.epoch = sinks->epoch;
+    shuffle_placement_copy_sinks(&sink->placement.sinks, sinks);
     sink->placement.id = placement_id;
 }
 
@@ -45,11 +36,11 @@ void shuffle_sink_set_placement(
 static bool is_without_dead_sinks(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *other)
 {
-    const struct shuffle_wire_sinks all = shuffle_sink_placement(sink);
+    const struct shuffle_wire_sinks *all = &sink->placement.sinks;
     size_t kept = 0;
 
-    for (size_t i = 0; i < shuffle_wire_sinks_count(&all); i++) {
-        struct shuffle_sink_id id = shuffle_wire_sink_at(&all, i);
+    for (size_t i = 0; i < shuffle_wire_sinks_count(all); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(all, i);
 
         if (shuffle_wire_has_sink(other, &id)) {
             kept++;
@@ -58,22 +49,22 @@ static bool is_without_dead_sinks(const struct shuffle_streams *st, const struct
             return false;
         }
     }
-    return kept == shuffle_wire_sinks_count(other) && other->epoch == sink->placement.epoch;
+    return kept == shuffle_wire_sinks_count(other) && other->epoch == sink->placement.sinks.epoch;
 }
 
 /* True if a stream that is not lost uses the sink's placement. A job also keeps its placement
  * between sources, which ends if a sink is lost. */
 static bool is_in_use(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    const struct shuffle_wire_sinks all = shuffle_sink_placement(sink);
+    const struct shuffle_wire_sinks *all = &sink->placement.sinks;
 
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->state != SHUFFLE_IN_LOST && !shuffle_placement_is_direct(in->placement_id)) {
             return true;
         }
     }
-    for (size_t i = 0; shuffle_sink_uses_keys(sink) && i < shuffle_wire_sinks_count(&all); i++) {
-        struct shuffle_sink_id id = shuffle_wire_sink_at(&all, i);
+    for (size_t i = 0; shuffle_sink_uses_keys(sink) && i < shuffle_wire_sinks_count(all); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(all, i);
         const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id.node);
 
         if (id.node != st->options.id &&
@@ -91,7 +82,7 @@ struct shuffle_wire_sinks shuffle_sink_in_force(
 {
     if (is_in_use(st, sink) ||
             (sink->placement.adopted_epoch != 0 && !shuffle_sink_uses_keys(sink))) {
-        return shuffle_sink_placement(sink);
+        return sink->placement.sinks;
     }
     return (struct shuffle_wire_sinks){0};
 }
@@ -141,7 +132,8 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
     bool is_in = shuffle_sink_is_in(st, sink, sinks);
 
     assert(!sink->mode->is_exactly_once);
-    if (!is_in_time && sinks->epoch <= sink->placement.epoch && sink->placement.packed != NULL) {
+    if (!is_in_time && sinks->epoch <= sink->placement.sinks.epoch &&
+            shuffle_sink_was_placed(sink)) {
         return; /* This placement has already been applied. */
     }
     if (shuffle_sink_is_handle(sink) || contains_former_sink(st, sink, sinks)) {
@@ -151,12 +143,6 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
     sink->placement.is_removed = was_in && !is_in;
     sink->placement.adopted_epoch = is_in ? sinks->epoch : 0;
     st->must_recheck = true;
-}
-
-struct shuffle_wire_sinks shuffle_sink_placement(const struct shuffle_sink *sink)
-{
-    return (struct shuffle_wire_sinks){.epoch = sink->placement.epoch,
-            .packed = bytes_of(sink->placement.packed, sink->placement.packed_bytes)};
 }
 
 bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink *sink)
@@ -179,7 +165,7 @@ bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink 
 void shuffle_sink_clear_placement(struct shuffle_sink *sink)
 {
     sink->placement.adopted_epoch = 0;
-    sink->placement.packed_bytes = 0;
+    sink->placement.sinks.packed.size = 0;
 }
 
 void shuffle_sink_retire(struct shuffle_sink *sink)

@@ -78,13 +78,11 @@ bool shuffle_spare_may_offer(const struct shuffle_streams *st, const struct shuf
 bool shuffle_spare_adds_new_sink(
         const struct shuffle_sink *sink, const struct shuffle_wire_sinks *next)
 {
-    const struct shuffle_wire_sinks current = shuffle_sink_placement(sink);
-
     for (size_t i = 0; i < shuffle_wire_sinks_count(next); i++) {
         struct shuffle_sink_id id = shuffle_wire_sink_at(next, i);
 
         if ((id.number & (SHUFFLE_SINK_NEW | SHUFFLE_SINK_SPARE)) == SHUFFLE_SINK_NEW &&
-                !shuffle_wire_has_sink(&current, &id)) {
+                !shuffle_wire_has_sink(&sink->placement.sinks, &id)) {
             return true;
         }
     }
@@ -93,10 +91,8 @@ bool shuffle_spare_adds_new_sink(
 
 bool shuffle_spare_lacks_keys(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    const struct shuffle_wire_sinks sinks = shuffle_sink_placement(sink);
-
     return is_spare(sink) && shuffle_sink_is_placed(st, sink) &&
-           !shuffle_placement_has_only_spares(&sinks);
+           !shuffle_placement_has_only_spares(&sink->placement.sinks);
 }
 
 bool shuffle_spare_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,

@@ -141,6 +141,21 @@ static struct shuffle_owner_table *table_of(
     return table;
 }
 
+void shuffle_placement_copy_sinks(
+        struct shuffle_wire_sinks *copy, const struct shuffle_wire_sinks *sinks)
+{
+    struct bytes packed =
+            bytes_of(xmemdup(sinks->packed.data, sinks->packed.size), sinks->packed.size);
+
+    shuffle_placement_free_sinks(copy);
+    *copy = (struct shuffle_wire_sinks){.epoch = sinks->epoch, .packed = packed};
+}
+
+void shuffle_placement_free_sinks(const struct shuffle_wire_sinks *copy)
+{
+    free((void *)(uintptr_t)copy->packed.data);
+}
+
 void shuffle_placement_init(struct shuffle_placement *p, struct shuffle_owner_tables *tables,
         const struct shuffle_wire_sinks *sinks)
 {
@@ -148,11 +163,9 @@ void shuffle_placement_init(struct shuffle_placement *p, struct shuffle_owner_ta
     uint32_t vnodes = count_vnodes(tables->vnodes, sinks);
 
     assert(vnodes > 0 && count > 0 && count <= SHUFFLE_SINKS_MAX);
-    *p = (struct shuffle_placement){.epoch = sinks->epoch,
-            .vnodes = vnodes,
-            .has_partitions = sinks->owners.size > 0,
-            .sinks_count = count};
-    p->packed = xmemdup(sinks->packed.data, sinks->packed.size);
+    *p = (struct shuffle_placement){
+            .vnodes = vnodes, .has_partitions = sinks->owners.size > 0, .sinks_count = count};
+    shuffle_placement_copy_sinks(&p->sinks, sinks);
     p->id = shuffle_placement_id(vnodes, sinks);
     p->vnode_mask = (vnodes & (vnodes - 1)) == 0 ? vnodes - 1 : 0;
     if (!p->has_partitions) {
@@ -175,7 +188,7 @@ void shuffle_placement_close(struct shuffle_placement *p)
     } else {
         free(p->owners);
     }
-    free(p->packed);
+    shuffle_placement_free_sinks(&p->sinks);
     *p = (struct shuffle_placement){0};
 }
 
@@ -190,24 +203,4 @@ uint64_t shuffle_placement_fullest_percent(const struct shuffle_placement *p)
         most = MAX(most, owned[p->owners[v]]);
     }
     return (100 * most * p->sinks_count + p->vnodes - 1) / p->vnodes;
-}
-
-struct shuffle_wire_sinks shuffle_placement_sinks(const struct shuffle_placement *p)
-{
-    return (struct shuffle_wire_sinks){
-            .epoch = p->epoch, .packed = bytes_of(p->packed, p->sinks_count * SHUFFLE_SINK_BYTES)};
-}
-
-struct shuffle_sink_id shuffle_placement_sink(const struct shuffle_placement *p, size_t index)
-{
-    struct shuffle_wire_sinks sinks = shuffle_placement_sinks(p);
-
-    return shuffle_wire_sink_at(&sinks, index);
-}
-
-size_t shuffle_placement_find(const struct shuffle_placement *p, uint64_t node)
-{
-    struct shuffle_wire_sinks sinks = shuffle_placement_sinks(p);
-
-    return shuffle_wire_find_node(&sinks, node);
 }

@@ -41,13 +41,12 @@ struct shuffle_owner_tables {
 };
 
 struct shuffle_placement {
-    uint64_t epoch;
+    struct shuffle_wire_sinks sinks; /* a copy without `owners` */
     uint64_t id;
     uint32_t vnodes;
     bool has_partitions; /* each vnode is a fixed partition */
     uint64_t vnode_mask; /* vnodes - 1 if `vnodes` is a power of two, otherwise 0 */
     size_t sinks_count;
-    uint8_t *packed; /* the sinks in their wire encoding */
     uint16_t *owners; /* for each vnode, the index of the sink that owns it */
     struct shuffle_owner_table *table; /* contains `owners`; NULL with fixed partitions */
 };
@@ -64,12 +63,10 @@ void shuffle_placement_close(struct shuffle_placement *p);
 /* Computes the id of a placement without building its table of owners. */
 uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *sinks);
 
-/* Returns the placement's sinks without `owners`. They are borrowed until it is closed. */
-struct shuffle_wire_sinks shuffle_placement_sinks(const struct shuffle_placement *p);
-struct shuffle_sink_id shuffle_placement_sink(const struct shuffle_placement *p, size_t index);
-
-/* Returns the index of that node's sink, or `sinks_count` if the node has none. */
-size_t shuffle_placement_find(const struct shuffle_placement *p, uint64_t node);
+/* Replaces `copy`, which is zeroed or an earlier copy, with `sinks` without their `owners`. */
+void shuffle_placement_copy_sinks(
+        struct shuffle_wire_sinks *copy, const struct shuffle_wire_sinks *sinks);
+void shuffle_placement_free_sinks(const struct shuffle_wire_sinks *copy);
 
 /* Returns the largest share of the vnodes that any sink owns, where 100 means an equal share. The
  * result is rounded up. */

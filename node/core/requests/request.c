@@ -337,7 +337,7 @@ static struct shuffle_sink_id sink_of_hash(
     struct shuffle_sink_id sink;
 
     shuffle_placement_init(&placement, n->streams.owner_tables, sinks);
-    sink = shuffle_placement_sink(&placement, shuffle_placement_owner(&placement, hash));
+    sink = shuffle_wire_sink_at(&placement.sinks, shuffle_placement_owner(&placement, hash));
     shuffle_placement_close(&placement);
     return sink;
 }

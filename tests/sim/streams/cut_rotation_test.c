@@ -337,7 +337,7 @@ CLUSTER_TEST(a_source_after_a_commit_uses_the_new_placement, 3)
     cluster_decide(a, 2, committed);
     cluster_run(3000);
     assert_int_equal(source->fails + late->fails, 0);
-    assert_int_equal(cluster_streams(1)->sources->placement.epoch, a->epoch);
+    assert_int_equal(cluster_streams(1)->sources->placement.sinks.epoch, a->epoch);
     assert_int_equal(cluster_streams(3)->sources->placement.sinks_count, 2);
 }
 
@@ -393,7 +393,7 @@ CLUSTER_TEST(an_open_with_the_highest_epoch_does_not_block_a_rotation, 2)
     cluster_prepare(a, ALL_NODES);
     assert_true(cluster_run_cut(a, 500));
     cluster_decide(a, ALL_NODES, committed);
-    assert_int_equal(cluster_streams(2)->sinks->placement.epoch, a->epoch);
+    assert_int_equal(cluster_streams(2)->sinks->placement.sinks.epoch, a->epoch);
 }
 
 CLUSTER_TEST(a_placement_with_a_former_sink_does_not_end_the_new_one, 2)

@@ -47,7 +47,7 @@ static void place(struct fixture *f, const uint64_t *nodes, size_t count)
 
 static uint64_t owner_of(const struct shuffle_placement *p, uint32_t vnode)
 {
-    return shuffle_placement_sink(p, p->owners[vnode]).node;
+    return shuffle_wire_sink_at(&p->sinks, p->owners[vnode]).node;
 }
 
 static size_t from_hex(const char *hex, uint8_t *out)
@@ -266,11 +266,11 @@ TEST(a_sink_is_found_by_its_node)
 
     place(&f, nodes, 5);
     for (size_t i = 0; i < 5; i++) {
-        assert_int_equal(shuffle_placement_find(&f.place, nodes[i]), i);
+        assert_int_equal(shuffle_wire_find_node(&f.place.sinks, nodes[i]), i);
     }
-    assert_int_equal(shuffle_placement_find(&f.place, 1), 5);
-    assert_int_equal(shuffle_placement_find(&f.place, 7), 5);
-    assert_int_equal(shuffle_placement_find(&f.place, 14), 5);
+    assert_int_equal(shuffle_wire_find_node(&f.place.sinks, 1), 5);
+    assert_int_equal(shuffle_wire_find_node(&f.place.sinks, 7), 5);
+    assert_int_equal(shuffle_wire_find_node(&f.place.sinks, 14), 5);
     close_fixture(&f);
 }
 
