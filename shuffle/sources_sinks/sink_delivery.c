@@ -290,10 +290,7 @@ static bool deliver_round(struct shuffle_streams *st, struct shuffle_sink *sink)
     do {
         struct shuffle_instream *next = in->lists.next_due != NULL ? in->lists.next_due : sink->due;
 
-        if (deliver(st, sink, in)) {
-            shuffle_sink_set_turn(sink, next);
-            is_any = true;
-        }
+        is_any |= deliver(st, sink, in);
         in = next;
     } while (in != first);
     return is_any;
