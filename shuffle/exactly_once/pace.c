@@ -7,7 +7,6 @@
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/programs.h"
 #include "shuffle/data_path/sink_state.h"
-#include "shuffle/data_path/sink_streams.h"
 #include "shuffle/exactly_once/blocked.h"
 #include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/stage_state.h"

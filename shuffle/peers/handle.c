@@ -8,7 +8,6 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/send.h"
-#include "shuffle/data_path/sink_streams.h"
 
 enum {
     UNREAD_RETRY_MS = 200,

@@ -9,7 +9,7 @@
  *  - The sink owns no keys and accepts only direct sources. Its stage has no other local sink.
  *  - The sink stays attached when its node rejoins the cluster, although its streams break.
  *  - Streams from the same sending node are delivered one after another, in the order in which
- *    their sources attached (shuffle/data_path/sink_streams.h).
+ *    their sources attached (shuffle/data_path/sink_state.h).
  *  - Each sender has its own credit (credit.h), and the sink can leave gracefully (leave.h).
  *
  * Other nodes recognize a handle's sink by its number (SHUFFLE_SINK_HANDLE), and a handle's source

@@ -14,7 +14,6 @@
 #include "shuffle/data_path/programs.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/sink_state.h"
-#include "shuffle/data_path/sink_streams.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/data_path/window.h"
 #include "shuffle/peers/credit.h"

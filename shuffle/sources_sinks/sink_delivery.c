@@ -6,7 +6,6 @@
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/sink_state.h"
-#include "shuffle/data_path/sink_streams.h"
 #include "shuffle/data_path/window.h"
 #include "shuffle/peers/credit.h"
 #include "shuffle/peers/envelopes.h"
