@@ -50,7 +50,7 @@ void shuffle_stage_remove(struct shuffle_streams *st, struct shuffle_stage *stag
     LIST_UNLINK(shuffle_stage, &st->stage_buckets[stage_bucket(bytes_text(stage->name))], stage,
             next_in_bucket);
     st->exactly_once->stage_removed(stage);
-    shuffle_pairs_close(&stage->pairs);
+    free(stage->pairs.items);
     free(stage);
 }
 

@@ -1,14 +1,7 @@
 #include "shuffle/tables/pairs.h"
 
-#include <stdlib.h>
-
 #include "base/array.h"
 #include "base/macros.h"
-
-void shuffle_pairs_close(struct shuffle_pairs *all)
-{
-    free(all->items);
-}
 
 struct shuffle_pair *shuffle_pairs_find(const struct shuffle_pairs *all, uint64_t node)
 {

@@ -27,13 +27,11 @@ struct shuffle_pair {
     uint64_t next_log_ms;
 };
 
-/* Initialize this with zeros. */
+/* Initialize this with zeros. Its owner frees `items`. */
 struct shuffle_pairs {
     struct shuffle_pair *items;
     size_t count;
 };
-
-void shuffle_pairs_close(struct shuffle_pairs *all);
 
 /* Returns the entry of a peer, or NULL. */
 struct shuffle_pair *shuffle_pairs_find(const struct shuffle_pairs *all, uint64_t node);
