@@ -132,7 +132,7 @@ size_t shuffle_workers_missing(const struct shuffle_sink *sink);
 /* True if the report of a lost source reaches the workers without keys too, or there are none. */
 bool shuffle_workers_all_hear_of_losses(const struct shuffle_sink *sink);
 
-/* If some workers of an at-most-once sink receive no records, fills in `why` and returns true. */
+/* If the sink is still gathering its workers, fills in `why` and returns true. */
 bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         struct shuffle_reason *why);
 
