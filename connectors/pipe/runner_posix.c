@@ -87,13 +87,11 @@ static int next_row(struct rows *rows, int fd, off_t *offset, struct row *row, s
 static int check_output(struct runner *r, struct error *err)
 {
     bool had_columns = r->rows.keys.columns != 0;
-    char name[ROWS_NAME_BYTES];
     struct row row;
     off_t offset = 0;
     int rc;
 
-    (void)snprintf(name, sizeof(name), "the output of %.200s", program_of(r));
-    rows_begin(&r->rows, name);
+    rows_begin(&r->rows, r->output_name);
     while ((rc = next_row(&r->rows, r->filter.out_fd, &offset, &row, err)) > ROWS_MORE) {
     }
     if (!had_columns) {
@@ -129,6 +127,7 @@ void runner_init(struct runner *r)
     struct dirent **entries = NULL;
     int count = scandir(r->dir->spool.path, &entries, is_output, alphasort);
 
+    (void)snprintf(r->output_name, sizeof(r->output_name), "the output of %.200s", program_of(r));
     rows_init(&r->rows, &r->dir->options->send.files.rows, SHUFFLE_BODY_MAX);
     for (int i = 0; i < count; i++) {
         int fd = openat(r->dir->spool.fd, entries[i]->d_name, O_RDONLY | O_CLOEXEC);

@@ -22,6 +22,7 @@ struct runner {
     int signal_fd; /* a signalfd, which only the main thread reads */
     struct filter_outcome outcome; /* the outcome of the latest run */
     struct rows rows; /* Parses the output, and knows its columns once they are defined. */
+    char output_name[ROWS_NAME_BYTES]; /* How messages refer to the output. `rows` borrows it. */
 };
 
 /* Takes the columns from the output that is waiting in the spool, if there is any. */
