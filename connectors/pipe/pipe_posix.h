@@ -7,7 +7,7 @@
  * its output in steps that survive a crash (pipe_files.h). The main thread sends that output.
  *
  * Only the pipe that has taken the directory over last may perform these steps (fence.h). With a
- * partition, an old copy of the directory is refused (unsent.h).
+ * partition, an old copy of the directory is refused (pipe_posix.c).
  *
  * The batches may use a third of --max-bytes, after which their sink detaches. The program does
  * not start while the spool and DIR/failed use another third. The last third is for the output of
