@@ -193,6 +193,19 @@ static void format_advertise(const void *in, char *text)
     (void)snprintf(text, CONF_VALUE_BYTES, "%s", full + (addr->port == 0 ? is_ipv6 : 0));
 }
 
+/* Splits the text at the last occurrence of `byte`. Returns false if there is none. */
+static bool split_last(struct bytes text, char byte, struct bytes *front, struct bytes *back)
+{
+    for (size_t i = text.size; i > 0; i--) {
+        if (text.data[i - 1] == (uint8_t)byte) {
+            *front = bytes_of(text.data, i - 1);
+            *back = bytes_skip(text, i);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* True if `host` is a plausible DNS name. A name of only digits and dots is rejected: it is a
  * mistyped IPv4 address, which some resolvers would accept. */
 static bool is_host_name(struct bytes host)
@@ -219,13 +232,12 @@ static bool parse_seed(struct bytes text, const struct conf_setting *s, void *ou
 {
     struct conf_item *seed = out;
     struct addr addr = {.family = ADDR_NONE};
-    struct bytes host = text;
+    struct bytes host;
+    struct bytes digits;
     uint64_t port;
 
     (void)s;
-    while (host.size > 0 && host.data[--host.size] != ':') {
-    }
-    if (host.size == 0 || !bytes_to_u64(bytes_skip(text, host.size + 1), &port) || port < 1 ||
+    if (!split_last(text, ':', &host, &digits) || !bytes_to_u64(digits, &port) || port < 1 ||
             port > UINT16_MAX) {
         return false;
     }
