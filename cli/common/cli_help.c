@@ -268,7 +268,7 @@ static void print_verb(FILE *out, enum cli_verb_id id)
 {
     const struct cli_verb *verb = &cli_verbs[id];
     /* Flags after `--` would be passed to the program. */
-    bool has_program = strstr(verb->arguments, "-- PROGRAM") != NULL;
+    bool has_program = cli_verb_is_launcher(id) || id == CLI_PIPE;
     const char *command = find_command(verb->name);
 
     (void)fprintf(out, "usage: weft %s%s%s%s\n", verb->name, *verb->arguments == '\0' ? "" : " ",
