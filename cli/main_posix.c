@@ -48,7 +48,7 @@ static int run_command(struct cli *cli)
 
     if (!cli_verbs[cli->verb].is_standalone) {
         settings_await_node(cli);
-        code = settings_socket(cli, cli->socket);
+        code = settings_apply(cli);
     }
     if (code == CMD_EXIT_DONE) {
         code = cmd_find_node(cli, node->text, &node->number);

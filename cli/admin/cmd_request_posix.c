@@ -13,7 +13,6 @@
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "cli/common/cli_verbs.h"
-#include "cli/common/settings_posix.h"
 #include "cli/common/show.h"
 #include "connectors/common/progress_posix.h"
 
@@ -68,7 +67,7 @@ static void warn_of_recovery(struct bytes answer)
 static uint64_t deadline_of(const struct cli *cli)
 {
     return cli->verb == CLI_BARRIER && !cli->flag[CLI_TIMEOUT].given
-                   ? client_now_ms() + settings_align_timeout_ms(cli) + BARRIER_GRACE_MS
+                   ? client_now_ms() + cli->align_timeout_ms + BARRIER_GRACE_MS
                    : cmd_deadline_ms(cli_timeout_ms(cli));
 }
 

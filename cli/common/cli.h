@@ -179,7 +179,9 @@ struct cli {
     char **arguments;
     size_t arguments_count;
     struct request request; /* The arguments, in the fields that their kinds select. */
-    char socket[CONF_SOCKET_BYTES]; /* main sets this for every command that needs a node. */
+    /* settings_apply sets these two fields for every command that needs a node. */
+    char socket[CONF_SOCKET_BYTES];
+    uint64_t align_timeout_ms;
 };
 
 /* Parses main's `argv`. Returns ERR_INVALID with a message for a usage error. With --help,

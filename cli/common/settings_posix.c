@@ -71,15 +71,6 @@ int settings_check(const struct settings *settings)
     return settings->report.mistakes > 0 ? CMD_EXIT_CONFIG : CMD_EXIT_DONE;
 }
 
-uint64_t settings_align_timeout_ms(const struct cli *cli)
-{
-    struct settings *s = settings_open(cli, NULL);
-    uint64_t align_timeout_ms = s->conf.checkpoint.align_timeout_ms;
-
-    settings_close(s);
-    return align_timeout_ms;
-}
-
 /* A pipe, as in -c <(...), can be read only once. */
 static bool can_read_twice(const char *file)
 {
@@ -121,7 +112,7 @@ static bool is_same_file(const char *a, const char *b)
 }
 
 /* The environment must not lead a command to another node than the file of --config names. */
-static int check_named_file(const struct cli *cli, const struct settings *s, const char *path)
+static int check_named_file(const struct cli *cli, const struct settings *s)
 {
     const struct conf_origin *origin = &s->conf.origins[conf_find("node", "socket") - conf_table];
     char own[SOCKET_PATH_BYTES];
@@ -133,20 +124,20 @@ static int check_named_file(const struct cli *cli, const struct settings *s, con
         return settings_check(s);
     }
     if (origin->source == CONF_FILE || s->file_socket[0] == '\0' ||
-            (socket_path(s->file_socket, own, NULL) == 0 && is_same_file(own, path))) {
+            (socket_path(s->file_socket, own, NULL) == 0 && is_same_file(own, cli->socket))) {
         return CMD_EXIT_DONE;
     }
     return cmd_fail(CMD_EXIT_USAGE,
             "%s names the socket %s, but WEFT_NODE_SOCKET names %s; unset the variable, or choose "
             "a socket with -S",
-            cli->flag[CLI_CONFIG].text, s->file_socket, path);
+            cli->flag[CLI_CONFIG].text, s->file_socket, cli->socket);
 }
 
 /* If --socket or $WEFT_NODE_SOCKET specifies the socket, errors in the other settings are
  * ignored, because they only matter to the node. A client never checks for contradictory
  * settings, or for a key file that only the service can read. The flag and the variable accept
  * the same syntax as the settings file. */
-int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES])
+int settings_apply(struct cli *cli)
 {
     const char *named = cli->flag[CLI_SOCKET].given ? cli->flag[CLI_SOCKET].text
                         : cli->sets_count > 0       ? NULL
@@ -161,12 +152,13 @@ int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES])
                        &s->conf, conf_find("node", "socket"), bytes_text(named), 0, &err) != 0) {
         code = cmd_fail(CMD_EXIT_USAGE, "node.socket: %s", err.text);
     }
-    if (code == CMD_EXIT_DONE && socket_path_find(s->conf.node.socket, path, &err) != 0) {
+    if (code == CMD_EXIT_DONE && socket_path_find(s->conf.node.socket, cli->socket, &err) != 0) {
         code = cmd_fail(CMD_EXIT_CONFIG, "%s", err.text);
     }
     if (code == CMD_EXIT_DONE) {
-        code = check_named_file(cli, s, path);
+        code = check_named_file(cli, s);
     }
+    cli->align_timeout_ms = s->conf.checkpoint.align_timeout_ms;
     settings_close(s);
     return code;
 }

@@ -22,14 +22,11 @@ void settings_close(struct settings *settings);
 /* Prints the errors on standard error. Returns CMD_EXIT_CONFIG if there are any. */
 int settings_check(const struct settings *settings);
 
-/* Returns checkpoint.align_timeout, or its default if the setting is invalid. */
-uint64_t settings_align_timeout_ms(const struct cli *cli);
-
 /* If the command would connect to a node of `weft dev`, waits until that cluster has
  * started (see socket_path_await). */
 void settings_await_node(const struct cli *cli);
 
-/* Determines the path of the node's local socket from --socket, $WEFT_NODE_SOCKET or the
- * settings. Returns 0, or the exit code after an error message. It is an error if the variable
- * contradicts the file of --config. */
-int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES]);
+/* Stores the settings that a client of a node needs in `cli`. The path of the node's local socket
+ * comes from --socket, $WEFT_NODE_SOCKET or the settings. Returns 0, or the exit code after an
+ * error message. It is an error if the variable contradicts the file of --config. */
+int settings_apply(struct cli *cli);

@@ -20,7 +20,7 @@ struct parsed {
     struct cli cli;
 };
 
-static const struct cli *parse(struct parsed *parsed, const char *line)
+static struct cli *parse(struct parsed *parsed, const char *line)
 {
     int count = 0;
     struct error err;
@@ -47,7 +47,6 @@ static void make_file(char *path, const char *text)
 TEST(the_socket_flag_overrides_the_variable_and_the_settings)
 {
     char file[] = "/tmp/weft-ini-XXXXXX";
-    char path[CONF_SOCKET_BYTES];
     char line[TEXT_BYTES];
     struct parsed p;
 
@@ -55,16 +54,16 @@ TEST(the_socket_flag_overrides_the_variable_and_the_settings)
     assert_int_equal(setenv("WEFT_CONFIG", file, 1), 0);
     assert_int_equal(unsetenv("WEFT_NODE_SOCKET"), 0);
 
-    assert_int_equal(settings_socket(parse(&p, "weft info"), path), 0);
-    assert_string_equal(path, "/of/file");
+    assert_int_equal(settings_apply(parse(&p, "weft info")), 0);
+    assert_string_equal(p.cli.socket, "/of/file");
     assert_int_equal(setenv("WEFT_NODE_SOCKET", "/of/env", 1), 0);
-    assert_int_equal(settings_socket(parse(&p, "weft info"), path), 0);
-    assert_string_equal(path, "/of/env");
-    assert_int_equal(settings_socket(parse(&p, "weft info -s node.socket=/of/set"), path), 0);
-    assert_string_equal(path, "/of/set");
+    assert_int_equal(settings_apply(parse(&p, "weft info")), 0);
+    assert_string_equal(p.cli.socket, "/of/env");
+    assert_int_equal(settings_apply(parse(&p, "weft info -s node.socket=/of/set")), 0);
+    assert_string_equal(p.cli.socket, "/of/set");
     (void)snprintf(line, sizeof(line), "weft info -s node.socket=/of/set -S /of/flag -c %s", file);
-    assert_int_equal(settings_socket(parse(&p, line), path), 0);
-    assert_string_equal(path, "/of/flag");
+    assert_int_equal(settings_apply(parse(&p, line)), 0);
+    assert_string_equal(p.cli.socket, "/of/flag");
 
     assert_int_equal(unsetenv("WEFT_NODE_SOCKET"), 0);
     assert_int_equal(unsetenv("WEFT_CONFIG"), 0);
@@ -74,20 +73,19 @@ TEST(the_socket_flag_overrides_the_variable_and_the_settings)
 TEST(quotes_around_paths_in_variables_are_removed)
 {
     char file[] = "/tmp/weft-ini-XXXXXX";
-    char path[CONF_SOCKET_BYTES];
     char quoted[TEXT_BYTES];
     struct parsed p;
 
     make_file(file, "[node]\nsocket = /of/file\n");
     (void)snprintf(quoted, sizeof(quoted), "\"%s\" ", file);
     assert_int_equal(setenv("WEFT_CONFIG", quoted, 1), 0);
-    assert_int_equal(settings_socket(parse(&p, "weft info"), path), 0);
-    assert_string_equal(path, "/of/file");
+    assert_int_equal(settings_apply(parse(&p, "weft info")), 0);
+    assert_string_equal(p.cli.socket, "/of/file");
     assert_int_equal(setenv("WEFT_NODE_SOCKET", "'/of/env'", 1), 0);
-    assert_int_equal(settings_socket(parse(&p, "weft info"), path), 0);
-    assert_string_equal(path, "/of/env");
+    assert_int_equal(settings_apply(parse(&p, "weft info")), 0);
+    assert_string_equal(p.cli.socket, "/of/env");
     assert_int_equal(setenv("WEFT_NODE_SOCKET", "~/env", 1), 0);
-    assert_int_equal(settings_socket(parse(&p, "weft info"), path), CMD_EXIT_USAGE);
+    assert_int_equal(settings_apply(parse(&p, "weft info")), CMD_EXIT_USAGE);
 
     assert_int_equal(unsetenv("WEFT_NODE_SOCKET"), 0);
     assert_int_equal(unsetenv("WEFT_CONFIG"), 0);
@@ -191,11 +189,12 @@ TEST(align_timeout_with_a_mistake_is_the_default)
     char file[] = "/tmp/weft-ini-XXXXXX";
     struct parsed p;
 
-    assert_true(settings_align_timeout_ms(
-                        parse(&p, "weft barrier -s checkpoint.align_timeout=3s")) == 3000);
+    assert_int_equal(settings_apply(parse(&p, "weft barrier -s checkpoint.align_timeout=3s")), 0);
+    assert_int_equal(p.cli.align_timeout_ms, 3000);
     make_file(file, "[checkpoint]\nalign_timeout = soon\n[gossip]\nphi = x\n");
     assert_int_equal(setenv("WEFT_CONFIG", file, 1), 0);
-    assert_true(settings_align_timeout_ms(parse(&p, "weft barrier")) == 8000);
+    assert_int_equal(settings_apply(parse(&p, "weft barrier -S /of/flag")), 0);
+    assert_int_equal(p.cli.align_timeout_ms, 8000);
     assert_int_equal(unsetenv("WEFT_CONFIG"), 0);
     (void)unlink(file);
 }
