@@ -70,14 +70,15 @@ uint64_t handover_find_passed(struct handover *h, uint64_t settled_epoch)
 
 /* Returns the report of another running pipe that has not passed `epoch`, or NULL. */
 static struct json_object *find_lagging(
-        struct json_object *rows, uint64_t epoch, uint64_t own_node, const char *own_directory)
+        struct json_object *answer, uint64_t epoch, const char *own_directory)
 {
+    struct json_object *rows = json_field(json_item(json_field(answer, "stages"), 0), "sink_rows");
+
     for (size_t i = 0; i < json_count(rows); i++) {
         struct json_object *row = json_item(rows, i);
-        uint64_t node = 0;
 
-        (void)bytes_to_u64(json_text(row, "node"), &node);
-        if (node == own_node && bytes_equal_text(json_text(row, "directory"), own_directory)) {
+        if (bytes_equal(json_text(row, "node"), json_text(answer, "node")) &&
+                bytes_equal_text(json_text(row, "directory"), own_directory)) {
             continue;
         }
         if (json_field(row, "passed_epoch") != NULL && json_number(row, "passed_epoch") < epoch &&
@@ -88,41 +89,29 @@ static struct json_object *find_lagging(
     return NULL;
 }
 
-/* Returns the node's description of the stage, which the caller closes, or NULL. */
-static struct json_object *ask_for_reports(const struct pipe_options *options, uint64_t *own_node)
-{
-    const struct request request = {
-            .command = REQUEST_PIPELINE, .stage = bytes_text(options->stage)};
-    struct json_object *outcome = cmd_query(
-            options->send.socket, &(struct request){.command = REQUEST_OUTCOME}, ANSWER_MS);
-    bool is_known = bytes_to_u64(json_text(outcome, "node"), own_node);
-
-    json_close(outcome);
-    return is_known ? cmd_query(options->send.socket, &request, ANSWER_MS) : NULL;
-}
-
 bool handover_is_complete(const struct handover *h, struct error *why)
 {
+    const struct pipe_options *options = h->dir->options;
+    const struct request request = {
+            .command = REQUEST_PIPELINE, .stage = bytes_text(options->stage)};
     char directory[PATH_MAX];
     struct json_object *document;
     struct json_object *lagging;
     struct batch_usage input;
-    uint64_t node;
 
     /* If the directory cannot be read, let the run begin, because it will report that error. */
     if (realpath(h->dir->path, directory) == NULL ||
-            batch_files_measure(h->dir->in, h->dir->options->stage, 0, &input, NULL) != 0 ||
+            batch_files_measure(h->dir->in, options->stage, 0, &input, NULL) != 0 ||
             input.files == 0) {
         return true;
     }
-    document = ask_for_reports(h->dir->options, &node);
+    document = cmd_query(options->send.socket, &request, ANSWER_MS);
     if (document == NULL) {
-        (void)error_set(why, 0, "waiting for the node to report the other pipes of %s",
-                h->dir->options->stage);
+        (void)error_set(
+                why, 0, "waiting for the node to report the other pipes of %s", options->stage);
         return false;
     }
-    lagging = find_lagging(json_field(json_item(json_field(document, "stages"), 0), "sink_rows"),
-            input.oldest_epoch - 1, node, directory);
+    lagging = find_lagging(document, input.oldest_epoch - 1, directory);
     if (lagging != NULL) {
         struct bytes path = json_text(lagging, "directory");
         struct bytes id = json_text(lagging, "node");
