@@ -442,6 +442,14 @@ static int check_entry(struct bytes name, struct error *err)
     return 0;
 }
 
+static enum cli_argument_kind argument_kind(const struct cli_verb *verb, size_t index)
+{
+    if (verb->argument_kinds[0] == CLI_ARG_NODES) {
+        return CLI_ARG_NODES;
+    }
+    return index < CLI_ARGUMENT_KINDS_MAX ? verb->argument_kinds[index] : CLI_ARG_TEXT;
+}
+
 /* Checks an argument, and stores it in the request. Only the node can resolve a node's name. */
 static int read_argument(
         enum cli_argument_kind kind, const char *word, struct request *r, struct error *err)
@@ -472,7 +480,6 @@ static int read_argument(
     case CLI_ARG_NODES:
         return strspn(word, "0123456789") == text.size ? request_add_node(r, text, err) : 0;
     case CLI_ARG_TEXT:
-    case CLI_ARG_PROGRAM:
         break;
     }
     return 0;
@@ -495,8 +502,7 @@ static int read_arguments(struct cli *cli, struct error *err)
                 *verb->arguments == '\0' ? "" : " ", verb->arguments);
     }
     for (size_t i = 0; i < cli->arguments_count; i++) {
-        if (read_argument(cli_verb_argument_kind(cli->verb, i), cli->arguments[i], &cli->request,
-                    err) != 0) {
+        if (read_argument(argument_kind(verb, i), cli->arguments[i], &cli->request, err) != 0) {
             return ERR_INVALID;
         }
     }

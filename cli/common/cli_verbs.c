@@ -19,7 +19,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .name = "dev",
         .arguments = "[FLAG…] [-- PROGRAM [ARGUMENT…]]",
         .arguments_min = 0, .arguments_max = MANY,
-        .argument_kinds = {CLI_ARG_PROGRAM},
         .flags = {FLAGS("Flags", CLI_NODES, CLI_DIR, CLI_DIRECT_OUTPUT)},
         /* This command writes its own settings. */
         .common_flags = COMMON(CLI_SOCKET, CLI_QUIET, CLI_HELP),
@@ -32,7 +31,6 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .synonyms = {"start"},
         .arguments = "[FLAG…] [-- PROGRAM [ARGUMENT…]]",
         .arguments_min = 0, .arguments_max = MANY,
-        .argument_kinds = {CLI_ARG_PROGRAM},
         /* This command has nothing that could time out. */
         .common_flags = COMMON(CLI_CONFIG, CLI_SET, CLI_SOCKET, CLI_OUTPUT, CLI_QUIET, CLI_HELP),
         .is_standalone = true,
@@ -160,7 +158,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         .name = "pipe",
         .arguments = "FROM TO --dir DIR [FLAG…] -- PROGRAM [ARGUMENT…]",
         .arguments_min = 3, .arguments_max = MANY,
-        .argument_kinds = {CLI_ARG_STAGE, CLI_ARG_STAGE, CLI_ARG_PROGRAM},
+        .argument_kinds = {CLI_ARG_STAGE, CLI_ARG_STAGE},
         .flags = {
             FLAGS("Flags", CLI_DIR, CLI_MAX_BYTES, CLI_OK_EXIT, CLI_MAX_FAILURES, CLI_NULL),
             FLAGS("Receiving the input", CLI_SOURCES, CLI_FOLLOW, CLI_COMMIT_INTERVAL,
@@ -368,13 +366,5 @@ bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag)
 
 bool cli_verb_is_launcher(enum cli_verb_id verb)
 {
-    return cli_verbs[verb].argument_kinds[0] == CLI_ARG_PROGRAM;
-}
-
-enum cli_argument_kind cli_verb_argument_kind(enum cli_verb_id verb, size_t index)
-{
-    if (cli_verbs[verb].argument_kinds[0] == CLI_ARG_NODES) {
-        return CLI_ARG_NODES;
-    }
-    return index < CLI_ARGUMENT_KINDS_MAX ? cli_verbs[verb].argument_kinds[index] : CLI_ARG_TEXT;
+    return verb == CLI_DEV || verb == CLI_RUN;
 }

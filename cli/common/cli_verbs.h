@@ -12,7 +12,7 @@
 /* The compiler reports a row that exceeds one of these sizes, and each can be raised freely. */
 enum {
     CLI_SYNONYMS_MAX = 3,
-    CLI_ARGUMENT_KINDS_MAX = 3,
+    CLI_ARGUMENT_KINDS_MAX = 2,
     CLI_FLAG_LISTS_MAX = 5,
 };
 
@@ -27,7 +27,6 @@ enum cli_argument_kind {
     CLI_ARG_ENTRY, /* The name of a KV entry. */
     CLI_ARG_PREFIX, /* The beginning of the names of KV entries. */
     CLI_ARG_NODES, /* All arguments of the command are ids or names of nodes. */
-    CLI_ARG_PROGRAM, /* A program, which receives the remaining arguments. */
 };
 
 /* Flags that the help prints under one heading, in this order. */
@@ -75,6 +74,3 @@ bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag);
 
 /* Returns true if the command's only arguments are a program and that program's arguments. */
 bool cli_verb_is_launcher(enum cli_verb_id verb);
-
-/* Returns CLI_ARG_TEXT for an index after the kinds that the row lists. */
-enum cli_argument_kind cli_verb_argument_kind(enum cli_verb_id verb, size_t index);
