@@ -15,11 +15,6 @@
 #include "base/text/read_json.h"
 #include "conf/key_file_posix.h"
 
-struct change {
-    const struct cli *cli;
-    uint64_t deadline_ms;
-};
-
 /* Prints a new cluster key, and makes the output file private if other users can access it. A
  * file that is already closed to them keeps its mode, because it may be shared with a service's
  * group on purpose. */
@@ -59,16 +54,21 @@ static bool show_obstacle(struct json_object *answer, uint64_t wanted, FILE *out
 }
 
 /* Repeats a request until every node has applied it. `key` is the new cluster key or a
- * fingerprint, and `done` is the beginning of the success message. */
+ * fingerprint. */
 static int change(
-        struct change *c, enum request_command command, struct bytes key, const char *done)
+        const struct cli *cli, uint64_t deadline_ms, enum request_command command, struct bytes key)
 {
+    static const char *const confirmations[] = {
+            [REQUEST_KEYS_ADD] = "every node has key {fingerprint}",
+            [REQUEST_KEYS_USE] = "every node encrypts with key {fingerprint}",
+            [REQUEST_KEYS_REMOVE] = "no node has key {fingerprint}",
+    };
     struct cmd_goal goal = {.request = {.command = command, .key = key},
             .field = "fingerprint",
             .show_missing = show_obstacle};
     struct client client;
     struct client_answer answer;
-    int code = cmd_ask_until(c->cli, &goal, c->deadline_ms, &client, &answer);
+    int code = cmd_ask_until(cli, &goal, deadline_ms, &client, &answer);
 
     if (code != CMD_EXIT_DONE) {
         return code;
@@ -79,8 +79,7 @@ static int change(
     } else {
         struct json_object *json = json_parse(answer.json);
 
-        (void)fputs(done, stdout);
-        show_template(stdout, json, " key {fingerprint}");
+        show_template(stdout, json, confirmations[command]);
         (void)puts(json_count(json_field(json, "skipped")) == 0
                            ? ""
                            : ", except the nodes that have no cluster key at all");
@@ -89,10 +88,6 @@ static int change(
     client_close(&client);
     return code;
 }
-
-static const char added[] = "every node has";
-static const char used[] = "every node encrypts with";
-static const char removed[] = "no node has";
 
 /* Fills the ring from a key file, from standard input if `path` is "-", or with one new key if
  * `path` is NULL. */
@@ -112,14 +107,14 @@ static int load_keys(const char *path, struct keyring *ring, struct error *err)
     return code;
 }
 
-static int add_keys(struct change *c, const struct keyring *ring)
+static int add_keys(const struct cli *cli, uint64_t deadline_ms, const struct keyring *ring)
 {
     char key[KEYRING_KEY_TEXT_BYTES];
     int code = CMD_EXIT_DONE;
 
     for (size_t i = 0; i < ring->count && code == CMD_EXIT_DONE; i++) {
         keyring_key_text(ring->keys[i].secret, key);
-        code = change(c, REQUEST_KEYS_ADD, bytes_text(key), added);
+        code = change(cli, deadline_ms, REQUEST_KEYS_ADD, bytes_text(key));
     }
     keyring_wipe(key, sizeof(key));
     return code;
@@ -127,31 +122,31 @@ static int add_keys(struct change *c, const struct keyring *ring)
 
 /* Adds the ring's keys, switches to the first of them, and removes every other key that any node
  * had before. A node that missed an earlier rotation may have keys that this node lacks. */
-static int rotate(struct change *c, const struct keyring *ring)
+static int rotate(const struct cli *cli, uint64_t deadline_ms, const struct keyring *ring)
 {
     char first[KEYRING_ID_TEXT_BYTES];
     struct client client;
     struct client_answer answer;
     struct json_object *old;
-    int code = cmd_ask(c->cli, &(struct request){.command = REQUEST_KEYS}, "fingerprint",
-            c->deadline_ms, &client, &answer);
+    int code = cmd_ask(cli, &(struct request){.command = REQUEST_KEYS}, "fingerprint", deadline_ms,
+            &client, &answer);
 
     if (code != CMD_EXIT_DONE) {
         return code;
     }
     old = json_parse(answer.json);
     client_close(&client);
-    code = add_keys(c, ring);
+    code = add_keys(cli, deadline_ms, ring);
     if (code == CMD_EXIT_DONE) {
-        code = change(
-                c, REQUEST_KEYS_USE, bytes_text(keyring_id_text(ring->keys[0].id, first)), used);
+        code = change(cli, deadline_ms, REQUEST_KEYS_USE,
+                bytes_text(keyring_id_text(ring->keys[0].id, first)));
     }
     for (size_t i = 0; i < json_count(old) && code == CMD_EXIT_DONE; i++) {
         struct bytes fingerprint = json_text(json_item(old, i), "fingerprint");
         uint64_t id;
 
         if (!keyring_id_parse(fingerprint, &id) || keyring_find(ring, id) == NULL) {
-            code = change(c, REQUEST_KEYS_REMOVE, fingerprint, removed);
+            code = change(cli, deadline_ms, REQUEST_KEYS_REMOVE, fingerprint);
         }
     }
     json_close(old);
@@ -159,9 +154,9 @@ static int rotate(struct change *c, const struct keyring *ring)
 }
 
 /* Runs `weft keys add` or `weft keys rotate`. */
-static int install_keys(struct change *c)
+static int install_keys(const struct cli *cli, uint64_t deadline_ms)
 {
-    const char *path = c->cli->arguments_count > 0 ? c->cli->arguments[0] : NULL;
+    const char *path = cli->arguments_count > 0 ? cli->arguments[0] : NULL;
     struct keyring ring;
     struct error err;
     int code;
@@ -169,7 +164,8 @@ static int install_keys(struct change *c)
     if (keyring_init(&ring, bytes_of(NULL, 0), &err) != 0 || load_keys(path, &ring, &err) != 0) {
         code = cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);
     } else {
-        code = c->cli->verb == CLI_KEYS_ADD ? add_keys(c, &ring) : rotate(c, &ring);
+        code = cli->verb == CLI_KEYS_ADD ? add_keys(cli, deadline_ms, &ring)
+                                         : rotate(cli, deadline_ms, &ring);
     }
     keyring_close(&ring);
     return code;
@@ -177,16 +173,16 @@ static int install_keys(struct change *c)
 
 int cmd_keys_change(const struct cli *cli)
 {
-    struct change c = {.cli = cli, .deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli))};
+    uint64_t deadline_ms = cmd_deadline_ms(cli_timeout_ms(cli));
     int code;
 
     (void)prctl(PR_SET_DUMPABLE, 0); /* a core file would contain keys */
     if (cli->verb == CLI_KEYS_USE) {
-        code = change(&c, REQUEST_KEYS_USE, bytes_text(cli->arguments[0]), used);
+        code = change(cli, deadline_ms, REQUEST_KEYS_USE, bytes_text(cli->arguments[0]));
     } else if (cli->verb == CLI_KEYS_REMOVE) {
-        code = change(&c, REQUEST_KEYS_REMOVE, bytes_text(cli->arguments[0]), removed);
+        code = change(cli, deadline_ms, REQUEST_KEYS_REMOVE, bytes_text(cli->arguments[0]));
     } else {
-        code = install_keys(&c);
+        code = install_keys(cli, deadline_ms);
     }
     return cmd_finish(code);
 }
