@@ -8,6 +8,7 @@
 
 #include "base/macros.h"
 #include "base/text/format.h"
+#include "base/xmalloc.h"
 #include "conf/text.h"
 #include "conf/value.h"
 
@@ -31,7 +32,6 @@ void conf_report_add(struct conf_report *report, const char *format, ...)
     char raw[LINE_BYTES];
     char line[LINE_BYTES];
     size_t size;
-    char *grown;
     va_list args;
 
     report->mistakes++;
@@ -41,11 +41,7 @@ void conf_report_add(struct conf_report *report, const char *format, ...)
     (void)format_printable(bytes_text(raw), line, sizeof(line) - 1);
     (void)strcat(line, "\n");
     size = strlen(line);
-    grown = realloc(report->text, report->size + size + 1);
-    if (grown == NULL) {
-        return;
-    }
-    report->text = grown;
+    report->text = xrealloc(report->text, report->size + size + 1);
     memcpy(report->text + report->size, line, size + 1);
     report->size += size;
 }

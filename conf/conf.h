@@ -194,7 +194,7 @@ struct conf {
 struct conf_report { /* A zeroed struct is an empty report. */
     char *text; /* The messages, each terminated by '\n', or NULL if there are none. */
     size_t size; /* The length of `text`, excluding its NUL. */
-    size_t mistakes; /* Includes errors whose text could not be stored for lack of memory. */
+    size_t mistakes; /* The number of messages. */
 };
 
 void conf_report_close(struct conf_report *report);
