@@ -184,7 +184,7 @@ static void print_string(struct bytes text)
 
 static void print_check_json(const struct settings *s)
 {
-    const char *lines = conf_report_text(&s->report);
+    struct bytes lines = bytes_text(conf_report_text(&s->report));
 
     (void)fputs("{\"file\":", stdout);
     if (s->conf.file[0] == '\0') {
@@ -193,12 +193,9 @@ static void print_check_json(const struct settings *s)
         print_string(bytes_text(s->conf.file));
     }
     (void)fputs(",\"mistakes\":[", stdout);
-    for (const char *comma = ""; *lines != '\0'; comma = ",") {
-        size_t size = strcspn(lines, "\n");
-
+    for (const char *comma = ""; lines.size > 0; comma = ",") {
         (void)fputs(comma, stdout);
-        print_string(bytes_of(lines, size));
-        lines += size + (lines[size] == '\n');
+        print_string(bytes_cut(&lines, '\n'));
     }
     (void)puts("]}");
 }
