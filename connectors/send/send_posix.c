@@ -48,9 +48,8 @@ struct send {
     bool is_confirmed; /* The node has reported `acked`. */
     bool has_reported_skipping;
     bool has_event_error; /* An event handler has failed, and could not give up by itself. */
-    bool has_committed; /* A checkpoint has committed, so the next two fields are valid. */
     uint64_t committed_records;
-    uint64_t committed_epoch;
+    uint64_t committed_epoch; /* This is 0 until a checkpoint has committed. */
     char *summary; /* JSON with a row for each sink node, or NULL. */
     struct error failure; /* the error message to print on exit, or "" after success */
     int exit;
@@ -233,7 +232,6 @@ static void on_commit(struct send *s, const struct weft_event *event)
         s->has_event_error = true;
     }
     if (event->records != WEFT_NO_MARK && event->records >= s->committed_records) {
-        s->has_committed = true;
         s->committed_records = event->records;
         s->committed_epoch = event->epoch;
     }
@@ -490,7 +488,7 @@ static void print_report(const struct send *s, uint64_t took_ms)
             (unsigned long long)took_ms / 1000, (unsigned long long)took_ms,
             (unsigned long long)f->rows.keyless.count, (unsigned long long)f->rows.skipped,
             (unsigned long long)f->committed, (unsigned long long)s->acked);
-    if (s->has_committed) {
+    if (s->committed_epoch != 0) {
         (void)printf("\"committed_records\":%llu,\"committed_epoch\":\"%llu\",",
                 (unsigned long long)s->committed_records, (unsigned long long)s->committed_epoch);
     } else {
