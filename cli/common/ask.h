@@ -9,7 +9,6 @@
 
 struct client;
 struct client_answer;
-struct request;
 
 enum {
     CMD_GRACE_MS = 2000, /* time allowed for a starting node to open its socket */
@@ -24,8 +23,8 @@ bool cmd_has_service(void);
  * code. */
 int cmd_fail_answer(const struct client_answer *answer);
 
-/* Reports a timeout and returns the exit code: CLI_EXIT_TIMED_OUT for a command that
- * waits for an event, CLI_EXIT_NO_NODE for others. */
+/* Reports a timeout and returns the exit code: CMD_EXIT_TIMED_OUT for a command that
+ * waits for an event, CMD_EXIT_NO_NODE for others. */
 int cmd_timed_out(const struct cli *cli);
 
 /* Connects to the node; returns 0, or the exit code after a message. If no node

@@ -7,7 +7,7 @@
 #include "api/client_posix.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
-#include "cli/common/ask.h"
+#include "connectors/common/cmd.h"
 #include "connectors/common/progress_posix.h"
 #include "kv/node_keys.h"
 

@@ -21,7 +21,6 @@
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 /* The struct tcp_info of glibc lacks the byte counters, and musl lacks the kernel's headers. */
 #ifdef __GLIBC__
