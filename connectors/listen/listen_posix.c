@@ -44,7 +44,6 @@
 #include "connectors/common/cmd.h"
 #include "connectors/formats/decompress.h"
 #include "connectors/listen/intake_posix.h"
-#include "connectors/listen/refusals.h"
 
 enum {
     SERVER_CONNECTIONS_MAX = 512,
@@ -62,6 +61,7 @@ enum {
     DEFAULT_TIMEOUT_MS = 15000,
     /* How long waiting clients are left in the backlog after there was no room for one. */
     ACCEPT_PAUSE_MS = 10,
+    LOG_INTERVAL_MS = 1000, /* The refusals within this time share one line of the log. */
 };
 
 struct server {
@@ -79,7 +79,9 @@ struct server {
     size_t requests_count; /* The requests that have begun, and whose answers are not sent yet. */
     size_t shared_bytes;
     uint64_t sweep_ms; /* When to look for incomplete headers, or UINT64_MAX. */
-    struct refusals refusals;
+    uint64_t refusals_count; /* The refusals that have not been logged yet. */
+    struct error latest_refusal;
+    uint64_t log_ms; /* No refusal is logged before this time. */
 };
 
 /* A connection, with its current request.
@@ -171,7 +173,8 @@ static void refuse(struct server_client *c, unsigned status, const char *format,
     va_start(args, format);
     (void)vsnprintf(err.text, sizeof(err.text), format, args);
     va_end(args);
-    refusals_add(&c->server->refusals, status, err.text);
+    c->server->refusals_count++;
+    (void)error_set(&c->server->latest_refusal, 0, "status %u: %s", status, err.text);
     decide(c, status, http_error_json(err.text));
 }
 
@@ -561,13 +564,26 @@ static const struct http_handlers handlers = {
 
 /* --- the server --- */
 
+static uint64_t log_deadline_ms(const struct server *s)
+{
+    return s->refusals_count > 0 && s->intake.options->shows_progress ? s->log_ms : UINT64_MAX;
+}
+
 static void log_refusals(struct server *s, uint64_t now_ms)
 {
-    struct error line;
+    char count[FORMAT_TEXT_BYTES];
 
-    if (refusals_next_line(&s->refusals, now_ms, &line) && s->intake.options->shows_progress) {
-        cmd_notice("%s", line.text);
+    if (now_ms < log_deadline_ms(s)) {
+        return;
     }
+    if (s->refusals_count == 1) {
+        cmd_notice("a request failed with %s", s->latest_refusal.text);
+    } else {
+        cmd_notice("%s requests failed, the latest with %s", format_count(s->refusals_count, count),
+                s->latest_refusal.text);
+    }
+    s->refusals_count = 0;
+    s->log_ms = now_ms + LOG_INTERVAL_MS;
 }
 
 /* Does all that is possible without waiting, and returns the time of the next call. */
@@ -581,7 +597,7 @@ static uint64_t server_advance(struct server *s, uint64_t now_ms)
     find_incomplete_headers(s, now_ms);
     http_ms = http_expire(&s->http);
     log_refusals(s, now_ms);
-    return MIN(MIN(intake_ms, http_ms), MIN(s->sweep_ms, refusals_deadline_ms(&s->refusals)));
+    return MIN(MIN(intake_ms, http_ms), MIN(s->sweep_ms, log_deadline_ms(s)));
 }
 
 static void accept_client(struct server *s, uint64_t now_ms)
@@ -705,7 +721,7 @@ static int run(struct server *s, const struct addr *bound)
     }
     serve(s);
     assert(s->requests_count == 0);
-    log_refusals(s, s->refusals.next_line_ms);
+    log_refusals(s, s->log_ms);
     http_stop(&s->http);
     if (intake_close(&s->intake, &err) != 0) {
         return cmd_fail(CMD_EXIT_FAILURE, "%s", err.text);

@@ -164,6 +164,13 @@ class Requests(Listening):
         self.assert_stored(b"yes", b"yes", b"yes")
         wait_until("a refusal is logged", lambda: "status 403: without" in self.listener.said())
 
+    def test_refusals_in_quick_succession_share_a_line_of_the_log(self):
+        self.listen()
+        for _ in range(20):
+            self.assert_refused(self.post(b"a", path="/other"), 404, "no such resource")
+        wait_until("the refusals are counted",
+                   lambda: "requests failed, the latest with status 404" in self.listener.said())
+
     def test_binary_lines_are_refused(self):
         self.start()
         self.assert_refused(self.post(bytes(range(256)), LINES), 400, "only with --binary")
