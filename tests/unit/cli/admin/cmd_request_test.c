@@ -249,12 +249,16 @@ TEST_WITH(the_wait_for_a_missing_node_ends_at_the_timeout, set_up_without_node, 
     assert_true(client_now_ms() < began_ms + CMD_GRACE_MS);
 }
 
-TEST(a_request_that_is_repeated_at_the_deadline_has_time_for_its_answer)
+TEST_WITH(a_request_that_is_repeated_at_the_deadline_has_time_for_its_answer, set_up, tear_down)
 {
-    uint64_t now_ms = client_now_ms();
-
-    assert_true(cmd_repeat_deadline_ms(now_ms + 1) >= now_ms + CMD_GRACE_MS);
-    assert_true(cmd_repeat_deadline_ms(UINT64_MAX) == UINT64_MAX);
+    start(&fake, "members -o json --wait 1 --timeout 500ms", "");
+    expect_call(&fake, "{\"cmd\":\"members\"}");
+    answer(&fake, 0, "[]");
+    take(&fake);
+    expect_call(&fake, "{\"cmd\":\"members\"}");
+    peer_expect_silence(fake.p.err, 600);
+    answer(&fake, 0, "[" ACTIVE "]");
+    assert_int_equal(peer_end(&fake.p), CMD_EXIT_DONE);
 }
 
 struct silence {
