@@ -86,8 +86,7 @@ static void explain_voters(const struct commit *c, struct error *why)
     } else {
         (void)error_set(why, 0,
                 "waiting for a majority of the voters (%zu of %zu are up)%s; start more, or if "
-                "their "
-                "data is lost, run: weft forget node%s --force",
+                "their data is lost, run: weft forget node%s --force",
                 commit_quorum_count_present(c), c->decided.roster.voters_count,
                 has_doubt ? "; the rest may be out of reach" : "", list_absent(c, absent));
     }

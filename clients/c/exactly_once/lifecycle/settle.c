@@ -284,8 +284,7 @@ int settle_own_outcome(struct settle *s, uint64_t epoch, uint64_t cut_id,
         return error_set(err, ERR_INVALID,
                 "epoch %" PRIu64 " was just committed, but batches up to %" PRIu64
                 " were already processed, so the cluster has lost its commit history; start again "
-                "with "
-                "a new directory, and if your program stores the last batch number, reset it",
+                "with a new directory, and if your program stores the last batch number, reset it",
                 epoch, s->readable);
     }
     commit_files_on_outcome(own_files, cut_id, code);
