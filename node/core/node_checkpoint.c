@@ -262,7 +262,7 @@ static void perform_action(struct node *n, const struct checkpoint_action *actio
     case CHECKPOINT_SUSPENDED:
         log_suspension(n, action);
         node_event_member(n, node_member(n, action->peer));
-        n->placement_changed = true;
+        node_note_placement_changed(n);
         break;
     case CHECKPOINT_DRAINED:
         node_begin_draining(n);

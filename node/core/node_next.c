@@ -101,8 +101,7 @@ static bool drain_streams(struct node *n)
     struct shuffle_streams_action next;
     bool any = false;
 
-    if (n->placement_changed) {
-        n->placement_changed = false;
+    if (node_take_placement_changed(n)) {
         node_update_rotation(n);
     }
     while (shuffle_streams_next(&n->streams, &next)) {
@@ -190,7 +189,7 @@ bool node_next(struct node *n, struct node_action *action)
         step = next_of_any(n, action);
     }
     if (step == IDLE && n->state == NODE_ACTIVE && !n->sinks_changed) {
-        n->fast_path_until_ms = node_control_deadline_ms(n);
+        node_enter_fast_path(n, node_control_deadline_ms(n));
     }
     return step == RETURNED;
 }

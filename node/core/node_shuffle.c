@@ -399,7 +399,7 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         break;
     case SHUFFLE_STREAMS_PUBLISH_PLACEMENT:
         node_publish_placement(n, action);
-        n->placement_changed = true;
+        node_note_placement_changed(n);
         break;
     case SHUFFLE_STREAMS_PUBLISH_GROUP:
         node_publish_group(n, action->stage, action->name);

@@ -50,7 +50,7 @@ void node_publish_sinks(struct node *n)
     size_t count = shuffle_streams_list_sinks(&n->streams, false, sinks, SHUFFLE_STAGES_MAX);
 
     offer_to_checkpoints(n, sinks, count);
-    n->placement_changed = true;
+    node_note_placement_changed(n);
     for (size_t i = 0; i < count; i++) {
         numbers[i] = sinks[i].number;
     }

@@ -39,7 +39,7 @@ void node_request_stop(struct node *n)
     }
     n->is_stopping = true;
     n->stop_ms = n->now_ms;
-    n->placement_changed = true;
+    node_note_placement_changed(n);
     checkpoint_drain(&n->checkpoint, node_now_us(n));
 }
 
@@ -54,6 +54,11 @@ void node_begin_record_event(struct node *n, uint64_t now_ms)
     n->now_ms = now_ms;
 }
 
+void node_enter_fast_path(struct node *n, uint64_t until_ms)
+{
+    n->fast_path_until_ms = until_ms;
+}
+
 void node_leave_fast_path(struct node *n)
 {
     n->fast_path_until_ms = 0;
@@ -65,6 +70,19 @@ void node_note_clock_reading(struct node *n, uint64_t now_us)
     if (now_us / US_PER_MS > n->now_ms) {
         n->now_ms = now_us / US_PER_MS;
     }
+}
+
+void node_note_placement_changed(struct node *n)
+{
+    n->placement_changed = true;
+}
+
+bool node_take_placement_changed(struct node *n)
+{
+    bool has_changed = n->placement_changed;
+
+    n->placement_changed = false;
+    return has_changed;
 }
 
 void node_count_invalid_control(struct node *n)

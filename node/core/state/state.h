@@ -138,8 +138,11 @@ struct node {
     /* state/state.c */
     uint64_t now_ms; /* The time of the latest event. */
     uint64_t clock_us; /* The latest reading of the monotonic clock, or 0. */
+    /* On the fast path (node_next.c), the deadline of the control cores. Otherwise 0. */
+    uint64_t fast_path_until_ms;
     bool is_stopping; /* Shutdown was requested, but draining may not have begun yet. */
     uint64_t stop_ms; /* When shutdown was requested. */
+    bool placement_changed; /* The placement of some stages may be out of date. */
     uint64_t invalid_control_count; /* The number of invalid control messages. */
     struct actions own; /* Actions of the node itself that node_next has yet to return. */
     size_t queued_traces; /* How many of those actions are messages of the level LOG_DEBUG. */
@@ -200,10 +203,6 @@ struct node {
     /* node_local.c */
     bool has_input; /* A program has sent something in this turn, so more may follow. */
 
-    /* node_next.c; any file may leave the fast path, or report a change. */
-    uint64_t fast_path_until_ms; /* The deadline of the control cores, or 0 off the fast path. */
-    bool placement_changed; /* Members, sinks or placements have changed, so a stage may move. */
-
     /* node_rejoin.c */
     uint64_t session; /* The generation with which the current session began. */
     uint64_t duplicate_logged_ms;
@@ -249,12 +248,21 @@ void node_begin_control_event(struct node *n, uint64_t now_ms);
 /* A record event reaches a control core only through actions of the pool or the streams. */
 void node_begin_record_event(struct node *n, uint64_t now_ms);
 
+/* Notes that the control cores have nothing to do before that time. */
+void node_enter_fast_path(struct node *n, uint64_t until_ms);
+
 /* Notes that a control core may have changed. Events that carry no time call this directly. */
 void node_leave_fast_path(struct node *n);
 
 /* Stores the time in microseconds. It may advance `now_ms`, but never sets it back. Unlike
  * node_clock_advanced, this does not check whether the process was paused. */
 void node_note_clock_reading(struct node *n, uint64_t now_us);
+
+/* Notes that members, sinks or placements have changed, so that a stage may have to move. */
+void node_note_placement_changed(struct node *n);
+
+/* Returns true if such a change was noted since the previous call. */
+bool node_take_placement_changed(struct node *n);
 
 /* Counts a control message that could not be decoded. */
 void node_count_invalid_control(struct node *n);
