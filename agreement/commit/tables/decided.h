@@ -7,8 +7,9 @@
  *   commit_decided_load    adopts a whole state, and may thereby skip epochs
  *
  * Both update every table, have no other effect, and describe the difference in a struct
- * commit_changes, to which learner/learner.h reacts. The one exception is the keeper, which a node
- * without a roster also learns from gossip, and which the journal therefore stores separately.
+ * commit_changes, to which learner/learner.h reacts. There are two exceptions. A node without a
+ * roster also learns the keeper from gossip, so the journal stores the keeper separately. And
+ * commit_placement.schedule is local to each node, and is written by the leader's policies.
  *
  * Source names (shuffle/exactly_once/named_source.h). An epoch without a cut grants names to
  * sources, records the start and the end of reruns, and removes names (policy/name_plan.h). An
