@@ -35,7 +35,6 @@ struct world *world_new(const struct world_options *options)
     }
     world_trace(w, 0, "%zu nodes, seed %" PRIu64, nodes, w->options.seed);
     w->pairs = xcalloc(nodes * nodes, sizeof(w->pairs[0]));
-    control_memory_init(&w->control);
     w->facts_count = nodes <= WORLD_SMALL_NODES ? FACTS_SMALL : FACTS;
     w->facts = xcalloc(w->facts_count, sizeof(w->facts[0]));
     return w;

@@ -227,7 +227,7 @@ struct control_placing {
 
 /* Holds the lists and texts of the message that was read last. Each list grows as its elements are
  * read, so no valid message is rejected for lack of room. A message has at most 1 MiB, and needs at
- * most twice its size for texts and a few times its size for lists. */
+ * most twice its size for texts and a few times its size for lists. A zeroed struct is empty. */
 struct control_memory {
     struct control_buffer {
         uint8_t *bytes;
@@ -237,7 +237,6 @@ struct control_memory {
     size_t lists_count;
 };
 
-void control_memory_init(struct control_memory *m);
 void control_memory_close(struct control_memory *m);
 
 /* These copy a list, with everything that it points to, into the memory of a queue. */

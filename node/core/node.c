@@ -251,9 +251,6 @@ int node_init(
         node_keys_close(n);
         return code;
     }
-    for (size_t i = 0; i < NODE_PARSE_COUNT; i++) {
-        control_memory_init(&n->parse[i]);
-    }
     n->scratch = xmalloc(sizeof(*n->scratch));
     n->budget.max_bytes = options->memory_budget_bytes;
     block_pool_init(&n->blocks, &n->budget, BLOCKS_CACHED_BYTES);

@@ -235,7 +235,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t seed;
 
     fuzz_fail_aloud();
-    control_memory_init(&f->memory);
     f->r = reader_of(bytes_of(data, size));
     f->choices.input = &f->r;
     seed = reader_u8(&f->r);

@@ -90,9 +90,8 @@ static void try_commit(struct control_memory *m, struct bytes json, struct texts
 static void try_text(struct bytes json)
 {
     static struct texts texts; /* This is too large to allocate in every run. */
-    struct control_memory m;
+    struct control_memory m = {.lists_count = 0};
 
-    control_memory_init(&m);
     try_announcement(&m, json, &texts);
     try_ack(&m, json, &texts);
     try_request(&m, json, &texts);

@@ -51,10 +51,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct reader r = reader_of(bytes_of(data, size));
     char *text = malloc(TEXT_BYTES);
-    struct control_memory m;
+    struct control_memory m = {.lists_count = 0};
 
     assert(text != NULL);
-    control_memory_init(&m);
     while (fuzz_continues(&r)) {
         bool is_place = fuzz_is(&r);
         struct bytes stage = is_place ? fuzz_bytes(&r, 80) : bytes_of(NULL, 0);

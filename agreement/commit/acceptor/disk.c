@@ -348,10 +348,9 @@ static bool restore_entries(
 bool commit_disk_restore(struct commit *c, struct bytes file)
 {
     struct commit_journal_reader reader;
-    struct control_memory memory;
+    struct control_memory memory = {.lists_count = 0};
     bool ok;
 
-    control_memory_init(&memory);
     ok = commit_journal_reader_init(&reader, file) &&
          restore_snapshot(c, &memory, reader.snapshot) && restore_entries(c, &memory, &reader);
     c->startup.may_be_stale =

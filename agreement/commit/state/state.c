@@ -64,11 +64,10 @@ const struct shuffle_name *commit_recall_name(
 
 bool commit_value_parse(struct commit_value *value, struct bytes text)
 {
-    struct control_memory memory;
+    struct control_memory memory = {.lists_count = 0};
     struct epoch_message msg;
     char *copy;
 
-    control_memory_init(&memory);
     if (text.size == 0 || !epoch_message_read(&memory, text, &msg) || msg.kind != EPOCH_ACCEPT) {
         control_memory_close(&memory);
         return false;

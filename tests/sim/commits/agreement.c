@@ -5,8 +5,6 @@
 void agreement_init(struct agreement *a)
 {
     *a = (struct agreement){.terms = NULL};
-    control_memory_init(&a->state_memory);
-    control_memory_init(&a->value_memory);
 }
 
 void agreement_close(struct agreement *a)

@@ -365,7 +365,7 @@ static inline void f_create(struct fixture *f, uint64_t id)
 
 static inline void f_boot(struct fixture *f)
 {
-    control_memory_init(&f->memory);
+    f->memory = (struct control_memory){.lists_count = 0};
     checkpoint_init(&f->cp, &f->options, f->now_us);
     checkpoint_set_node_state(&f->cp, f->now_us, f->is_active, false);
     f_drain(f);

@@ -7,7 +7,6 @@ static int open_memory(void **context)
 {
     static struct control_memory memory;
 
-    control_memory_init(&memory);
     *context = &memory;
     return 0;
 }

@@ -9,10 +9,9 @@ static void learn_first_epoch(struct commit *c)
 {
     const struct epoch_message msg = {
             EPOCH_STATE, .state = {.epoch = 1, .log = bytes_text("1 1 1 1 1\n")}};
-    struct control_memory memory;
+    struct control_memory memory = {.lists_count = 0};
     char text[1024];
 
-    control_memory_init(&memory);
     assert_int_equal(epoch_message_write(&msg, text, sizeof(text)), 0);
     assert_true(commit_receive(c, 0, 1, &memory, bytes_text(text)));
     assert_int_equal(commit_head(c), 1);

@@ -234,11 +234,10 @@ static void begin_with_unfinished_name(struct commit_decided *d)
 /* Passes the state of one node to another, in the form that it has on the wire and on disk. */
 static void catch_up(struct commit_decided *d, struct commit *from)
 {
-    struct control_memory memory;
+    struct control_memory memory = {.lists_count = 0};
     struct epoch_message msg;
     struct commit_changes changes;
 
-    control_memory_init(&memory);
     assert_true(commit_messenger_encode_state(from));
     assert_true(epoch_message_read(&memory, bytes_text(from->text), &msg));
     assert_true(commit_decided_load(d, &msg.state, &changes));

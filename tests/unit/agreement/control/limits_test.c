@@ -96,7 +96,6 @@ static struct parts *open_parts(uint64_t seed, bool is_long)
 
     assert_non_null(p);
     prng_init(&p->prng, seed);
-    control_memory_init(&p->memory);
     p->number = is_long ? UINT64_MAX : 1;
     memset(p->filler, '"', sizeof(p->filler));
     p->reason = bytes_of(p->filler, is_long ? SHUFFLE_REASON_BYTES - 1 : 0);
