@@ -111,7 +111,7 @@ static bool may_commit_at_once(const struct node *n)
         return false;
     }
     return (o->is_cluster_new && (!o->has_seeds || o->checkpoint.expect > 0)) ||
-           commit_knows_history(&n->commit);
+           commit_known_history(&n->commit) != 0;
 }
 
 uint64_t node_settled_ms(const struct node *n)

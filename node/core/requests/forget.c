@@ -183,7 +183,7 @@ static void continue_forgetting_partitions(struct node *n, uint32_t client)
     /* Peers and groups have no partitions. A node that takes no part in any commit history can
      * therefore close their crashes at once, even if it has no data directory or no majority. */
     if (forget->is_whole_stage && has_crashes && !has_workers &&
-            (!n->options.checkpoint.has_disk || !commit_knows_history(&n->commit))) {
+            (!n->options.checkpoint.has_disk || commit_known_history(&n->commit) == 0)) {
         is_done = true;
     } else {
         code = commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err);
