@@ -131,28 +131,10 @@ int gossip_kv_delete(struct gossip *g, uint64_t now_ms, struct bytes key, struct
 
 /* --- reading ------------------------------------------------------------ */
 
-bool gossip_kv_read(const struct gossip *g, uint64_t node_id, struct bytes key, struct bytes *value)
+bool gossip_kv_scan(const struct gossip *g, struct bytes key, size_t *next, uint64_t *node_id)
 {
-    char name[GOSSIP_NODE_NAME_BYTES];
-    const struct gossip_member *m;
-    const struct kv_entry *entry;
-
-    if (node_id == 0) {
-        return false;
-    }
-    m = gossip_members_newest(&g->members, bytes_text(gossip_node_name(node_id, name)));
-    entry = m != NULL ? kv_state_get(&m->state, key) : NULL;
-    if (entry != NULL) {
-        *value = entry->value;
-    }
-    return entry != NULL;
-}
-
-bool gossip_kv_scan(const struct gossip *g, struct bytes key, struct gossip_kv_cursor *cursor,
-        uint64_t *node_id)
-{
-    while (cursor->index < g->members.count) {
-        const struct gossip_member *m = g->members.list[cursor->index++];
+    while (*next < g->members.count) {
+        const struct gossip_member *m = g->members.list[(*next)++];
 
         if (gossip_member_is_live(m) && gossip_members_newest(&g->members, m->id.node_id) == m &&
                 kv_state_get(&m->state, key) != NULL && gossip_member_node_id(m, node_id)) {

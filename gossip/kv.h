@@ -2,9 +2,7 @@
  *
  * Reads use the generation that currently represents the node (gossip_members_newest). They never
  * fall back to an older generation, whose values are out of date. Members that are not named
- * `node-<id>` have no node id and cannot be read.
- *
- * A returned value is valid until the next call that modifies the gossip core. */
+ * `node-<id>` have no node id and cannot be read. */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -30,15 +28,7 @@ int gossip_kv_publish(struct gossip *g, struct bytes key, struct bytes value, st
 /* Deletes an entry of this node. Returns ERR_NOT_FOUND if there is no such entry. */
 int gossip_kv_delete(struct gossip *g, uint64_t now_ms, struct bytes key, struct error *err);
 
-/* Reads an entry of a live or dead node. Returns false if there is no such entry. */
-bool gossip_kv_read(
-        const struct gossip *g, uint64_t node_id, struct bytes key, struct bytes *value);
-
-struct gossip_kv_cursor {
-    size_t index; /* The index of the next member to examine. Start at 0. */
-};
-
 /* Finds the next live node that has an entry with this key. Nodes are visited in the order of their
- * names, and this node is included. Returns false at the end. */
-bool gossip_kv_scan(const struct gossip *g, struct bytes key, struct gossip_kv_cursor *cursor,
-        uint64_t *node_id);
+ * names, and this node is included. `*next` is the index of the next member to examine, and starts
+ * at 0. Returns false at the end. */
+bool gossip_kv_scan(const struct gossip *g, struct bytes key, size_t *next, uint64_t *node_id);

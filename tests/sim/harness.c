@@ -798,14 +798,15 @@ void world_delete(struct world *w, uint64_t node, const char *key)
 const char *world_get(struct world *w, uint64_t node, uint64_t owner, const char *key)
 {
     const struct world_node *n = world_node_at(w, node);
-    struct bytes value;
+    const struct gossip_member *m =
+            n->is_up ? node_member(&n->core, world_node_at(w, owner)->settings.id) : NULL;
+    const struct kv_entry *e = m != NULL ? kv_state_get(&m->state, bytes_text(key)) : NULL;
 
-    if (!n->is_up || !gossip_kv_read(&n->core.gossip, world_node_at(w, owner)->settings.id,
-                             bytes_text(key), &value)) {
+    if (e == NULL) {
         return NULL;
     }
-    (void)snprintf(harness_of(w)->text, sizeof(harness_of(w)->text), "%.*s", (int)value.size,
-            (const char *)value.data);
+    (void)snprintf(harness_of(w)->text, sizeof(harness_of(w)->text), "%.*s", (int)e->value.size,
+            (const char *)e->value.data);
     return harness_of(w)->text;
 }
 

@@ -80,9 +80,9 @@ struct bytes node_member_value(const struct gossip_member *m, const char *key)
 
 struct bytes node_value_of(const struct node *n, uint64_t id, const char *key)
 {
-    struct bytes value;
+    const struct gossip_member *m = id == 0 ? NULL : node_member(n, id);
 
-    return gossip_kv_read(&n->gossip, id, bytes_text(key), &value) ? value : bytes_of(NULL, 0);
+    return m == NULL ? bytes_of(NULL, 0) : node_member_value(m, key);
 }
 
 const char *node_stage_key(

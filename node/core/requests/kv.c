@@ -250,7 +250,7 @@ static int check_key(const struct request *r, struct error *err)
 void node_kv_get(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     const struct gossip_member *owner = node_requested_member(n, client, call, r);
-    struct gossip_kv_cursor cursor = {.index = 0};
+    size_t cursor = 0;
     const struct kv_entry *entry;
     uint64_t found_id;
 
@@ -443,7 +443,7 @@ void node_notify_liveness(struct node *n, const struct gossip_member *m)
 /* Sends the current KV entries with this prefix, from all live nodes. */
 static void send_entries(struct node *n, uint32_t client, struct bytes prefix)
 {
-    struct gossip_kv_cursor cursor = {.index = 0};
+    size_t cursor = 0;
     uint64_t found_id;
 
     while (gossip_kv_scan(&n->gossip, bytes_text(NODE_STATE_KEY), &cursor, &found_id)) {

@@ -31,10 +31,9 @@ static void read_more(struct script *source)
 
 static struct bytes published_placement(uint64_t node)
 {
-    struct bytes value;
+    struct bytes value = node_value_of(cluster_core(node), node, "weft:place:words");
 
-    assert_true(gossip_kv_read(
-            &cluster_core(node)->gossip, node, bytes_text("weft:place:words"), &value));
+    assert_true(value.size > 0);
     return value;
 }
 

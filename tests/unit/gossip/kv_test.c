@@ -72,17 +72,27 @@ static void make_live(struct world *w, struct gossip *g, const char *name, uint6
     }
 }
 
+/* Returns the entry of the generation that represents the node, or NULL. */
+static const struct kv_entry *read_entry(const struct gossip *g, uint64_t node_id, const char *key)
+{
+    char name[GOSSIP_NODE_NAME_BYTES];
+    const struct gossip_member *m =
+            gossip_members_newest(&g->members, bytes_text(gossip_node_name(node_id, name)));
+
+    return m != NULL ? kv_state_get(&m->state, bytes_text(key)) : NULL;
+}
+
 static void assert_read(const struct gossip *g, uint64_t node_id, const char *value)
 {
-    struct bytes read;
+    const struct kv_entry *entry = read_entry(g, node_id, "key");
 
-    assert_true(gossip_kv_read(g, node_id, bytes_text("key"), &read));
-    assert_true(bytes_equal_text(read, value));
+    assert_non_null(entry);
+    assert_true(bytes_equal_text(entry->value, value));
 }
 
 static bool scans(const struct gossip *g, uint64_t node_id, const char *value)
 {
-    struct gossip_kv_cursor cursor = {0};
+    size_t cursor = 0;
     uint64_t found_id;
     size_t count = 0;
 
@@ -100,15 +110,14 @@ WORLD_TEST(value_of_an_older_generation_is_not_read)
 {
     struct world *w = *state;
     struct gossip *g = world_add(w, 1, reference_options());
-    struct bytes value;
 
     send_key(w, g, "node-2", 5, "key", "old");
     send_key(w, g, "node-2", 6, "other", "x");
     make_live(w, g, "node-2", 5);
     make_live(w, g, "node-2", 6);
-    assert_false(gossip_kv_read(g, 2, bytes_text("key"), &value));
+    assert_null(read_entry(g, 2, "key"));
     assert_false(scans(g, 2, "old"));
-    assert_true(gossip_kv_read(g, 2, bytes_text("other"), &value));
+    assert_non_null(read_entry(g, 2, "other"));
 }
 
 WORLD_TEST(newest_live_generation_is_read)
@@ -245,15 +254,13 @@ WORLD_TEST(member_without_a_node_id_is_not_read)
 {
     struct world *w = *state;
     struct gossip *g = world_add(w, 1, reference_options());
-    struct gossip_kv_cursor cursor = {0};
+    size_t cursor = 0;
     uint64_t found_id;
-    struct bytes value;
 
     send_key(w, g, "node-007", 5, "key", "v");
     make_live(w, g, "node-007", 5);
     assert_int_equal(gossip_live_count(g), 1);
-    assert_false(gossip_kv_read(g, 7, bytes_text("key"), &value));
-    assert_false(gossip_kv_read(g, 0, bytes_text("key"), &value));
+    assert_null(read_entry(g, 7, "key"));
     assert_false(gossip_kv_scan(g, bytes_text("key"), &cursor, &found_id));
 }
 
