@@ -19,14 +19,6 @@
 #include "agreement/checkpoint/vote/reservation.h"
 #include "agreement/checkpoint/vote/vote.h"
 
-struct checkpoint_options checkpoint_defaults(void)
-{
-    return (struct checkpoint_options){
-            .align_timeout_ms = 8000,
-            .patience = 2,
-    };
-}
-
 void checkpoint_init(
         struct checkpoint *c, const struct checkpoint_options *options, uint64_t now_us)
 {

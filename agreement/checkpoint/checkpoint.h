@@ -72,10 +72,6 @@
 
 #include "agreement/checkpoint/state/state.h"
 
-/* Returns the default options: checkpoints on request only, a timeout of 8 s and a patience of 2.
- * The caller sets `id` and `generation`. */
-struct checkpoint_options checkpoint_defaults(void);
-
 void checkpoint_init(
         struct checkpoint *c, const struct checkpoint_options *options, uint64_t now_us);
 void checkpoint_close(struct checkpoint *c);

@@ -57,13 +57,12 @@ static struct shuffle_streams_options streams_of(const struct conf *conf)
 
 static struct checkpoint_options checkpoint_of(const struct conf *conf)
 {
-    struct checkpoint_options o = checkpoint_defaults();
-
-    o.interval_ms = conf->checkpoint.interval_ms;
-    o.align_timeout_ms = conf->checkpoint.align_timeout_ms;
-    o.patience = (uint32_t)conf->checkpoint.patience;
-    o.expect = (uint32_t)conf->checkpoint.expect;
-    return o;
+    return (struct checkpoint_options){
+            .interval_ms = conf->checkpoint.interval_ms,
+            .align_timeout_ms = conf->checkpoint.align_timeout_ms,
+            .patience = (uint32_t)conf->checkpoint.patience,
+            .expect = (uint32_t)conf->checkpoint.expect,
+    };
 }
 
 struct node_options node_options_of(const struct conf *conf)

@@ -77,7 +77,7 @@ const struct node_options *harness_settings(
     settings = (struct node_options){.gossip = gossip_options_default(interval_ms),
             .pool = shuffle_pool_defaults(),
             .streams = shuffle_streams_defaults(),
-            .checkpoint = checkpoint_defaults(),
+            .checkpoint = {.align_timeout_ms = 8000, .patience = 2},
             .is_cluster_new = true,
             .stop_timeout_ms = 30000,
             .memory_budget_bytes = 128 * 1024 * 1024,

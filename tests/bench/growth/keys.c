@@ -164,7 +164,7 @@ static struct node *new_node(void)
             .gossip = gossip_options_default(500),
             .pool = shuffle_pool_defaults(),
             .streams = shuffle_streams_defaults(),
-            .checkpoint = checkpoint_defaults(),
+            .checkpoint = {.align_timeout_ms = 8000, .patience = 2},
             .memory_budget_bytes = 128 << 20};
     int code;
 

@@ -99,7 +99,7 @@ static void start_node(struct programs *p)
             .gossip = gossip_options_default(INTERVAL_MS),
             .pool = shuffle_pool_defaults(),
             .streams = shuffle_streams_defaults(),
-            .checkpoint = checkpoint_defaults(),
+            .checkpoint = {.align_timeout_ms = 8000, .patience = 2},
             .memory_budget_bytes = (size_t)128 << 20};
     int code;
 

@@ -348,7 +348,7 @@ static inline void f_close(struct fixture *f)
 static inline void f_create(struct fixture *f, uint64_t id)
 {
     f_close(f);
-    f->options = checkpoint_defaults();
+    f->options = (struct checkpoint_options){.align_timeout_ms = 8000, .patience = 2};
     f->options.id = id;
     f->options.generation = 1000 + id;
     f->options.first_generation = 1000 + id;
