@@ -55,20 +55,15 @@ static void must_fit(int code)
     assert(code == 0);
 }
 
-/* The leader has checked the size of a Prepare or Commit when it built them. The list of missing
- * members in an Abort or an ack has no such check. It only explains a failure, so it is omitted if
- * it does not fit. */
+/* The leader has checked the size of a Prepare or Commit when it built them, and an Abort lists at
+ * most CHECKPOINT_NAMED_MAX members. */
 void checkpoint_encode_announcement(
         struct checkpoint *c, const struct control_announcement *announcement)
 {
-    struct control_announcement shorter = *announcement;
-
-    if (control_write_announcement(announcement, c->text, CHECKPOINT_TEXT_BYTES) != 0) {
-        shorter.missing_count = 0;
-        must_fit(control_write_announcement(&shorter, c->text, CHECKPOINT_TEXT_BYTES));
-    }
+    must_fit(control_write_announcement(announcement, c->text, CHECKPOINT_TEXT_BYTES));
 }
 
+/* The list of missing members only explains a failure, so it is omitted if it does not fit. */
 void checkpoint_encode_ack(struct checkpoint *c, const struct control_ack *ack)
 {
     struct control_ack shorter = *ack;
