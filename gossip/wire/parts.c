@@ -25,35 +25,23 @@ void gossip_split_begin(struct gossip_split *s, struct bytes message)
     s->next = 0;
 }
 
-static size_t count_of(size_t message_bytes)
-{
-    return (message_bytes + GOSSIP_PART_BYTES - 1) / GOSSIP_PART_BYTES;
-}
-
-static size_t bytes_at(size_t index, size_t message_bytes)
-{
-    size_t left = message_bytes - index * GOSSIP_PART_BYTES;
-
-    return MIN(left, GOSSIP_PART_BYTES);
-}
-
 bool gossip_split_next(struct gossip_split *s, struct bytes *datagram)
 {
     struct writer w = writer_of(s->datagram, sizeof(s->datagram));
-    size_t count = count_of(s->message.size);
-    size_t index = s->next;
+    size_t count = (s->message.size + GOSSIP_PART_BYTES - 1) / GOSSIP_PART_BYTES;
+    size_t offset = s->next * GOSSIP_PART_BYTES;
 
-    if (index == count) {
+    if (s->next == count) {
         return false;
     }
     writer_u16le(&w, GOSSIP_MAGIC);
     writer_u8(&w, GOSSIP_V0);
     writer_u8(&w, TYPE_PART);
     writer_u64le(&w, s->hash);
-    writer_u8(&w, (uint8_t)index);
+    writer_u8(&w, (uint8_t)s->next);
     writer_u8(&w, (uint8_t)count);
-    writer_put(&w, bytes_of(s->message.data + index * GOSSIP_PART_BYTES,
-                           bytes_at(index, s->message.size)));
+    writer_put(&w,
+            bytes_of(s->message.data + offset, MIN(s->message.size - offset, GOSSIP_PART_BYTES)));
     assert(!w.failed);
     s->next++;
     *datagram = writer_bytes(&w);
