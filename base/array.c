@@ -1,7 +1,5 @@
 #include "base/array.h"
 
-#include <stdbool.h>
-
 #include "base/macros.h"
 #include "base/xmalloc.h"
 

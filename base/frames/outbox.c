@@ -1,7 +1,6 @@
 #include "base/frames/outbox.h"
 
 #include "base/error.h"
-#include "base/frames/frame.h"
 #include "base/macros.h"
 
 #include <assert.h>

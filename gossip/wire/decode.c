@@ -5,7 +5,6 @@
 
 #include "base/sort.h"
 #include "base/xmalloc.h"
-#include "gossip/wire/message.h"
 
 static_assert(GOSSIP_DIGEST_MAX == 25575, "the digest's bound in entries");
 static_assert((size_t)GOSSIP_BLOCKS_MAX_BYTES == GOSSIP_DATAGRAM_BYTES,

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/array.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/exactly_once/tables/unfinished.h"
