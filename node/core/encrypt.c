@@ -6,11 +6,27 @@
 #include "node/core/cluster/unknown_senders.h"
 #include "node/monitor/health/health.h"
 
+/* Returns the member with the highest generation at this address, or NULL. */
+static const struct gossip_member *member_at(const struct node *n, const struct addr *addr)
+{
+    const struct gossip_member *found = NULL;
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if (addr_equal(&m->id.addr, addr) &&
+                (found == NULL || m->id.generation > found->id.generation)) {
+            found = m;
+        }
+    }
+    return found;
+}
+
 /* For an address that belongs to no member, such as a seed, encrypted and unencrypted datagrams
  * alternate. */
 static uint64_t key_of_address(struct node *n, const struct addr *to)
 {
-    const struct gossip_member *m = gossip_versions_member(&n->gossip.versions, to);
+    const struct gossip_member *m = member_at(n, to);
 
     if (m != NULL) {
         return node_common_key(n, m);
