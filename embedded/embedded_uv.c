@@ -8,7 +8,6 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "base/array.h"
 #include "base/files/descriptor_posix.h"
 #include "base/list.h"
 #include "clients/c/thread_posix.h"
@@ -172,11 +171,16 @@ __attribute__((destructor)) static void prepare_exit(void)
 static bool queue_message(void *owner, const struct log_repeat *message)
 {
     struct weft_embedded *e = owner;
+    struct embedded_message *grown;
 
     if (e->messages_count == MESSAGES_MAX) {
         return false;
     }
-    e->messages = array_grow(e->messages, e->messages_count, sizeof(*e->messages));
+    grown = realloc(e->messages, (e->messages_count + 1) * sizeof(*grown));
+    if (grown == NULL) {
+        return false;
+    }
+    e->messages = grown;
     e->messages[e->messages_count++] = (struct embedded_message){*message, e->process.log.dropped};
     return true;
 }
