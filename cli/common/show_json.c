@@ -640,9 +640,10 @@ static void put_report(FILE *out, struct json_object *report)
     } else if (json_number(report, "batches") == 0) {
         (void)fputs("no backlog", out);
     } else {
-        show_template(out, report,
-                "backlog of {batches} {batches|batch|batches}[ ({bytes})][, waiting for "
-                "{oldest_ms}]");
+        show_template(out, report, "backlog of {batches} {batches|batch|batches}[ ({bytes})]");
+        if (json_number(report, "oldest_ms") > 0) {
+            show_template(out, report, ", waiting for {oldest_ms}");
+        }
     }
     show_template(out, report,
             json_flag(report, "is_stale") ? "; last report {report_age_ms} ago\n" : "\n");
