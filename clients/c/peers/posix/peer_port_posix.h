@@ -15,7 +15,7 @@
 enum {
     /* Raise this with any change of this file or of peer_io.h, because the two libraries may come
      * from different releases. */
-    PEER_PORT_VERSION = 1,
+    PEER_PORT_VERSION = 2,
     PEER_PORT_BLIND_MS = 2, /* The longest wait that no other thread can interrupt. */
 };
 
