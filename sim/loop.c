@@ -404,10 +404,10 @@ static void perform_local(struct world *w, struct world_node *n, const struct lo
 static void perform_simulated(
         struct world *w, struct world_node *n, const struct node_action *action)
 {
-    static const char *const urgencies[] = {[NODE_ERROR] = "error",
-            [NODE_WARNING] = "warning",
-            [NODE_NOTICE] = "notice",
-            [NODE_DEBUG] = "debug"};
+    static const char *const urgencies[] = {[LOG_ERROR] = "error",
+            [LOG_WARN] = "warning",
+            [LOG_INFO] = "notice",
+            [LOG_DEBUG] = "debug"};
 
     switch (action->type) {
     case NODE_SEND:

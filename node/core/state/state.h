@@ -71,14 +71,6 @@ struct node_options {
     void *trace_owner;
 };
 
-/* Other names for the levels of the log, which only sim/loop.c uses. */
-enum {
-    NODE_ERROR = LOG_ERROR,
-    NODE_WARNING = LOG_WARN,
-    NODE_NOTICE = LOG_INFO,
-    NODE_DEBUG = LOG_DEBUG,
-};
-
 /* What the process must do for the node. The comments refer to fields of struct node_action. */
 enum node_action_type {
     NODE_SEND, /* Send `datagram` to the address `to`. */

@@ -1,5 +1,5 @@
 /* The archive of evicted source names. The checks of recv.h fail if a record is committed twice. */
-#include "node/core/state/output.h"
+#include "node/core/state/state.h"
 #include "node/monitor/health/health.h"
 #include "tests/repeat.h"
 #include "tests/sim/commits/cluster.h"
