@@ -41,6 +41,7 @@ enum {
     BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* The most memory in free blocks that is cached. */
     ALONE_AFTER_MS = 10000, /* The node runs alone if no seed has answered in this time. */
     PAUSED_MS = 50, /* A timer that is this late shows that the process was paused. */
+    PROGRAMS_CHECK_MS = 1000,
     DRAIN_REVIEW_MS = 1000, /* How often a draining node looks for a slow link. */
     /* After a slow link was last found, this much time remains for the records in flight, for their
      * acknowledgements and for a commit. */
@@ -680,9 +681,12 @@ void node_tick(struct node *n, uint64_t now_ms)
     if (node_check_job_turns(n)) {
         node_attach_waiting(n);
     }
-    node_check_backlog(n);
-    node_check_runs(n);
-    node_check_sources(n);
+    if (n->now_ms >= n->life.programs_check_ms) {
+        n->life.programs_check_ms = n->now_ms + PROGRAMS_CHECK_MS;
+        node_check_backlog(n);
+        node_check_runs(n);
+        node_check_sources(n);
+    }
     node_check_keys(n);
     node_check_values(n);
     local_tick(&n->local, now_ms);

@@ -341,7 +341,6 @@ struct node_source {
 struct node_sources {
     struct node_source *items;
     size_t count;
-    uint64_t check_ms;
 };
 
 struct node;
@@ -365,7 +364,6 @@ struct node_runs {
     bool has_opened_stage; /* A peer has attached since the start of the node or the launch. */
     struct node_remote_run *remote;
     size_t remote_count;
-    uint64_t check_ms;
 };
 
 /* The programs that have crashed recently (node/monitor/programs/crash_log.c). */
@@ -389,7 +387,6 @@ struct node_forgotten {
 
 /* The reports that nodes gossip (node/monitor/pipeline/backlog_gossip_json.c). */
 struct node_backlog {
-    uint64_t check_ms; /* When to check the reports again. */
     struct node_report_entry backlogs;
     struct node_report_entry faults;
     struct node_report_entry databases;
@@ -445,6 +442,7 @@ struct node_life {
     uint64_t started_ms; /* When the node last began to join. */
     uint64_t active_ms; /* When the node last became active. */
     uint64_t ticked_ms; /* When node_tick last ran. */
+    uint64_t programs_check_ms; /* When it next checks the reports and runs of programs. */
     bool has_rejoined; /* The node has returned from `active` to `joining` at least once. */
     /* The node became active without the usual wait (cluster/joining.h). */
     bool has_met_cluster;

@@ -25,7 +25,7 @@ struct json_object;
 /* Updates this node's entries at once. */
 void node_publish_backlog(struct node *n);
 
-/* Updates them once a second, and tells the streams about failing sinks. Call it on every tick. */
+/* Updates the entries, and tells the streams about failing sinks. Call it once a second. */
 void node_check_backlog(struct node *n);
 
 /* Returns a JSON array of the reports that a member has published, without invalid and forgotten

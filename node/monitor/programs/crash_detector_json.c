@@ -18,7 +18,6 @@
 #include "shuffle/peers/progress.h"
 
 enum {
-    CHECK_MS = 1000,
     SETTLE_MS = 2000, /* The time in which the last news of a process can still arrive. */
     /* An older process has started out of this node's sight, perhaps after a clean leave. */
     NEW_PROCESS_MS = 15000,
@@ -411,10 +410,6 @@ static void remove_finished_stages(struct node *n)
 
 void node_check_runs(struct node *n)
 {
-    if (n->now_ms < n->runs.check_ms) {
-        return;
-    }
-    n->runs.check_ms = n->now_ms + CHECK_MS;
     node_expire_incidents(n);
     for (size_t i = n->runs.remote_count; i > 0; i--) {
         if (!check_remote_run(n, &n->runs.remote[i - 1])) {

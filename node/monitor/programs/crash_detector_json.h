@@ -37,6 +37,6 @@ void node_runs_read_entry(
 /* True if the local peer has closed the stage on purpose, and has no recent loss to report. */
 bool node_stage_is_finished(const struct node *n, const struct shuffle_stage *stage);
 
-/* Call this on every tick. Once a second, it updates the runs and the table of incidents, and
- * removes finished stages. */
+/* Updates the runs and the table of incidents, and removes finished stages. Call this once a
+ * second. */
 void node_check_runs(struct node *n);

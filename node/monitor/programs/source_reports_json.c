@@ -16,10 +16,6 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/exactly_once/named_source.h"
 
-enum {
-    CHECK_MS = 1000,
-};
-
 const char *node_source_state_name(enum node_source_state state)
 {
     static const char *const names[] = {
@@ -496,10 +492,6 @@ static void follow_member(struct node *n, const struct gossip_member *m)
 
 void node_check_sources(struct node *n)
 {
-    if (n->now_ms < n->sources.check_ms) {
-        return;
-    }
-    n->sources.check_ms = n->now_ms + CHECK_MS;
     expire(n);
     check_crashes(n);
     for (size_t i = 0; n->commit.decided.named_sources.count > 0 && i < n->gossip.members.count;

@@ -70,6 +70,6 @@ void node_restore_sources(struct node *n, struct bytes stored);
 /* Updates NODE_SOURCES_KEY, which the node stores whenever it changes. */
 void node_publish_sources(struct node *n);
 
-/* Call this on every tick. Once a second, it expires entries, logs crashes, adopts the sources of
- * absent members, and calls node_publish_sources. */
+/* Expires entries, logs crashes, adopts the sources of absent members, and calls
+ * node_publish_sources. Call this once a second. */
 void node_check_sources(struct node *n);
