@@ -26,13 +26,9 @@ static void add_traffic(
     json_add_number(object, "bytes", bytes);
 }
 
-static void add_drops(struct json_object *object, struct node_drops drops)
+static void add_drop(void *dropped, const char *reason, uint64_t count)
 {
-    struct json_object *dropped = json_add_object(object, "dropped");
-
-    for (size_t i = 0; i < drops.count; i++) {
-        json_add_number(dropped, drops.rows[i].reason, drops.rows[i].count);
-    }
+    json_add_number(dropped, reason, count);
 }
 
 static void add_syns(
@@ -52,7 +48,7 @@ static void add_encryption(struct json_object *object, const struct node *n)
         (void)keyring_id_text(n->keys.keys[0].id, key);
     }
     json_add_text_or_null(object, "key", key);
-    add_drops(object, node_encryption_drops(n));
+    node_encryption_drops(n, add_drop, json_add_object(object, "dropped"));
 }
 
 static void add_gossip(struct json_object *object, const struct node *n)
@@ -72,7 +68,7 @@ static void add_gossip(struct json_object *object, const struct node *n)
             json_add_object(object, "received"), "packets", c->received_packets, c->received_bytes);
     add_syns(object, "syns_sent", c->sent_syns);
     add_syns(object, "syns_received", c->received_syns);
-    add_drops(object, node_gossip_drops(n));
+    node_gossip_drops(n, add_drop, json_add_object(object, "dropped"));
     add_encryption(json_add_object(object, "encryption"), n);
 }
 
@@ -110,7 +106,7 @@ static void add_shuffle(struct json_object *object, const struct node *n)
     json_add_number(object, "connections", n->pool.links_count);
     add_traffic(json_add_object(object, "sent"), "frames", c->frames_out, c->bytes_out);
     add_traffic(json_add_object(object, "received"), "frames", c->frames_in, c->bytes_in);
-    add_drops(object, node_shuffle_drops(n));
+    node_shuffle_drops(n, add_drop, json_add_object(object, "dropped"));
     peers = json_add_array(object, "peers");
     for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
         add_peer(json_append_object(peers), n, &peer);

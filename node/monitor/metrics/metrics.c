@@ -282,60 +282,41 @@ static void put_failure_detector(struct page *p, const struct node *n)
 
 /* --- traffic --- */
 
-static void add_drop(struct node_drops *drops, const char *reason, uint64_t count)
-{
-    assert(drops->count < NODE_DROP_REASONS_MAX);
-    drops->rows[drops->count].reason = reason;
-    drops->rows[drops->count].count = count;
-    drops->count++;
-}
-
-struct node_drops node_gossip_drops(const struct node *n)
+void node_gossip_drops(const struct node *n, node_drop_visitor *visit, void *context)
 {
     const struct gossip_counters *c = &n->gossip.counters;
-    struct node_drops drops = {.count = 0};
 
     for (enum gossip_drop i = GOSSIP_DROP_NONE + 1; i < GOSSIP_DROP_COUNT; i++) {
-        add_drop(&drops, gossip_drop_name(i), c->malformed[i]);
+        visit(context, gossip_drop_name(i), c->malformed[i]);
     }
     for (enum gossip_refusal i = 0; i < GOSSIP_REFUSED_COUNT; i++) {
-        add_drop(&drops, gossip_refusal_name(i), c->refused[i]);
+        visit(context, gossip_refusal_name(i), c->refused[i]);
     }
-    add_drop(&drops, "truncated", c->truncated);
-    add_drop(&drops, "udp_receive", n->loop.udp_receive);
-    add_drop(&drops, "udp_refused", n->loop.udp_refused);
-    add_drop(&drops, "udp_send", n->loop.udp_send);
-    add_drop(&drops, "udp_full", n->loop.udp_full);
-    return drops;
+    visit(context, "truncated", c->truncated);
+    visit(context, "udp_receive", n->loop.udp_receive);
+    visit(context, "udp_refused", n->loop.udp_refused);
+    visit(context, "udp_send", n->loop.udp_send);
+    visit(context, "udp_full", n->loop.udp_full);
 }
 
-struct node_drops node_encryption_drops(const struct node *n)
+void node_encryption_drops(const struct node *n, node_drop_visitor *visit, void *context)
 {
-    struct node_drops drops = {.count = 0};
-
     for (enum gossip_envelope_drop i = 0; i < GOSSIP_ENVELOPE_DROPS; i++) {
-        add_drop(&drops, gossip_sealing_drop_name(i), n->sealing.drops[i]);
+        visit(context, gossip_sealing_drop_name(i), n->sealing.drops[i]);
     }
-    return drops;
 }
 
-struct node_drops node_shuffle_drops(const struct node *n)
+void node_shuffle_drops(const struct node *n, node_drop_visitor *visit, void *context)
 {
-    struct node_drops drops = {.count = 0};
-
     for (enum shuffle_drop i = 0; i < SHUFFLE_DROP_COUNT; i++) {
-        add_drop(&drops, shuffle_drop_name(i), n->pool.drops[i]);
+        visit(context, shuffle_drop_name(i), n->pool.drops[i]);
     }
-    add_drop(&drops, "accept", n->loop.accept);
-    return drops;
+    visit(context, "accept", n->loop.accept);
 }
 
-static void put_drops(struct page *p, const char *name, const char *help, struct node_drops drops)
+static void put_drop(void *page, const char *reason, uint64_t count)
 {
-    put_family(p, name, help);
-    for (size_t i = 0; i < drops.count; i++) {
-        put_series(p, "{reason=\"%s\"} %" PRIu64, drops.rows[i].reason, drops.rows[i].count);
-    }
+    put_series(page, "{reason=\"%s\"} %" PRIu64, reason, count);
 }
 
 static void put_traffic(struct page *p, const struct node *n)
@@ -350,17 +331,18 @@ static void put_traffic(struct page *p, const struct node *n)
     put_seconds(p, "gossip_round_delay_seconds_max",
             "The longest delay of a gossip round since the node started.",
             g->latest_round_ms * 1000);
-    put_drops(p, "gossip_dropped_total",
-            "Datagrams, or parts of them, that were dropped, by reason.", node_gossip_drops(n));
-    put_drops(p, "encryption_dropped_total",
-            "Datagrams that were dropped before they were decrypted, by reason.",
-            node_encryption_drops(n));
+    put_family(p, "gossip_dropped_total",
+            "Datagrams, or parts of them, that were dropped, by reason.");
+    node_gossip_drops(n, put_drop, p);
+    put_family(p, "encryption_dropped_total",
+            "Datagrams that were dropped before they were decrypted, by reason.");
+    node_encryption_drops(n, put_drop, p);
     put_value(p, "shuffle_connections", "Open connections with peers.", n->pool.links_count);
     put_value(p, "shuffle_sent_bytes_total", "Bytes sent to peers.", n->pool.count.bytes_out);
     put_value(p, "shuffle_received_bytes_total", "Bytes received from peers.",
             n->pool.count.bytes_in);
-    put_drops(p, "shuffle_dropped_total", "Frames and connections that were dropped, by reason.",
-            node_shuffle_drops(n));
+    put_family(p, "shuffle_dropped_total", "Frames and connections that were dropped, by reason.");
+    node_shuffle_drops(n, put_drop, p);
 }
 
 /* A peer has series only if this node sends to it. */

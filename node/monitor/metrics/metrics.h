@@ -11,22 +11,13 @@
 
 #include "node/core/state/state.h"
 
-enum {
-    NODE_DROP_REASONS_MAX = 64,
-};
+/* Receives how often one layer has dropped input for one reason. */
+typedef void node_drop_visitor(void *context, const char *reason, uint64_t count);
 
-/* How often one layer has dropped input, for each reason. `weft info` shows these counts too. */
-struct node_drops {
-    struct {
-        const char *reason;
-        uint64_t count;
-    } rows[NODE_DROP_REASONS_MAX];
-    size_t count;
-};
-
-struct node_drops node_gossip_drops(const struct node *n);
-struct node_drops node_encryption_drops(const struct node *n);
-struct node_drops node_shuffle_drops(const struct node *n);
+/* These call `visit` for each reason. `weft info` shows these counts too. */
+void node_gossip_drops(const struct node *n, node_drop_visitor *visit, void *context);
+void node_encryption_drops(const struct node *n, node_drop_visitor *visit, void *context);
+void node_shuffle_drops(const struct node *n, node_drop_visitor *visit, void *context);
 
 /* Returns the text of all metrics, which the caller frees. */
 char *node_metrics(const struct node *n);
