@@ -32,6 +32,7 @@ enum row_use {
     ROW_STATUS = 1 << 6, /* It is in the request `status`. */
     ROW_WORK = 1 << 7, /* Its sum over the running PostgreSQL workers is a field of the stage. */
     ROW_OPTIONAL = 1 << 8, /* Few rows have it, so JSON leaves it out instead of writing null. */
+    ROW_ONLY_KNOWN = 1 << 9, /* No field has this use. It makes rows_write treat all as optional. */
 };
 
 /* A metric with one series for each stage. A name that ends in _total is a counter, and a name that

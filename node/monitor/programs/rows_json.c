@@ -86,22 +86,11 @@ static void write_field(const struct row_field *field, const void *row, struct j
 void rows_write(
         const struct row_field *table, unsigned uses, const void *row, struct json_object *object)
 {
+    bool writes_null = (uses & ROW_ONLY_KNOWN) == 0;
     const struct row_field *field;
 
     while ((field = row_next(&table, uses)) != NULL) {
-        if ((field->uses & ROW_OPTIONAL) == 0 || row_has(row, field)) {
-            write_field(field, row, object);
-        }
-    }
-}
-
-void rows_write_known(
-        const struct row_field *table, unsigned uses, const void *row, struct json_object *object)
-{
-    const struct row_field *field;
-
-    while ((field = row_next(&table, uses)) != NULL) {
-        if (row_has(row, field)) {
+        if (row_has(row, field) || (writes_null && (field->uses & ROW_OPTIONAL) == 0)) {
             write_field(field, row, object);
         }
     }

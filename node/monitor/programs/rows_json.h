@@ -29,10 +29,6 @@ extern const struct row_field rows_stage_fields[]; /* Describes struct shuffle_s
 void rows_write(
         const struct row_field *table, unsigned uses, const void *row, struct json_object *object);
 
-/* Like rows_write, but omits empty texts and unknown numbers. */
-void rows_write_known(
-        const struct row_field *table, unsigned uses, const void *row, struct json_object *object);
-
 /* Reads the fields from a JSON object, and borrows its texts. A value of the wrong type counts as
  * left out. Returns false if an id is left out or invalid. */
 bool rows_read(const struct row_field *table, unsigned uses, void *row, struct json_object *object);

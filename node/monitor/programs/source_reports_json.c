@@ -380,7 +380,7 @@ static struct json_object *write_row(struct source_row row, enum row_use use)
     /* A row begins with these two fields even if the source has no name. */
     json_add_bytes(object, "stage", row.stage);
     json_add_bytes(object, "name", row.name);
-    rows_write_known(rows_source_fields, use, &row, object);
+    rows_write(rows_source_fields, use | ROW_ONLY_KNOWN, &row, object);
     return object;
 }
 

@@ -114,7 +114,7 @@ static struct json_object *write_stage(const struct node *n, const struct pipeli
         json_add_number(row, "batches", stage->reported.progress.batches);
         json_add_number(row, "bytes", stage->reported.progress.bytes);
     }
-    rows_write_known(request_report_fields, ROW_TOTAL | ROW_WORK, &stage->reported, row);
+    rows_write(request_report_fields, ROW_TOTAL | ROW_WORK | ROW_ONLY_KNOWN, &stage->reported, row);
     return row;
 }
 
