@@ -258,6 +258,7 @@ int node_init(
     start_shuffle(n, now_ms);
     node_placement_init(n);
     node_checkpoint_init(n);
+    n->sampling.timeline = timeline_new();
     node_incidents_init(n, node_timeline_note_crash);
     code = node_commit_init(n, err);
     local_init(&n->local, &n->blocks, &n->streams.headroom, options->pool.max_frame_bytes);

@@ -415,7 +415,7 @@ struct node_sampling {
     uint64_t check_ms; /* When to check the candidacy and `due_ms` again. */
     uint64_t due_ms; /* When to take the next sample, if this node is the sampler. */
     struct sample *latest; /* NULL until the first sample. */
-    struct timeline *timeline; /* NULL until the first sample or event. */
+    struct timeline *timeline;
 };
 
 /* The KV entries that were set with --keep (requests/kv.c). */

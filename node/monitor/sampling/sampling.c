@@ -64,14 +64,6 @@ static bool is_sampler(const struct node *n)
 
 /* --- the events of nodes --- */
 
-static struct timeline *timeline_of(struct node *n)
-{
-    if (n->sampling.timeline == NULL) {
-        n->sampling.timeline = timeline_new();
-    }
-    return n->sampling.timeline;
-}
-
 /* A node also sees members become live that were there before it, or that have left already. A
  * generation is the Unix time of a node's start. */
 static bool is_newcomer(const struct node *n, const struct gossip_member *m)
@@ -92,7 +84,7 @@ void node_timeline_note_member(
     if (name.size > 0 && name.size < sizeof(event.name) && bytes_is_utf8(name)) {
         memcpy(event.name, name.data, name.size);
     }
-    timeline_add_node_event(timeline_of(n), &event);
+    timeline_add_node_event(n->sampling.timeline, &event);
 }
 
 void node_timeline_note_crash(struct node *n, const struct node_incident *crash)
@@ -106,7 +98,7 @@ void node_timeline_note_crash(struct node *n, const struct node_incident *crash)
 
     memcpy(event.name, crash->name, sizeof(event.name));
     memcpy(event.stage, crash->stage, sizeof(event.stage));
-    timeline_add_node_event(timeline_of(n), &event);
+    timeline_add_node_event(n->sampling.timeline, &event);
 }
 
 /* --- samples --- */
@@ -124,7 +116,7 @@ void node_receive_sample(struct node *n, struct bytes text)
         sample_free(sample);
         return;
     }
-    timeline_add(timeline_of(n), s->latest, sample);
+    timeline_add(s->timeline, s->latest, sample);
     sample_free(s->latest);
     s->latest = sample;
     s->due_ms = MAX(s->due_ms, sample->taken_ms + SAMPLE_INTERVAL_MS);

@@ -18,9 +18,6 @@ struct timeline *timeline_new(void)
 
 void timeline_free(struct timeline *t)
 {
-    if (t == NULL) {
-        return;
-    }
     for (size_t i = 0; i < t->series_count; i++) {
         free(t->series[i]);
     }
@@ -282,18 +279,18 @@ char *timeline_answer(const struct timeline *t, uint64_t now_ms)
     struct json_object *events;
 
     json_add_number(answer, "interval_ms", SAMPLE_INTERVAL_MS);
-    json_add_flag(answer, "is_truncated", t != NULL && t->is_truncated);
+    json_add_flag(answer, "is_truncated", t->is_truncated);
     stages = json_add_array(answer, "stages");
     events = json_add_array(answer, "events");
-    for (size_t i = 0; t != NULL && i < t->series_count; i++) {
+    for (size_t i = 0; i < t->series_count; i++) {
         add_series(stages, t->series[i], now_ms);
     }
-    for (size_t age = 0; t != NULL && age < MIN(t->events_count, TIMELINE_EVENTS_MAX); age++) {
+    for (size_t age = 0; age < MIN(t->events_count, TIMELINE_EVENTS_MAX); age++) {
         add_event(json_append_object(events),
                 &t->events[(t->events_count - 1 - age) % TIMELINE_EVENTS_MAX], now_ms);
     }
     events = json_add_array(answer, "node_events");
-    for (size_t i = 0; t != NULL && i < t->node_events_count; i++) {
+    for (size_t i = 0; i < t->node_events_count; i++) {
         add_node_event(json_append_object(events), &t->node_events[i], now_ms);
     }
     return json_finish(answer);

@@ -77,8 +77,6 @@ struct timeline {
 };
 
 struct timeline *timeline_new(void);
-
-/* `t` may be NULL. */
 void timeline_free(struct timeline *t);
 
 /* Adds a sample. `before` is the previous sample, which must be older, or NULL. */
@@ -88,6 +86,5 @@ void timeline_add(struct timeline *t, const struct sample *before, const struct 
  * stage as a listed event replaces it, because an exit code can arrive later than its crash. */
 void timeline_add_node_event(struct timeline *t, const struct timeline_node_event *event);
 
-/* Returns the answer to the request `timeline`, which the caller frees. If `t` is NULL, the answer
- * has no stages and no events. */
+/* Returns the answer to the request `timeline`, which the caller frees. */
 char *timeline_answer(const struct timeline *t, uint64_t now_ms);
