@@ -2,6 +2,9 @@
 
 #include <inttypes.h>
 
+#include "api/fields.h"
+#include "base/macros.h"
+
 /* --- connections --- */
 
 void node_trace_connection(struct node *n, const struct shuffle_pool_action *action)
@@ -27,79 +30,49 @@ void node_trace_connection(struct node *n, const struct shuffle_pool_action *act
 
 /* --- probes, elections and commits --- */
 
-/* What a trace shows of a message. The round is 0 if the message belongs to no term. */
-struct summary {
-    const char *name;
-    struct epoch_term term;
-    uint64_t epoch;
+/* The kinds that have no name here are requests, which the trace calls WANT. */
+static const char *const kind_names[] = {
+        [EPOCH_ELECT] = "ELECT",
+        [EPOCH_PROMISE] = "PROMISE",
+        [EPOCH_PREPARE_CUT] = "PREPARE_CUT",
+        [EPOCH_WRITTEN] = "WRITTEN",
+        [EPOCH_ACCEPT] = "ACCEPT",
+        [EPOCH_ACCEPTED] = "ACCEPTED",
+        [EPOCH_DECIDED] = "DECIDED",
+        [EPOCH_CANCEL] = "CANCEL",
+        [EPOCH_REFUSE] = "REFUSE",
+        [EPOCH_STATE] = "STATE",
+        [EPOCH_STATE_REQUEST] = "STATE_REQUEST",
+        [EPOCH_BLOCKED] = "BLOCKED",
+        [EPOCH_ASIDE] = "ASIDE",
+        [EPOCH_RETURN] = "RETURN",
+        [EPOCH_WELCOME] = "WELCOME",
+        [EPOCH_PROBE] = "PROBE",
+        [EPOCH_PROBE_REPLY] = "PROBE_REPLY",
+        [EPOCH_STORING] = "STORING",
 };
 
-static struct summary summarize(const struct epoch_message *m)
-{
-    switch (m->kind) {
-    case EPOCH_ELECT:
-        return (struct summary){"ELECT", m->elect.term, m->elect.epoch};
-    case EPOCH_PROMISE:
-        return (struct summary){"PROMISE", m->promise.promised, m->promise.epoch};
-    case EPOCH_PREPARE_CUT:
-        return (struct summary){
-                "PREPARE_CUT", m->prepare_cut.value.term, m->prepare_cut.value.epoch};
-    case EPOCH_WRITTEN:
-        return (struct summary){"WRITTEN", m->written.term, m->written.epoch};
-    case EPOCH_ACCEPT:
-        return (struct summary){"ACCEPT", m->accept.term, m->accept.epoch};
-    case EPOCH_ACCEPTED:
-        return (struct summary){"ACCEPTED", m->accepted.term, m->accepted.epoch};
-    case EPOCH_DECIDED:
-        return (struct summary){"DECIDED", m->decided.term, m->decided.epoch};
-    case EPOCH_CANCEL:
-        return (struct summary){"CANCEL", m->cancel.term, m->cancel.epoch};
-    case EPOCH_REFUSE:
-        return (struct summary){"REFUSE", m->refuse.state.promised, m->refuse.state.epoch};
-    case EPOCH_STATE:
-        return (struct summary){"STATE", m->state.promised, m->state.epoch};
-    case EPOCH_STATE_REQUEST:
-        return (struct summary){"STATE_REQUEST", m->state_request.promised, m->state_request.epoch};
-    case EPOCH_BLOCKED:
-        return (struct summary){"BLOCKED", m->blocked.term, m->blocked.epoch};
-    case EPOCH_ASIDE:
-        return (struct summary){"ASIDE", m->presence.term, m->presence.epoch};
-    case EPOCH_RETURN:
-        return (struct summary){"RETURN", m->presence.term, m->presence.epoch};
-    case EPOCH_WELCOME:
-        return (struct summary){"WELCOME", m->presence.term, m->presence.epoch};
-    case EPOCH_PROBE:
-        return (struct summary){.name = "PROBE"};
-    case EPOCH_PROBE_REPLY:
-        return (struct summary){.name = "PROBE_REPLY"};
-    case EPOCH_STORING:
-        return (struct summary){.name = "STORING"};
-    case EPOCH_WANT_CUT:
-    case EPOCH_WANT_OUTCOME:
-    case EPOCH_WANT_NAMES:
-    case EPOCH_WANT_PARTITIONS:
-    case EPOCH_WANT_NEW_SINKS:
-    case EPOCH_WANT_VOTER_REMOVAL:
-        break;
-    }
-    return (struct summary){.name = "WANT"};
-}
-
+/* Every message that belongs to a term has the same three fields for that term and its epoch. */
 void node_trace_commit_message(struct node *n, const char *event, uint64_t peer, struct bytes text)
 {
     struct epoch_message message;
-    struct summary summary;
+    const char *name = "WANT";
+    struct epoch_term term;
+    uint64_t epoch;
 
     if (!n->options.is_tracing ||
             !epoch_message_read(&n->parse[NODE_PARSE_COMMIT], text, &message)) {
         return;
     }
-    summary = summarize(&message);
-    if (summary.term.round == 0) {
-        node_log(n, LOG_DEBUG, "%s %s node %" PRIu64, summary.name, event, peer);
+    if (message.kind < COUNT_OF(kind_names) && kind_names[message.kind] != NULL) {
+        name = kind_names[message.kind];
+    }
+    if (!fields_digits(text, "round", &term.round) || term.round == 0 ||
+            !fields_digits(text, "by", &term.leader) || !fields_digits(text, "epoch", &epoch)) {
+        node_log(n, LOG_DEBUG, "%s %s node %" PRIu64, name, event, peer);
         return;
     }
     node_log(n, LOG_DEBUG,
             "%s %s node %" PRIu64 " (epoch %" PRIu64 ", term %" PRIu64 " of node %" PRIu64 ")",
-            summary.name, event, peer, summary.epoch, summary.term.round, summary.term.leader);
+            name, event, peer, epoch, term.round, term.leader);
 }
