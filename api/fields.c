@@ -6,6 +6,7 @@
 
 struct bytes fields_find(struct bytes object, const char *name)
 {
+    struct bytes last = bytes_of(NULL, 0);
     struct json_walk walk;
     struct bytes found;
     struct bytes value;
@@ -14,11 +15,11 @@ struct bytes fields_find(struct bytes object, const char *name)
         while (json_walk_next(&walk, &found, &value)) {
             if (found.size == strlen(name) + 2 &&
                     memcmp(found.data + 1, name, found.size - 2) == 0) {
-                return value;
+                last = value;
             }
         }
     }
-    return bytes_of(NULL, 0);
+    return last;
 }
 
 bool fields_digits(struct bytes object, const char *name, uint64_t *number)

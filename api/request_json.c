@@ -2,6 +2,7 @@
 
 #include <json-c/json.h>
 
+#include "api/fields.h"
 #include "base/hash.h"
 #include "base/keyring.h"
 #include "base/text/json_walk.h"
@@ -250,31 +251,15 @@ static int read_fields(struct request *r, struct json_object *object, struct err
     }
 }
 
-/* Returns the last field with this name, as json-c would. `name` includes its quotes. */
-static struct bytes find_field(struct bytes object, const char *name)
-{
-    struct bytes last = bytes_of("", 0);
-    struct json_walk walk;
-    struct bytes found;
-    struct bytes value;
-
-    if (json_walk_enter(object, '{', &walk)) {
-        while (json_walk_next(&walk, &found, &value)) {
-            last = bytes_equal_text(found, name) ? value : last;
-        }
-    }
-    return last;
-}
-
 /* Parses a request about cluster keys without json-c. Such a request may contain a cluster key,
  * and json-c leaves copies of every string in freed memory. */
 static int parse_keys_request(struct request *r, struct bytes object, struct error *err)
 {
-    struct bytes command = find_field(object, "\"cmd\"");
+    struct bytes command = fields_find(object, "cmd");
     struct writer w = writer_of(r->secret, sizeof(r->secret));
 
     *r = (struct request){.document = NULL};
-    if (!json_walk_text(find_field(object, "\"key\""), &w)) {
+    if (!json_walk_text(fields_find(object, "key"), &w)) {
         w.size = 0; /* Treat a missing or overlong cluster key as empty. */
     }
     r->key = writer_bytes(&w);
@@ -284,7 +269,7 @@ static int parse_keys_request(struct request *r, struct bytes object, struct err
 static bool is_cluster_keys_request(struct bytes json, struct bytes *object)
 {
     return json_walk_document(json, object) &&
-           bytes_starts_with(find_field(*object, "\"cmd\""), bytes_text("\"keys"));
+           bytes_starts_with(fields_find(*object, "cmd"), bytes_text("\"keys"));
 }
 
 int request_parse(struct request *r, struct bytes json, struct error *err)
