@@ -16,7 +16,6 @@
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/joining.h"
 #include "node/core/cluster/leaving.h"
-#include "node/core/cluster/old_members.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/encrypt.h"
 #include "node/core/node_internal.h"

@@ -11,6 +11,7 @@
 enum {
     UNANSWERED_INTERVALS = 2, /* The node advertises itself if no seed answers for this long. */
     SETTLE_INTERVALS = 3, /* The wait for commits, in addition to NODE_LISTEN_INTERVALS. */
+    REFUSING_LEVEL = 14, /* Nodes of this protocol level refuse old members. */
 };
 
 /* Returns true if the member is not expected to answer. Members with this node's id are left to
@@ -123,6 +124,27 @@ uint64_t node_settled_ms(const struct node *n)
         return n->life.active_ms;
     }
     return MAX(n->life.active_ms, listened_ms) + SETTLE_INTERVALS * interval_ms;
+}
+
+static bool refuses_old_members(const struct gossip_member *m)
+{
+    uint64_t level;
+
+    return node_member_is_in_state(m, "active") &&
+           bytes_to_u64(node_member_value(m, NODE_LEVEL_KEY), &level) && level >= REFUSING_LEVEL;
+}
+
+bool node_would_split_old_cluster(const struct node *n, struct error *reason)
+{
+    const struct gossip_member *m;
+    size_t next = 0;
+
+    while ((m = node_next_live_member(n, &next)) != NULL) {
+        if (refuses_old_members(m)) {
+            return false;
+        }
+    }
+    return node_find_old_member(n, reason);
 }
 
 /* --- live seeds --- */

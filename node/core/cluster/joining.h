@@ -44,6 +44,12 @@ bool node_has_met_cluster(const struct node *n);
  * The time can become earlier when the node hears of a history. */
 uint64_t node_settled_ms(const struct node *n);
 
+/* Returns true, and gives the reason, if a joining node must exit instead of becoming active. It
+ * would work apart from members that are too old, and so split their cluster. It does not exit if
+ * an active member already refuses them, because one forgotten machine would then prevent every
+ * restart. */
+bool node_would_split_old_cluster(const struct node *n, struct error *reason);
+
 /* Tells the commit core which entries of `cluster.seed` are live members, as long as it needs to
  * know. The cluster's first commit needs more than half of them (agreement/commit/policy/quorum.h).
  *

@@ -5,6 +5,7 @@
 
 enum {
     OLDEST_MINOR_VERSION = 15,
+    VERSION_BYTES = 32,
 };
 
 const struct gossip_member *node_member(const struct node *n, uint64_t id)
@@ -115,6 +116,29 @@ bool node_member_is_too_old(const struct gossip_member *m)
     return bytes_equal_text(bytes_cut(&version, '.'), "0") &&
            bytes_to_u64(bytes_cut(&version, '.'), &minor) && minor < OLDEST_MINOR_VERSION &&
            node_member_value(m, NODE_PROTOCOL_KEY).size > 0;
+}
+
+bool node_find_old_member(const struct node *n, struct error *reason)
+{
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+        char version[VERSION_BYTES];
+        char name[NODE_PEER_BYTES];
+        uint64_t id;
+
+        if (node_member_is_in_state(m, NODE_STATE_REFUSED) && gossip_member_node_id(m, &id) &&
+                node_member(n, id) == m) {
+            (void)error_set(reason, ERR_INVALID,
+                    "%s runs Weft %s, which cannot work with Weft %s; upgrade it to 0.15 or later, "
+                    "or stop it",
+                    node_peer_text(n, id, name),
+                    format_printable(
+                            node_member_value(m, NODE_VERSION_KEY), version, sizeof(version)),
+                    n->options.version);
+            return true;
+        }
+    }
+    return false;
 }
 
 bool node_member_died_in_long_drain(const struct gossip_member *m)

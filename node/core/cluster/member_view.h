@@ -31,9 +31,13 @@ const char *node_stage_key(
 /* Returns the value of a KV entry of the node's newest generation, or an empty value. */
 struct bytes node_value_of(const struct node *n, uint64_t id, const char *key);
 
-/* Returns true for a Weft node of a release before 0.15 (old_members.h). LaminarDB publishes a
- * version too, but never `weft:protocol`. */
+/* Returns true for a Weft node of a release before 0.15. LaminarDB publishes a version too, but
+ * never `weft:protocol`. Such a member still gossips, because gossip is open to any chitchat node.
+ * The other cores never learn of it (node_update_member), and the pool closes its connections. */
 bool node_member_is_too_old(const struct gossip_member *m);
+
+/* Returns true if a running member is too old, and describes the first such member. */
+bool node_find_old_member(const struct node *n, struct error *reason);
 
 /* Returns true if the member died before it had finished a long drain (NODE_LONG_DRAIN_KEY). It
  * counts as having left, because its supervisor has probably ended its grace period. */

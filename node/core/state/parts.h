@@ -158,6 +158,7 @@ struct node_health {
     unsigned probes_unanswered;
     uint64_t probe_ms; /* When to send the next probe. */
     uint64_t unreached_logged_ms;
+    uint64_t old_logged_ms;
     uint64_t limit_logged_ms[GOSSIP_LIMIT_COUNT];
     /* The start of the period for which processor pressure is being measured. */
     struct node_pressure {
@@ -482,5 +483,4 @@ struct node_member_checks {
     uint64_t check_ms; /* When the next periodic check is due. */
     size_t checked_index; /* The member that was last checked for a shared address. */
     uint64_t shared_logged_ms;
-    uint64_t old_logged_ms;
 };

@@ -9,7 +9,6 @@
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/cluster/old_members.h"
 #include "node/monitor/health/dead_members.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/stage.h"
@@ -638,6 +637,9 @@ void node_check_health(struct node *n)
     }
     if (had_others && !n->health.has_others && find_lost(n).count > 0) {
         explain_alone(n, &reason);
+        node_log(n, LOG_WARN, "%s", reason.text);
+    }
+    if (node_find_old_member(n, &reason) && node_may_log_again(n, &n->health.old_logged_ms)) {
         node_log(n, LOG_WARN, "%s", reason.text);
     }
 }

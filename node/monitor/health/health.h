@@ -54,8 +54,9 @@ void node_reset_probes(struct node *n);
 void node_note_connected(struct node *n);
 
 /* Asks another member to connect if none has done so recently. Logs a warning if other nodes
- * cannot reach this node, if it has lost contact with all of them, or if a limit on members or KV
- * entries is reached. Logs a notice if more nodes are active than `checkpoint.expect`. */
+ * cannot reach this node, if it has lost contact with all of them, if a member is too old, or if a
+ * limit on members or KV entries is reached. Logs a notice if more nodes are active than
+ * `checkpoint.expect`. */
 void node_check_health(struct node *n);
 
 /* Judges the waits that the event loop has measured. Call this about once a second. */
