@@ -193,7 +193,7 @@ static int connect_directly(void *owner, struct peer_connection *connection, str
     e = enter(client);
     if (e->process.phase != RUNNING) {
         rc = error_set_text(err, PEER_NODE_DOWN, "the local node has stopped");
-    } else if (!node_has_client_room(&e->process.node)) {
+    } else if (local_is_full(&e->process.node.local)) {
         rc = error_set_text(
                 err, WEFT_AGAIN, "the local node is not accepting connections at the moment");
     } else {

@@ -361,11 +361,6 @@ void node_clock_advanced(struct node *n, uint64_t now_us)
     }
 }
 
-void node_wall_clock_observed(struct node *n, uint64_t unix_ms)
-{
-    node_incidents_set_clock(n, unix_ms);
-}
-
 void node_suspended(struct node *n, uint64_t away_ms)
 {
     node_leave_fast_path(n);

@@ -17,11 +17,6 @@ int node_client_accepted(struct node *n, uint64_t now_ms)
     return local_accept(&n->local, now_ms);
 }
 
-bool node_has_client_room(const struct node *n)
-{
-    return !local_is_full(&n->local);
-}
-
 /* Sends REASON and STATE to a program that the streams do not know. */
 static void send_state(struct node *n, uint32_t client, enum shuffle_state_code state,
         enum shuffle_reason_code code, const char *sentence)

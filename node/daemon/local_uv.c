@@ -301,7 +301,7 @@ static bool has_room(void *owner)
 {
     struct local_uv *self = owner;
 
-    return node_has_client_room(self->node);
+    return !local_is_full(&self->node->local);
 }
 
 static void on_accepted(void *owner, int fd, const struct sockaddr *from)

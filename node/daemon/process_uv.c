@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "base/macros.h"
+#include "node/monitor/programs/incidents_json.h"
 
 enum {
     TRIM_INTERVAL_MS = 1000,
@@ -250,7 +251,7 @@ static void on_deadline(uv_timer_t *timer)
     trim_caches(p);
     local_uv_read_before_timeout(&p->local_uv);
     if (p->phase == RUNNING) {
-        node_wall_clock_observed(&p->node, process_wall_clock_ms());
+        node_incidents_set_clock(&p->node, process_wall_clock_ms());
         node_tick(&p->node, uv_now(&p->loop));
     }
     process_drain(p);

@@ -60,7 +60,8 @@ struct node_incident {
 /* `on_crash` is called for each new crash, and again when its code or signal becomes known. */
 void node_incidents_init(struct node *n, node_crash_listener *on_crash);
 
-/* Follows a step of the wall clock, and dates this node's own rows again after a step forward. */
+/* Follows a step of the wall clock, and dates this node's own rows again after a step forward.
+ * The process calls this after node_clock_advanced, and before a tick. */
 void node_incidents_set_clock(struct node *n, uint64_t unix_ms);
 
 /* Merges the table of another node. Call this whenever its NODE_INCIDENTS_KEY changes. */
