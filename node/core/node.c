@@ -15,7 +15,7 @@
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/joining.h"
-#include "node/core/cluster/leaving.h"
+#include "node/core/cluster/member_view.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/encrypt.h"
 #include "node/core/node_internal.h"
@@ -46,6 +46,7 @@ enum {
      * acknowledgements and for a commit. */
     DRAIN_TAIL_MS = 3000,
     LEAVE_MS = 1800, /* The node leaves within this time after the drain's deadline. */
+    LEFT_ROUNDS = 3,
     EXIT_MS = 200, /* The part of the shutdown that is left to the process. */
 };
 
@@ -569,6 +570,61 @@ static void publish_left(struct node *n)
     shuffle_pool_leave(&n->pool, n->now_ms);
 }
 
+/* A member that has left too may have exited, so it is awaited only while early rounds last. */
+static bool is_awaited(const struct gossip *g, const struct gossip_member *m)
+{
+    if (m->is_self || !m->is_beating || gossip_early_has_witnessed(g, &m->id.addr)) {
+        return false;
+    }
+    return !node_member_has_left(m) || g->early.next_round_ms != DEADLINE_NEVER;
+}
+
+static bool has_informed_members(const struct gossip *g)
+{
+    for (size_t i = 0; i < g->members.count; i++) {
+        if (is_awaited(g, g->members.list[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool has_output_for_programs(const struct local *l)
+{
+    for (uint32_t i = 0; i < l->clients_count; i++) {
+        if (l->clients[i].role != LOCAL_FREE && l->clients[i].out.queued_bytes > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_unstored_changes(const struct node *n)
+{
+    return n->values.writing != 0 || n->values.retry_ms != 0 || !commit_is_durable(&n->commit) ||
+           n->commit.disk.deferred_ms != DEADLINE_NEVER;
+}
+
+/* Decides when a node that has published the state `left` may exit.
+ *
+ * The other members must learn that state, or they would report the node as dead. Early rounds
+ * normally get a confirmation from each of them within milliseconds. If one does not confirm,
+ * because it is silent or runs chitchat or because the cluster is large, the node relies on three
+ * regular rounds instead. The node also waits, for at most those three rounds, until its programs
+ * have been sent their remaining output and its changes are on disk. */
+static bool may_exit(const struct node *n)
+{
+    assert(n->state == NODE_LEFT);
+    if (n->pool.links_count > 0) {
+        return false;
+    }
+    if (n->gossip.counters.rounds >= n->life.left_round + LEFT_ROUNDS) {
+        return true;
+    }
+    return has_informed_members(&n->gossip) && !has_output_for_programs(&n->local) &&
+           !has_unstored_changes(n);
+}
+
 void node_finish(struct node *n, int exit_code)
 {
     if (n->life.exit == NODE_EXIT_RUNNING) {
@@ -620,7 +676,7 @@ bool node_advance(struct node *n)
         }
         break;
     case NODE_LEFT:
-        if (n->now_ms >= n->life.drain_until_ms + LEAVE_MS || node_may_exit(n)) {
+        if (n->now_ms >= n->life.drain_until_ms + LEAVE_MS || may_exit(n)) {
             node_finish(n, 0);
         }
         break;
