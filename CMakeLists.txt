@@ -179,9 +179,6 @@ weft_embed(commands.md docs/reference/commands.md)
 set_source_files_properties(node/http/resource.c cli/run/cmd_version_uv.c cli/common/cli_help.c
     PROPERTIES INCLUDE_DIRECTORIES ${PROJECT_BINARY_DIR})
 
-set_source_files_properties(node/core/version.c PROPERTIES COMPILE_DEFINITIONS
-    "WEFT_VERSION=\"${PROJECT_VERSION}\"")
-
 # The commit is looked up now, for tools that read compile_commands.json, and by each
 # build; only the program is linked again when it has changed.
 set(commit_header ${PROJECT_BINARY_DIR}/weft_commit.h)
@@ -192,6 +189,8 @@ add_custom_target(weft_revision COMMAND ${find_commit} BYPRODUCTS ${commit_heade
 set_source_files_properties(cli/run/cmd_version_uv.c PROPERTIES
     COMPILE_DEFINITIONS
     "WEFT_INIH_VERSION=\"${WEFT_INIH_VERSION}\";WEFT_LIBRARIES=\"${WEFT_LIBRARIES}\"")
+set_property(SOURCE cli/run/cmd_version_uv.c node/daemon/process_start_uv.c APPEND PROPERTY
+    COMPILE_DEFINITIONS "WEFT_VERSION=\"${PROJECT_VERSION}\"")
 set_property(SOURCE cli/run/cmd_version_uv.c APPEND PROPERTY
     COMPILE_OPTIONS -include ${commit_header})
 

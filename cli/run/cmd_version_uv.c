@@ -16,7 +16,6 @@
 #include <zstd.h>
 
 #include "base/text/build_json.h"
-#include "node/core/version.h"
 #include "base/http/microhttpd_posix.h"
 
 /* The license notices, which packaging/notices.cmake collects. */
@@ -97,7 +96,7 @@ static void print_json(bool is_verbose, bool with_licenses)
     char libraries[LIBRARIES_BYTES];
     char *text;
 
-    json_add_text(json, "version", version_text());
+    json_add_text(json, "version", WEFT_VERSION);
     if (is_verbose) {
         json_add_text(json, "commit", WEFT_COMMIT);
         add_libraries(json_add_object(json, "libraries"), bytes_text(list_libraries(libraries)));
@@ -119,7 +118,7 @@ int cmd_version(const struct cli *cli)
     if (cli_is_json(cli)) {
         print_json(is_verbose, with_licenses);
     } else {
-        (void)printf("weft %s\n", version_text());
+        (void)printf("weft %s\n", WEFT_VERSION);
         if (is_verbose) {
             (void)printf("commit %s\n%s", WEFT_COMMIT, list_libraries(libraries));
         }

@@ -10,7 +10,6 @@
 #include "conf/text.h"
 #include "node/core/identity.h"
 #include "node/core/node_options.h"
-#include "node/core/version.h"
 #include "node/daemon/cgroup_posix.h"
 
 enum {
@@ -187,7 +186,7 @@ static void fill_options(struct process *p, struct node_options *o, const struct
     o->previous_generation = p->previous_generation;
     o->generation = p->store.generation;
     o->name = p->name;
-    o->version = version_text();
+    o->version = WEFT_VERSION;
     o->gossip_addr = *gossip_addr;
     o->checkpoint.has_disk = p->store.dir_fd >= 0;
     o->checkpoint.first_generation = p->store.first_generation;
@@ -321,7 +320,7 @@ static void log_start(struct process *p)
     log_line(&p->log, LOG_INFO,
             "weft %s, node %" PRIu64 " (%s), generation %" PRIu64
             ", cluster %s; bound to %s UDP, %s TCP and %s",
-            version_text(), p->store.id, p->name, p->store.generation, conf->cluster.name,
+            WEFT_VERSION, p->store.id, p->name, p->store.generation, conf->cluster.name,
             addr_format(&p->udp.bound, gossip), addr_format(&p->shuffle_bound, shuffle), p->socket);
     log_memory(p);
     log_keys(p);
