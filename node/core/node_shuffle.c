@@ -3,7 +3,6 @@
 #include "node/core/node_internal.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "node/core/cluster/introductions.h"
 #include "node/core/cluster/member_view.h"
@@ -279,14 +278,6 @@ static void answer_flush(struct node *n, const struct shuffle_streams_action *ac
             &n->streams, n->now_ms, action->client, is_written ? 0 : ERR_FULL, "");
 }
 
-static void answer_summary(struct node *n, const struct shuffle_streams_action *action)
-{
-    char *json = report_source_summary(action->rows, action->rows_count);
-
-    node_answer(n, node_client_of(action->client), 0, 0, true, bytes_text(json));
-    free(json);
-}
-
 static void report_lost_sink(struct node *n, const struct shuffle_streams_action *action)
 {
     const struct shuffle_sink_id lost = shuffle_wire_sink_at(&action->sinks, 0);
@@ -389,7 +380,8 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         node_pause_client(n, node_client_of(action->client), !action->should_read);
         break;
     case SHUFFLE_STREAMS_CLIENT_SUMMARY:
-        answer_summary(n, action);
+        node_answer_report(n, node_client_of(action->client), 0, 0,
+                report_source_summary(action->rows, action->rows_count));
         break;
     case SHUFFLE_STREAMS_CLIENT_CLOSE:
         local_disconnect(&n->local, node_client_of(action->client));

@@ -49,17 +49,13 @@ void node_answer(
 
 void node_answer_report(struct node *n, uint32_t client, uint32_t call, int exit_code, char *report)
 {
-    struct error err;
-
     if (strlen(report) > ANSWER_BYTES) {
-        (void)error_set(&err, ERR_FULL,
+        node_refuse_request(n, client, call, 1,
                 "the answer would be %zu bytes, and the limit is %d MiB; request less at a time",
                 strlen(report), ANSWER_BYTES >> 20);
-        free(report);
-        report = report_error(err.text);
-        exit_code = 1;
+    } else {
+        node_answer(n, client, call, exit_code, true, bytes_text(report));
     }
-    node_answer(n, client, call, exit_code, true, bytes_text(report));
     free(report);
 }
 
