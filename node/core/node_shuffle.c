@@ -15,7 +15,6 @@
 #include "node/monitor/health/health.h"
 #include "node/monitor/programs/crash_detector_json.h"
 #include "shuffle/exactly_once/named_source.h"
-#include "shuffle/link/info.h"
 
 /* --- from the pool --- */
 
@@ -236,20 +235,17 @@ static void request_connection(struct node *n, uint64_t peer)
     char text[NODE_PEER_BYTES + 4 + ADDR_TEXT_BYTES];
     char address[ADDR_TEXT_BYTES];
     char name[NODE_PEER_BYTES];
-    struct shuffle_info row;
+    const struct shuffle_remote *remote;
 
     shuffle_pool_want(&n->pool, n->now_ms, peer);
-    if (shuffle_pool_link_to(&n->pool, peer) != 0) {
+    remote = shuffle_remotes_find(&n->pool.remotes, peer);
+    if (remote == NULL || remote->tried.family == ADDR_NONE ||
+            shuffle_pool_link_to(&n->pool, peer) != 0) {
         return;
     }
-    for (size_t i = 0; shuffle_info_at(&n->pool, i, &row); i++) {
-        if (row.id == peer && row.outgoing && row.address.family != ADDR_NONE) {
-            (void)snprintf(text, sizeof(text), "%s at %s", node_peer_text(n, peer, name),
-                    addr_format(&row.address, address));
-            shuffle_streams_on_connecting(&n->streams, n->now_ms, peer, text);
-            return;
-        }
-    }
+    (void)snprintf(text, sizeof(text), "%s at %s", node_peer_text(n, peer, name),
+            addr_format(&remote->tried, address));
+    shuffle_streams_on_connecting(&n->streams, n->now_ms, peer, text);
 }
 
 static void queue_block(struct node *n, uint32_t link, struct block *block)
