@@ -1,6 +1,6 @@
 #include "base/sort.h"
 
-#include <stdint.h>
+#include <stdlib.h>
 
 size_t sort_position(const void *key, const void *items, size_t count, size_t item_bytes,
         int (*compare)(const void *key, const void *item))
@@ -25,4 +25,9 @@ int sort_compare_id(const void *id, const void *item)
     const uint64_t *b = item;
 
     return (*a > *b) - (*a < *b);
+}
+
+void *sort_find_id(const void *items, size_t count, size_t item_bytes, uint64_t id)
+{
+    return count == 0 ? NULL : bsearch(&id, items, count, item_bytes, sort_compare_id);
 }

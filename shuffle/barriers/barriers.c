@@ -50,10 +50,8 @@ struct shuffle_barriers_remote *shuffle_barriers_find_remote(
         const struct shuffle_streams *st, uint64_t node)
 {
     const struct shuffle_barriers *b = st->barriers;
-    size_t at = sort_position(
-            &node, b->remotes, b->remotes_count, sizeof(*b->remotes), sort_compare_id);
 
-    return at < b->remotes_count && b->remotes[at].id == node ? &b->remotes[at] : NULL;
+    return sort_find_id(b->remotes, b->remotes_count, sizeof(*b->remotes), node);
 }
 
 bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node)

@@ -32,23 +32,9 @@ static void set_state(struct shuffle_remote *remote, enum shuffle_remote_state s
 
 /* --- the table of remotes --- */
 
-static int compare_id(const void *id, const void *item)
-{
-    struct shuffle_remote *const *remote = item;
-
-    return sort_compare_id(id, &(*remote)->id);
-}
-
-/* Returns the index at which the remote with this id is stored, or would be inserted. */
-static size_t position_of(const struct shuffle_remotes *remotes, uint64_t id)
-{
-    return sort_position(
-            &id, remotes->items, remotes->count, sizeof(remotes->items[0]), compare_id);
-}
-
 struct shuffle_remote *shuffle_remotes_find(const struct shuffle_remotes *remotes, uint64_t id)
 {
-    size_t position = position_of(remotes, id);
+    size_t position = sort_pointer_position(remotes->items, remotes->count, id);
 
     if (position < remotes->count && remotes->items[position]->id == id) {
         return remotes->items[position];
@@ -60,7 +46,7 @@ struct shuffle_remote *shuffle_connect_add_remote(struct shuffle_pool *pool, uin
 {
     struct shuffle_remotes *remotes = &pool->remotes;
     struct shuffle_remote *remote = shuffle_remotes_find(remotes, id);
-    size_t position = position_of(remotes, id);
+    size_t position = sort_pointer_position(remotes->items, remotes->count, id);
 
     if (remote != NULL || remotes->count == pool->options.remotes_max) {
         return remote;
@@ -84,7 +70,8 @@ void shuffle_connect_free_remote(struct shuffle_pool *pool, struct shuffle_remot
 
     if (!shuffle_remote_is_known(remote) && !is_busy && remote->accepted_count == 0) {
         assert(outbox_is_empty(&remote->pending));
-        array_remove(remotes->items, &remotes->count, position_of(remotes, remote->id), 1,
+        array_remove(remotes->items, &remotes->count,
+                sort_pointer_position(remotes->items, remotes->count, remote->id), 1,
                 sizeof(*remotes->items));
         free(remote);
     }

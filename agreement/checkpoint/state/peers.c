@@ -11,9 +11,7 @@ static size_t index_of(const struct checkpoint *c, uint64_t id)
 
 struct checkpoint_peer *checkpoint_peers_find(const struct checkpoint *c, uint64_t id)
 {
-    size_t at = index_of(c, id);
-
-    return at < c->peers_count && c->peers[at].facts.id == id ? &c->peers[at] : NULL;
+    return sort_find_id(c->peers, c->peers_count, sizeof(*c->peers), id);
 }
 
 struct checkpoint_peer *checkpoint_peers_add(struct checkpoint *c, uint64_t id)

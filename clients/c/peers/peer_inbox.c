@@ -11,19 +11,9 @@
 
 /* --- the table of queues --- */
 
-static int compare_queue(const void *node, const void *queue)
-{
-    return sort_compare_id(node, *(struct peer_queue *const *)queue);
-}
-
-static size_t position_of(const struct peer_inbox *in, uint64_t node)
-{
-    return sort_position(&node, in->queues, in->count, sizeof(in->queues[0]), compare_queue);
-}
-
 struct peer_queue *peer_inbox_find(const struct peer_inbox *in, uint64_t node)
 {
-    size_t at = position_of(in, node);
+    size_t at = sort_pointer_position(in->queues, in->count, node);
 
     if (at == in->count || in->queues[at]->node != node) {
         return NULL;
@@ -52,7 +42,7 @@ static struct peer_queue *find_or_add(struct peer_inbox *in, uint64_t node)
     q->node = node;
     q->byte_pace.window = in->first_window_bytes;
     q->record_pace.window = peer_inbox_paces(in);
-    at = position_of(in, node);
+    at = sort_pointer_position(in->queues, in->count, node);
     array_insert(queues, &in->count, at, sizeof(*queues));
     queues[at] = q;
     return q;

@@ -112,7 +112,5 @@ bool peer_list_set_nodes(struct peer_list *list, const struct shuffle_wire_peers
 
 bool peer_list_contains(const struct peer_list *list, uint64_t node)
 {
-    size_t at = sort_position(&node, list->nodes, list->count, sizeof(node), sort_compare_id);
-
-    return at < list->count && list->nodes[at] == node;
+    return sort_find_id(list->nodes, list->count, sizeof(*list->nodes), node) != NULL;
 }
