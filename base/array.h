@@ -51,5 +51,12 @@ static inline void array_remove(
     memmove(gap, gap + length * item_bytes, (*count - at) * item_bytes);
 }
 
+/* These functions search an unsorted array by the first field of its items, and return the first
+ * match or NULL. That field is a uint64_t, a struct bytes, or a char array with a NUL-terminated
+ * text, respectively. */
+void *array_find_id(const void *items, size_t count, size_t item_bytes, uint64_t id);
+void *array_find_bytes(const void *items, size_t count, size_t item_bytes, struct bytes value);
+void *array_find_text(const void *items, size_t count, size_t item_bytes, struct bytes text);
+
 bool array_has_u64(const uint64_t *items, size_t count, uint64_t value);
 bool array_has_bytes(const struct bytes *items, size_t count, struct bytes value);

@@ -97,12 +97,7 @@ int keyring_add(
 
 const struct keyring_key *keyring_find(const struct keyring *ring, uint64_t id)
 {
-    for (size_t i = 0; i < ring->count; i++) {
-        if (ring->keys[i].id == id) {
-            return &ring->keys[i];
-        }
-    }
-    return NULL;
+    return array_find_id(ring->keys, ring->count, sizeof(*ring->keys), id);
 }
 
 void keyring_remove(struct keyring *ring, uint64_t id)

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "agreement/commit/policy/quorum.h"
@@ -35,12 +36,8 @@ struct local_use {
 
 static struct node_destination *find(const struct node *n, struct bytes stage)
 {
-    for (size_t i = 0; i < n->destinations.count; i++) {
-        if (bytes_equal_text(stage, n->destinations.items[i].stage)) {
-            return &n->destinations.items[i];
-        }
-    }
-    return NULL;
+    return array_find_text(
+            n->destinations.items, n->destinations.count, sizeof(*n->destinations.items), stage);
 }
 
 const struct node_destination *node_find_destination(const struct node *n, struct bytes stage)

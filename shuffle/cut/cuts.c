@@ -2,6 +2,8 @@
 
 #include <assert.h>
 
+#include "base/array.h"
+#include "base/macros.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/outstream.h"
@@ -73,12 +75,9 @@ struct shuffle_wire_mark shuffle_cut_make_mark(const struct shuffle_cut *cut, ui
 const struct shuffle_cut_finished *shuffle_cut_find_finished(
         const struct shuffle_cut *cut, uint64_t cut_id)
 {
-    for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count; i++) {
-        if (cut->finished[i].cut_id == cut_id) {
-            return &cut->finished[i];
-        }
-    }
-    return NULL;
+    size_t count = MIN(cut->finished_count, SHUFFLE_CUT_FINISHED_MAX);
+
+    return array_find_id(cut->finished, count, sizeof(*cut->finished), cut_id);
 }
 
 void shuffle_cut_add_finished(struct shuffle_cut *cut, const struct shuffle_cut_finished *finished)

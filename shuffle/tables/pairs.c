@@ -5,12 +5,7 @@
 
 struct shuffle_pair *shuffle_pairs_find(const struct shuffle_pairs *all, uint64_t node)
 {
-    for (size_t i = 0; i < all->count; i++) {
-        if (all->items[i].node == node) {
-            return &all->items[i];
-        }
-    }
-    return NULL;
+    return array_find_id(all->items, all->count, sizeof(*all->items), node);
 }
 
 static struct shuffle_pair *make_room(struct shuffle_pairs *all)

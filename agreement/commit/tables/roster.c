@@ -2,16 +2,7 @@
 
 #include <assert.h>
 
-static const struct control_node *find_node(
-        const struct control_node *nodes, size_t count, uint64_t id)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (nodes[i].id == id) {
-            return &nodes[i];
-        }
-    }
-    return NULL;
-}
+#include "base/array.h"
 
 void commit_roster_read(struct commit_roster *roster, const struct epoch_roster *msg)
 {
@@ -43,7 +34,7 @@ void commit_roster_write(const struct commit_roster *roster, struct epoch_roster
 
 const struct control_node *commit_roster_find_voter(const struct commit_roster *roster, uint64_t id)
 {
-    return find_node(roster->voters, roster->voters_count, id);
+    return array_find_id(roster->voters, roster->voters_count, sizeof(*roster->voters), id);
 }
 
 bool commit_roster_has_voter(const struct commit_roster *roster, uint64_t id, uint64_t disk)
@@ -55,7 +46,8 @@ bool commit_roster_has_voter(const struct commit_roster *roster, uint64_t id, ui
 
 bool commit_roster_has_leaving(const struct commit_roster *roster, uint64_t id, uint64_t generation)
 {
-    const struct control_node *node = find_node(roster->leaving, roster->leaving_count, id);
+    const struct control_node *node =
+            array_find_id(roster->leaving, roster->leaving_count, sizeof(*node), id);
 
     return node != NULL && node->generation == generation;
 }

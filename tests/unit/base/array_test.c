@@ -42,3 +42,18 @@ TEST(array_reserve_doubles_the_capacity_unless_more_is_needed)
     assert_int_equal(items[2], 7);
     free(items);
 }
+
+TEST(array_is_searched_by_the_first_field_of_its_items)
+{
+    const uint64_t ids[][2] = {{7, 3}, {3, 1}, {3, 2}};
+    const struct bytes values[][2] = {{bytes_text("ab"), bytes_text("a")}, {bytes_text("a")}};
+    const char texts[][4] = {"ab", "a"};
+
+    assert_ptr_equal(array_find_id(ids, 3, sizeof(*ids), 3), ids[1]);
+    assert_null(array_find_id(ids, 3, sizeof(*ids), 1));
+    assert_null(array_find_id(NULL, 0, sizeof(*ids), 1));
+    assert_ptr_equal(array_find_bytes(values, 2, sizeof(*values), bytes_text("a")), values[1]);
+    assert_null(array_find_bytes(values, 2, sizeof(*values), bytes_text("b")));
+    assert_ptr_equal(array_find_text(texts, 2, sizeof(*texts), bytes_text("a")), texts[1]);
+    assert_null(array_find_text(texts, 2, sizeof(*texts), bytes_text("b")));
+}
