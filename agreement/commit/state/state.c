@@ -9,9 +9,7 @@
 
 const struct commit_placement *commit_find_placement(const struct commit *c, struct bytes stage)
 {
-    size_t i = commit_decided_placement_index(&c->decided, stage);
-
-    return i < c->decided.placements_count ? &c->decided.placements[i] : NULL;
+    return commit_decided_find_placement(&c->decided, stage);
 }
 
 bool commit_is_placed(

@@ -10,14 +10,10 @@
 
 /* --- placements --- */
 
-size_t commit_decided_placement_index(const struct commit_decided *d, struct bytes stage)
+struct commit_placement *commit_decided_find_placement(
+        const struct commit_decided *d, struct bytes stage)
 {
-    size_t i = 0;
-
-    while (i < d->placements_count && !bytes_equal_text(stage, d->placements[i].stage)) {
-        i++;
-    }
-    return i;
+    return array_find_text(d->placements, d->placements_count, sizeof(*d->placements), stage);
 }
 
 static void free_placement(struct commit_placement *placement)
@@ -46,17 +42,17 @@ void commit_decided_set_placements(
         struct commit_decided *d, const struct shuffle_cut_placement *placements, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        size_t at = commit_decided_placement_index(d, placements[i].stage);
+        struct commit_placement *placement = commit_decided_find_placement(d, placements[i].stage);
         struct bytes packed = placements[i].sinks.packed;
         struct bytes owners = placements[i].sinks.owners;
         uint8_t *copy = xmalloc(packed.size + owners.size + 1);
         struct writer w = writer_of(copy, packed.size + owners.size);
-        struct commit_placement *placement;
 
         writer_put(&w, packed);
         writer_put(&w, owners);
-        placement = at < d->placements_count ? &d->placements[at]
-                                             : add_placement(d, placements[i].stage);
+        if (placement == NULL) {
+            placement = add_placement(d, placements[i].stage);
+        }
         free_placement(placement);
         placement->sinks = (struct shuffle_wire_sinks){.epoch = placements[i].sinks.epoch,
                 .packed = bytes_of(copy, packed.size),
@@ -77,10 +73,10 @@ static void load_placements(struct commit_decided *d, const struct epoch_state *
     clear_placements(d);
     commit_decided_set_placements(d, state->placements, state->placements_count);
     for (size_t i = 0; i < state->lagging_count; i++) {
-        size_t at = commit_decided_placement_index(d, state->lagging[i].stage);
+        struct commit_placement *found = commit_decided_find_placement(d, state->lagging[i].stage);
 
-        if (at < d->placements_count) {
-            d->placements[at].cut_epoch = state->lagging[i].epoch;
+        if (found != NULL) {
+            found->cut_epoch = state->lagging[i].epoch;
         }
     }
 }

@@ -170,8 +170,9 @@ void commit_decided_close(struct commit_decided *d);
 void commit_decided_set_placements(
         struct commit_decided *d, const struct shuffle_cut_placement *placements, size_t count);
 
-/* Returns the index of the stage's placement, or `placements_count` if it has none. */
-size_t commit_decided_placement_index(const struct commit_decided *d, struct bytes stage);
+/* Returns the stage's placement, or NULL. */
+struct commit_placement *commit_decided_find_placement(
+        const struct commit_decided *d, struct bytes stage);
 
 /* Asserts the invariants. */
 void commit_decided_check(const struct commit_decided *d);
