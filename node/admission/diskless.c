@@ -52,7 +52,8 @@ static bool is_exactly_once(const struct node *n, struct bytes stage)
         if (!m->live || !m->can_commit) {
             continue;
         }
-        if (commit_stages_sink_number(m, stage) != 0 || claims_partition(n, m->id, stage)) {
+        if (shuffle_member_committing_sink(m, stage).number != 0 ||
+                claims_partition(n, m->id, stage)) {
             return true;
         }
     }

@@ -24,12 +24,8 @@ struct shuffle_sink_id shuffle_committing_sink_on(
             stage->sink->mode->is_exactly_once) {
         return (struct shuffle_sink_id){node, st->options.generation, stage->sink->number};
     }
-    for (size_t i = 0; entry != NULL && entry->facts.live && i < entry->facts.sinks_count; i++) {
-        const struct shuffle_member_sink *sink = &entry->facts.sinks[i];
-
-        if (sink->commits && bytes_equal(sink->stage, name)) {
-            return (struct shuffle_sink_id){node, entry->facts.generation, sink->number};
-        }
+    if (entry != NULL && entry->facts.live) {
+        return shuffle_member_committing_sink(&entry->facts, name);
     }
     return (struct shuffle_sink_id){.number = 0};
 }

@@ -38,7 +38,7 @@ static bool is_published(
 
     return entry != NULL && commit_participants_can_commit(c, entry) &&
            entry->facts.generation == sink->generation &&
-           commit_stages_sink_number(&entry->facts, stage) == sink->number;
+           shuffle_member_committing_sink(&entry->facts, stage).number == sink->number;
 }
 
 bool commit_lost_sinks_is_attached(const struct commit *c, const struct commit_lost *lost)

@@ -45,16 +45,6 @@ static bool next_sink(const struct commit *c, struct sink_cursor *at, struct byt
     return next_partitioned(c, at, stage);
 }
 
-uint64_t commit_stages_sink_number(const struct shuffle_member *facts, struct bytes stage)
-{
-    for (size_t i = 0; i < facts->sinks_count; i++) {
-        if (facts->sinks[i].commits && bytes_equal(facts->sinks[i].stage, stage)) {
-            return facts->sinks[i].number;
-        }
-    }
-    return 0;
-}
-
 static size_t count_sinks(const struct commit *c, struct bytes stage)
 {
     size_t count = 0;
@@ -63,7 +53,7 @@ static size_t count_sinks(const struct commit *c, struct bytes stage)
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
 
         if (commit_participants_can_commit(c, entry) &&
-                commit_stages_sink_number(&entry->facts, stage) != 0) {
+                shuffle_member_committing_sink(&entry->facts, stage).number != 0) {
             count++;
         }
     }
@@ -183,8 +173,7 @@ static bool has_unplaced_sink(const struct commit *c, struct bytes stage)
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
         const struct shuffle_member *facts = &entry->facts;
-        const struct shuffle_sink_id sink = {
-                facts->id, facts->generation, commit_stages_sink_number(facts, stage)};
+        const struct shuffle_sink_id sink = shuffle_member_committing_sink(facts, stage);
 
         if (sink.number != 0 && facts->active && commit_participants_can_commit(c, entry) &&
                 !commit_is_placed(c, stage, &sink)) {

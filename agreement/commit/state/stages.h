@@ -17,9 +17,6 @@ enum {
     COMMIT_ADMITTED_SINKS_MAX = 2 * SHUFFLE_SINKS_MAX,
 };
 
-/* Returns the number of the node's committing sink of that stage, or 0 if it has none. */
-uint64_t commit_stages_sink_number(const struct shuffle_member *facts, struct bytes stage);
-
 /* Lists the admitted stages, and returns their number. */
 size_t commit_stages_list(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX]);
 

@@ -268,8 +268,7 @@ static bool add_cut_off_sources(struct findings *f)
 {
     const struct commit *c = &f->n->commit;
     struct bytes stage = bytes_text(f->stage->name);
-    const struct shuffle_sink_id sink = {
-            c->options.id, c->options.generation, commit_stages_sink_number(commit_self(c), stage)};
+    const struct shuffle_sink_id sink = shuffle_member_committing_sink(commit_self(c), stage);
     uint64_t other = commit_detours_find_avoider(c, stage, sink.node);
 
     if (!commit_is_placed(c, stage, &sink) || !commit_detours_is_severed(c, stage, other)) {
@@ -290,8 +289,7 @@ static void add_detour(struct findings *f)
 
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member *m = &commit_participants_node_at(c, i)->facts;
-        const struct shuffle_sink_id sink = {
-                m->id, m->generation, commit_stages_sink_number(m, stage)};
+        const struct shuffle_sink_id sink = shuffle_member_committing_sink(m, stage);
         uint64_t other = sink.number == 0 ? 0 : commit_detours_find_avoider(c, stage, m->id);
 
         if (other != 0 && !commit_is_placed(c, stage, &sink)) {
