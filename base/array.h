@@ -4,8 +4,7 @@
  * array is NULL with a count of 0, and free() releases an array. Growing may move the items, and
  * leaves the new ones uninitialized. If memory runs out, the process exits (see xmalloc.h).
  *
- *     c->peers = array_grow(c->peers, c->peers_count, sizeof(*c->peers));
- *     c->peers[c->peers_count++] = peer;
+ *     *ARRAY_PUSH(c->peers, c->peers_count) = peer;
  */
 #pragma once
 
@@ -39,6 +38,15 @@ static inline void array_insert(void *items, size_t *count, size_t at, size_t it
     memmove(gap + item_bytes, gap, (*count - at) * item_bytes);
     (*count)++;
 }
+
+/* These macros grow an array by one item, at its end or at index `at`, and return a pointer to that
+ * item. They update `items` and `count`, and evaluate their arguments more than once, so neither
+ * `at` nor the value that is assigned to the item in the same statement may read the array. */
+#define ARRAY_PUSH(items, count)                                                                   \
+    ((items) = array_grow(items, count, sizeof(*(items))), &(items)[(count)++])
+#define ARRAY_PUSH_AT(items, count, at)                                                            \
+    ((items) = array_grow(items, count, sizeof(*(items))),                                         \
+            array_insert(items, &(count), at, sizeof(*(items))), &(items)[at])
 
 /* Removes `length` items from index `at` onwards, and keeps the other items in order. */
 static inline void array_remove(

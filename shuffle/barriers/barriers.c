@@ -148,8 +148,7 @@ static struct shuffle_early_cut *find_or_add_early(
     if (at < b->early_count) {
         discard_early_cut(st, b->early[at].cut_id);
     }
-    b->early = array_grow(b->early, b->early_count, sizeof(*b->early));
-    b->early[b->early_count++] =
+    *ARRAY_PUSH(b->early, b->early_count) =
             (struct shuffle_early_cut){.cut_id = cut_id, .node = node, .since_ms = st->now_ms};
     shuffle_streams_arm(st, b->early[0].since_ms + st->options.align_timeout_ms);
     return &b->early[b->early_count - 1];

@@ -55,9 +55,7 @@ struct shuffle_remote *shuffle_connect_add_remote(struct shuffle_pool *pool, uin
     *remote = (struct shuffle_remote){.id = id, .backoff_ms = pool->options.reconnect_min_ms};
     outbox_init(
             &remote->pending, pool->options.blocks, &pool->control, pool->options.queue_max_bytes);
-    remotes->items = array_grow(remotes->items, remotes->count, sizeof(*remotes->items));
-    array_insert(remotes->items, &remotes->count, position, sizeof(*remotes->items));
-    remotes->items[position] = remote;
+    *ARRAY_PUSH_AT(remotes->items, remotes->count, position) = remote;
     return remote;
 }
 

@@ -105,13 +105,11 @@ struct shuffle_laminar_link *shuffle_laminar_link_of(
 {
     struct shuffle_laminar_link *known = shuffle_laminar_find_link(laminar, link);
 
-    if (known != NULL) {
-        return known;
+    if (known == NULL) {
+        known = ARRAY_PUSH(laminar->links, laminar->links_count);
+        *known = (struct shuffle_laminar_link){.link = link, .node = node};
     }
-    laminar->links = array_grow(laminar->links, laminar->links_count, sizeof(*laminar->links));
-    laminar->links[laminar->links_count] =
-            (struct shuffle_laminar_link){.link = link, .node = node};
-    return &laminar->links[laminar->links_count++];
+    return known;
 }
 
 struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *laminar)

@@ -13,8 +13,7 @@ static struct shuffle_pair *make_room(struct shuffle_pairs *all)
     struct shuffle_pair *oldest = all->items;
 
     if (all->count < SHUFFLE_PAIRS_MAX) {
-        all->items = array_grow(all->items, all->count, sizeof(*all->items));
-        return &all->items[all->count++];
+        return ARRAY_PUSH(all->items, all->count);
     }
     for (size_t i = 1; i < all->count; i++) {
         if (all->items[i].touched_ms < oldest->touched_ms) {

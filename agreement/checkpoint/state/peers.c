@@ -18,9 +18,7 @@ struct checkpoint_peer *checkpoint_peers_add(struct checkpoint *c, uint64_t id)
 {
     size_t at = index_of(c, id);
 
-    c->peers = array_grow(c->peers, c->peers_count, sizeof(*c->peers));
-    array_insert(c->peers, &c->peers_count, at, sizeof(*c->peers));
-    c->peers[at] = (struct checkpoint_peer){.facts.id = id};
+    *ARRAY_PUSH_AT(c->peers, c->peers_count, at) = (struct checkpoint_peer){.facts.id = id};
     return &c->peers[at];
 }
 

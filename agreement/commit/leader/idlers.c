@@ -23,9 +23,7 @@ static void note_request(struct commit *c, struct commit_idler next)
         size_t at = sort_position(
                 &next.id, lead->idlers, lead->idlers_count, sizeof(next), sort_compare_id);
 
-        lead->idlers = array_grow(lead->idlers, lead->idlers_count, sizeof(next));
-        array_insert(lead->idlers, &lead->idlers_count, at, sizeof(*lead->idlers));
-        lead->idlers[at] = next;
+        *ARRAY_PUSH_AT(lead->idlers, lead->idlers_count, at) = next;
     } else if (idler != NULL && !is_older(&next.request, &idler->request)) {
         *idler = next;
     }

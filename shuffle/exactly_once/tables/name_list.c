@@ -76,8 +76,7 @@ void shuffle_names_set(struct shuffle_names *names, const struct shuffle_name *n
     const struct shuffle_name *known = shuffle_names_find(names, name->stage, name->name);
 
     if (known == NULL) {
-        names->items = array_grow(names->items, names->count, sizeof(copy));
-        names->items[names->count++] = copy;
+        *ARRAY_PUSH(names->items, names->count) = copy;
     } else {
         free_bytes(known);
         names->items[known - names->items] = copy;

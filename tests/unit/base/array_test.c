@@ -57,3 +57,18 @@ TEST(array_is_searched_by_the_first_field_of_its_items)
     assert_ptr_equal(array_find_text(texts, 2, sizeof(*texts), bytes_text("a")), texts[1]);
     assert_null(array_find_text(texts, 2, sizeof(*texts), bytes_text("b")));
 }
+
+TEST(pushed_items_are_stored_at_the_end_or_at_their_index)
+{
+    const int expected[] = {1, 2, 3, 4};
+    int *items = NULL;
+    size_t count = 0;
+
+    *ARRAY_PUSH_AT(items, count, 0) = 2;
+    *ARRAY_PUSH(items, count) = 4;
+    *ARRAY_PUSH_AT(items, count, 0) = 1;
+    *ARRAY_PUSH_AT(items, count, 2) = 3;
+    assert_int_equal(count, COUNT_OF(expected));
+    assert_memory_equal(items, expected, sizeof(expected));
+    free(items);
+}
