@@ -5,16 +5,16 @@
 #include "shuffle/data_path/context.h"
 
 struct shuffle_stored_placement {
-    struct shuffle_stored_placement *next;
     char stage[SHUFFLE_STAGE_MAX + 1];
-    struct shuffle_wire_sinks sinks; /* its bytes follow this struct in the same allocation */
+    struct shuffle_wire_sinks sinks; /* A copy that belongs to this struct. */
 };
 
 /* Stores a copy of the placement, which replaces the stage's previous one. */
 void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut_placement *p);
 
-/* Returns the stage's placement, or NULL if it has none. */
-const struct shuffle_stored_placement *shuffle_placements_find(
+/* Returns the stage's placement, or NULL if it has none. It is valid until a placement is stored
+ * or removed. */
+struct shuffle_stored_placement *shuffle_placements_find(
         const struct shuffle_streams *st, struct bytes stage);
 
 /* Returns the sinks of the stage's placement if at least one of them still exists. Otherwise

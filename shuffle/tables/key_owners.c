@@ -141,14 +141,23 @@ static struct shuffle_owner_table *table_of(
     return table;
 }
 
+void shuffle_placement_copy_with_owners(
+        struct shuffle_wire_sinks *copy, const struct shuffle_wire_sinks *sinks)
+{
+    size_t size = sinks->packed.size + sinks->owners.size;
+    struct writer w = writer_of(xmalloc(size), size);
+    struct bytes packed = writer_copy(&w, sinks->packed);
+    struct bytes owners = writer_copy(&w, sinks->owners);
+
+    shuffle_placement_free_sinks(copy);
+    *copy = (struct shuffle_wire_sinks){.epoch = sinks->epoch, .packed = packed, .owners = owners};
+}
+
 void shuffle_placement_copy_sinks(
         struct shuffle_wire_sinks *copy, const struct shuffle_wire_sinks *sinks)
 {
-    struct bytes packed =
-            bytes_of(xmemdup(sinks->packed.data, sinks->packed.size), sinks->packed.size);
-
-    shuffle_placement_free_sinks(copy);
-    *copy = (struct shuffle_wire_sinks){.epoch = sinks->epoch, .packed = packed};
+    shuffle_placement_copy_with_owners(
+            copy, &(struct shuffle_wire_sinks){.epoch = sinks->epoch, .packed = sinks->packed});
 }
 
 void shuffle_placement_free_sinks(const struct shuffle_wire_sinks *copy)

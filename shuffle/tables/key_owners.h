@@ -63,7 +63,11 @@ void shuffle_placement_close(struct shuffle_placement *p);
 /* Computes the id of a placement without building its table of owners. */
 uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *sinks);
 
-/* Replaces `copy`, which is zeroed or an earlier copy, with `sinks` without their `owners`. */
+/* Replaces `copy`, which is zeroed or an earlier copy, with `sinks`. */
+void shuffle_placement_copy_with_owners(
+        struct shuffle_wire_sinks *copy, const struct shuffle_wire_sinks *sinks);
+
+/* Like shuffle_placement_copy_with_owners, but omits the `owners`. */
 void shuffle_placement_copy_sinks(
         struct shuffle_wire_sinks *copy, const struct shuffle_wire_sinks *sinks);
 void shuffle_placement_free_sinks(const struct shuffle_wire_sinks *copy);

@@ -7,6 +7,7 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/exactly_once/tables/unfinished.h"
+#include "shuffle/tables/key_owners.h"
 
 /* --- placements --- */
 
@@ -14,11 +15,6 @@ struct commit_placement *commit_decided_find_placement(
         const struct commit_decided *d, struct bytes stage)
 {
     return array_find_text(d->placements, d->placements_count, sizeof(*d->placements), stage);
-}
-
-static void free_placement(struct commit_placement *placement)
-{
-    free((void *)(uintptr_t)placement->sinks.packed.data);
 }
 
 /* Appends an empty placement for the stage. If the table is full, a new stage evicts the oldest
@@ -29,7 +25,7 @@ static struct commit_placement *add_placement(struct commit_decided *d, struct b
     struct commit_placement *placement;
 
     if (d->placements_count == COMMIT_STAGES_MAX) {
-        free_placement(&d->placements[0]);
+        shuffle_placement_free_sinks(&d->placements[0].sinks);
         array_remove(d->placements, &d->placements_count, 0, 1, sizeof(*d->placements));
     }
     placement = &d->placements[d->placements_count++];
@@ -43,27 +39,18 @@ void commit_decided_set_placements(
 {
     for (size_t i = 0; i < count; i++) {
         struct commit_placement *placement = commit_decided_find_placement(d, placements[i].stage);
-        struct bytes packed = placements[i].sinks.packed;
-        struct bytes owners = placements[i].sinks.owners;
-        uint8_t *copy = xmalloc(packed.size + owners.size + 1);
-        struct writer w = writer_of(copy, packed.size + owners.size);
 
-        writer_put(&w, packed);
-        writer_put(&w, owners);
         if (placement == NULL) {
             placement = add_placement(d, placements[i].stage);
         }
-        free_placement(placement);
-        placement->sinks = (struct shuffle_wire_sinks){.epoch = placements[i].sinks.epoch,
-                .packed = bytes_of(copy, packed.size),
-                .owners = bytes_of(copy + packed.size, owners.size)};
+        shuffle_placement_copy_with_owners(&placement->sinks, &placements[i].sinks);
     }
 }
 
 static void clear_placements(struct commit_decided *d)
 {
     while (d->placements_count > 0) {
-        free_placement(&d->placements[--d->placements_count]);
+        shuffle_placement_free_sinks(&d->placements[--d->placements_count].sinks);
     }
 }
 
