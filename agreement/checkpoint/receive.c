@@ -5,6 +5,7 @@
  *
  * LaminarDB servers announce and ack only through KV entries, which identify an attempt by nothing
  * but its epoch. The version of an entry distinguishes attempts with the same epoch. */
+#include "base/array.h"
 #include "agreement/checkpoint/checkpoint.h"
 
 #include <stdlib.h>
@@ -199,12 +200,10 @@ static void supersede_running_attempt(
  * node's latest request that the attempt serves, or 0 if it serves none. */
 static uint64_t served_token(const struct checkpoint *c, const struct control_announcement *prepare)
 {
-    for (size_t i = 0; i < prepare->asked_count; i++) {
-        if (prepare->asked[i].node == c->options.id) {
-            return prepare->asked[i].token;
-        }
-    }
-    return 0;
+    const struct control_asked *asked =
+            array_find_id(prepare->asked, prepare->asked_count, sizeof(*asked), c->options.id);
+
+    return asked != NULL ? asked->token : 0;
 }
 
 /* Joins the attempt if possible, and returns whether it did. A node that the Prepare lists takes

@@ -4,20 +4,15 @@
 #include "base/macros.h"
 #include "base/sort.h"
 
-static size_t position_of(const struct shuffle_sink_accounts *all, uint64_t node)
-{
-    return sort_position(&node, all->items, all->count, sizeof(*all->items), sort_compare_id);
-}
-
 static struct shuffle_wire_credit account_of(const struct shuffle_sink *sink, uint64_t node)
 {
-    const struct shuffle_sink_accounts *all = &sink->accounts;
-    size_t at = position_of(all, node);
+    const struct shuffle_wire_credit *account =
+            sort_find_id(sink->accounts.items, sink->accounts.count, sizeof(*account), node);
 
-    if (at == all->count || all->items[at].node != node) {
+    if (account == NULL) {
         return (struct shuffle_wire_credit){.node = node};
     }
-    return all->items[at];
+    return *account;
 }
 
 static bool is_blank(struct shuffle_wire_credit account)
@@ -38,7 +33,7 @@ static void store_account(struct shuffle_sink *sink, struct shuffle_wire_credit 
 {
     struct shuffle_sink_accounts *all = &sink->accounts;
     struct shuffle_wire_credit before = account_of(sink, account.node);
-    size_t at = position_of(all, account.node);
+    size_t at = sort_position(&account, all->items, all->count, sizeof(account), sort_compare_id);
     bool is_held = account.bytes >= SHUFFLE_SENDER_WINDOW_BYTES;
 
     if (is_blank(before)) {

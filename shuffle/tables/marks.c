@@ -22,15 +22,12 @@ void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint
 bool shuffle_pending_outcomes_take(
         struct shuffle_pending_outcomes *pending, uint64_t cut_id, bool is_final)
 {
-    for (size_t i = 0; i < pending->count; i++) {
-        if (pending->cut_ids[i] == cut_id) {
-            if (is_final) {
-                remove_outcome(pending, i);
-            }
-            return true;
-        }
+    uint64_t *found = array_find_id(pending->cut_ids, pending->count, sizeof(*found), cut_id);
+
+    if (found != NULL && is_final) {
+        remove_outcome(pending, (size_t)(found - pending->cut_ids));
     }
-    return false;
+    return found != NULL;
 }
 
 bool shuffle_pending_echoes_is_full(const struct shuffle_pending_echoes *pending)

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stddef.h>
 
+#include "base/sort.h"
 #include "shuffle/wire/record.h"
 
 /* A receiver skips an unknown frame if its tag is in this range. */
@@ -117,25 +118,20 @@ bool shuffle_wire_is_same_sink(const struct shuffle_sink_id *a, const struct shu
     return a->node == b->node && a->generation == b->generation && a->number == b->number;
 }
 
+static int compare_node(const void *node, const void *packed_sink)
+{
+    struct reader r = reader_of(bytes_of(packed_sink, SHUFFLE_SINK_BYTES));
+    uint64_t id = reader_u64le(&r);
+
+    return sort_compare_id(node, &id);
+}
+
 size_t shuffle_wire_find_node(const struct shuffle_wire_sinks *sinks, uint64_t node)
 {
-    size_t first = 0;
-    size_t end = shuffle_wire_sinks_count(sinks);
+    size_t count = shuffle_wire_sinks_count(sinks);
+    size_t at = sort_position(&node, sinks->packed.data, count, SHUFFLE_SINK_BYTES, compare_node);
 
-    while (first < end) {
-        size_t middle = first + (end - first) / 2;
-        uint64_t id = shuffle_wire_sink_at(sinks, middle).node;
-
-        if (id == node) {
-            return middle;
-        }
-        if (id < node) {
-            first = middle + 1;
-        } else {
-            end = middle;
-        }
-    }
-    return shuffle_wire_sinks_count(sinks);
+    return at < count && shuffle_wire_sink_at(sinks, at).node == node ? at : count;
 }
 
 bool shuffle_wire_has_sink(
