@@ -306,9 +306,9 @@ static void put_notes(FILE *out, struct json_object *answer)
 }
 
 /* Shows, for example, "3 (weft-2)". */
-static void put_node(struct columns *c, struct json_object *sink)
+static void put_node(struct columns *c, struct json_object *sink, const char *field)
 {
-    struct bytes id = json_text(sink, "node");
+    struct bytes id = json_text(sink, field);
     char name[CELL_BYTES / 2];
 
     if (json_text(sink, "name").size == 0) {
@@ -319,32 +319,14 @@ static void put_node(struct columns *c, struct json_object *sink)
             format_printable(json_text(sink, "name"), name, sizeof(name)));
 }
 
-/* Lists the members of a group that is waiting, which reveals the missing or late ones. */
-static void put_members(FILE *out, struct json_object *group, const struct columns_style *style)
+static void cell_number(struct columns *c, struct json_object *row, const char *field)
 {
-    static const struct column columns[] = {
-            {"NODE", false, 0}, {"STATE", false, 0}, {"RANK", true, 0}, {"BARRIER", true, 0}};
-    struct json_object *members = json_field(group, "members");
-    struct columns c;
-
-    if (json_count(members) == 0) {
-        return;
-    }
-    columns_init(&c, columns, COUNT_OF(columns), style);
-    for (size_t i = 0; i < json_count(members); i++) {
-        struct json_object *member = json_item(members, i);
-
-        put_node(&c, member);
-        put_text(&c, json_text(member, "state"));
-        put_number(&c, member, "rank", "-");
-        put_text(&c, json_text(member, "barrier"));
-    }
-    columns_finish(&c, out);
+    put_number(c, row, field, "?");
 }
 
-static void put_group_state(struct columns *c, struct json_object *group)
+static void cell_group_state(struct columns *c, struct json_object *group, const char *field)
 {
-    if (bytes_equal_text(json_text(group, "state"), "failing")) {
+    if (bytes_equal_text(json_text(group, field), "failing")) {
         columns_coloured(c, bytes_text("failing"), COLUMNS_BAD);
     } else if (json_number(group, "running") > 0) {
         put_cell(c, json_text(group, "wait").size > 0 ? "waiting" : "running");
@@ -353,25 +335,34 @@ static void put_group_state(struct columns *c, struct json_object *group)
     }
 }
 
+/* A group that is waiting is followed by its members, which reveals the missing or late ones. */
 static void put_groups(FILE *out, struct json_object *groups, const struct columns_style *style)
 {
-    static const struct column columns[] = {{"GROUP", false, 0}, {"SIZE", true, 0},
-            {"RUNNING", true, 0}, {"JOINING", true, 0}, {"STATE", false, 0}};
-    struct columns c;
+    static const struct table_column groups_shown[] = {
+            {{"GROUP", false, 0}, "name", NULL},
+            {{"SIZE", true, 0}, "size", cell_number},
+            {{"RUNNING", true, 0}, "running", cell_number},
+            {{"JOINING", true, 0}, "joining", cell_number},
+            {{"STATE", false, 0}, "state", cell_group_state},
+    };
+    static const struct table_column members_shown[] = {
+            {{"NODE", false, 0}, "node", put_node},
+            {{"STATE", false, 0}, "state", NULL},
+            {{"RANK", true, 0}, "rank", NULL},
+            {{"BARRIER", true, 0}, "barrier", NULL},
+    };
 
-    columns_init(&c, columns, COUNT_OF(columns), style);
+    show_table(out, groups, groups_shown, COUNT_OF(groups_shown), style);
     for (size_t i = 0; i < json_count(groups); i++) {
-        put_text(&c, json_text(json_item(groups, i), "name"));
-        put_number(&c, json_item(groups, i), "size", "?");
-        put_number(&c, json_item(groups, i), "running", "?");
-        put_number(&c, json_item(groups, i), "joining", "?");
-        put_group_state(&c, json_item(groups, i));
-    }
-    columns_finish(&c, out);
-    for (size_t i = 0; i < json_count(groups); i++) {
-        if (json_text(json_item(groups, i), "wait").size > 0) {
-            show_template(out, json_item(groups, i), "\n{name}: {wait}\n");
-            put_members(out, json_item(groups, i), style);
+        struct json_object *group = json_item(groups, i);
+        struct json_object *members = json_field(group, "members");
+
+        if (json_text(group, "wait").size == 0) {
+            continue;
+        }
+        show_template(out, group, "\n{name}: {wait}\n");
+        if (json_count(members) > 0) {
+            show_table(out, members, members_shown, COUNT_OF(members_shown), style);
         }
     }
 }
@@ -396,7 +387,7 @@ static void put_peers(FILE *out, struct json_object *stage, const struct columns
         const char *absent =
                 bytes_equal_text(state, "gone") || bytes_equal_text(state, "crashed") ? "-" : "?";
 
-        put_node(&c, peer);
+        put_node(&c, peer, "node");
         put_text(&c, state);
         put_number(&c, peer, "rate_in", absent);
         put_number(&c, peer, "rate_out", absent);
@@ -464,7 +455,7 @@ static void put_sink(struct columns *c, struct json_object *stage, struct json_o
                         : json_text(sink, "error").size > 0 ? "failing"
                                                             : NULL;
 
-    put_node(c, sink);
+    put_node(c, sink, "node");
     if (json_field(sink, "partition") != NULL) {
         put_cell(c, "%" PRIu64 "/%" PRIu64, json_number(sink, "partition"),
                 json_number(stage, "partitions"));
@@ -525,7 +516,7 @@ static void put_workers(FILE *out, struct json_object *sinks, const struct colum
         struct json_object *sink = json_item(sinks, i);
 
         if (json_field(sink, "processed_per_minute") != NULL) {
-            put_node(&c, sink);
+            put_node(&c, sink, "node");
             put_cell(&c, "%" PRIu64, json_number(sink, "pid"));
             put_number(&c, sink, "stored_per_minute", "?");
             put_number(&c, sink, "processed_per_minute", "?");

@@ -25,6 +25,17 @@ struct bytes show_field(
  * the second. A part in brackets is printed only if its first field has a value. */
 void show_template(FILE *out, struct json_object *object, const char *template);
 
+struct table_column {
+    struct column column;
+    const char *field;
+    /* Adds the cell. If this is NULL, the cell shows the value of the field. */
+    void (*cell)(struct columns *c, struct json_object *row, const char *field);
+};
+
+/* Prints a table with a row for each item of the array `rows`. */
+void show_table(FILE *out, struct json_object *rows, const struct table_column *shown, size_t count,
+        const struct columns_style *style);
+
 /* A view prints one kind of answer. */
 typedef void show_view(struct json_object *answer, const struct columns_style *style, FILE *out);
 void show_answer(show_view *view, struct bytes json, const struct columns_style *style, FILE *out);

@@ -174,15 +174,8 @@ void show_template(FILE *out, struct json_object *object, const char *template)
 
 /* --- tables --- */
 
-struct table_column {
-    struct column column;
-    const char *field;
-    /* Adds the cell. If this is NULL, the cell shows the value of the field. */
-    void (*cell)(struct columns *c, struct json_object *row, const char *field);
-};
-
-static void put_table(FILE *out, struct json_object *rows, const struct table_column *shown,
-        size_t count, const struct columns_style *style)
+void show_table(FILE *out, struct json_object *rows, const struct table_column *shown, size_t count,
+        const struct columns_style *style)
 {
     struct column columns[COLUMNS_MAX];
     struct columns c;
@@ -224,7 +217,7 @@ void show_keyring(struct json_object *answer, const struct columns_style *style,
             {{"MISSING", true, 0}, "missing", cell_count},
     };
 
-    put_table(out, answer, shown, COUNT_OF(shown), style);
+    show_table(out, answer, shown, COUNT_OF(shown), style);
 }
 
 /* --- members --- */
@@ -314,7 +307,7 @@ void show_members(struct json_object *answer, const struct columns_style *style,
     for (size_t i = 0; i < json_count(answer); i++) {
         has_zones |= has_value(json_item(answer, i), "zone");
     }
-    put_table(out, answer, shown, COUNT_OF(shown) - (has_zones ? 0 : 1), style);
+    show_table(out, answer, shown, COUNT_OF(shown) - (has_zones ? 0 : 1), style);
     put_critical_zones(answer, out);
 }
 
@@ -604,7 +597,7 @@ static void put_rows(FILE *out, struct json_object *rows, const struct table_col
 {
     if (json_count(rows) > 0) {
         (void)fputc('\n', out);
-        put_table(out, rows, shown, count, style);
+        show_table(out, rows, shown, count, style);
     }
 }
 
@@ -751,7 +744,7 @@ void show_checkpoints(struct json_object *answer, const struct columns_style *st
             {{"REASON", false, 0}, "reason", NULL},
     };
 
-    put_table(out, answer, shown, COUNT_OF(shown), style);
+    show_table(out, answer, shown, COUNT_OF(shown), style);
 }
 
 /* --- KV entries and health --- */
