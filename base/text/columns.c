@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/array.h"
 #include "base/macros.h"
@@ -151,6 +152,25 @@ void columns_put_text(struct bytes text, FILE *out)
 
     (void)fputs(copy, out);
     free(copy);
+}
+
+void columns_put_wrapped(FILE *out, int width, const char *margin, int indent, const char *text)
+{
+    int column = indent;
+
+    while (*text != '\0') {
+        int spaces = (int)strspn(text, " ");
+        int size = spaces + (int)strcspn(text + spaces, " \n");
+
+        if (size == 0 || (column > indent && column + size > width)) {
+            column = fprintf(out, "\n%-*s", indent, margin) - 1;
+            text += size == 0 ? 1 : spaces;
+        } else {
+            column += fprintf(out, "%.*s", size, text);
+            text += size;
+        }
+    }
+    (void)fputc('\n', out);
 }
 
 void columns_put_json(struct bytes json, FILE *out)

@@ -65,6 +65,10 @@ void columns_finish(struct columns *c, FILE *out);
 /* Prints text with its control characters as escapes. */
 void columns_put_text(struct bytes text, FILE *out);
 
+/* Prints text from column `indent`, and breaks it between words into lines of `width` bytes. Each
+ * line after the first begins with `margin`, which is padded to `indent`. Nothing is escaped. */
+void columns_put_wrapped(FILE *out, int width, const char *margin, int indent, const char *text);
+
 /* Prints JSON. Strings may contain control characters above U+001F, which are replaced with
  * equivalent escapes. */
 void columns_put_json(struct bytes json, FILE *out);

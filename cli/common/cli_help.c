@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/macros.h"
+#include "base/text/columns.h"
 #include "base/writer.h"
 #include "cli/common/cli_verbs.h"
 
@@ -57,26 +58,6 @@ static bool begins(const char *text, const char *prefix)
     return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* Prints text from column `indent`, and breaks its lines between words. */
-static void print_wrapped(FILE *out, const char *text, int indent)
-{
-    int column = indent;
-
-    while (*text != '\0') {
-        int spaces = (int)strspn(text, " ");
-        int size = spaces + (int)strcspn(text + spaces, " \n");
-
-        if (size == 0 || (column > indent && column + size > LINE_COLUMNS)) {
-            column = fprintf(out, "\n%*s", indent, "") - 1;
-            text += size == 0 ? 1 : spaces;
-        } else {
-            column += fprintf(out, "%.*s", size, text);
-            text += size;
-        }
-    }
-    (void)fputc('\n', out);
-}
-
 /* --- the page --- */
 
 /* Prints a line of the page without its markup. Code is put in quotes, unless it is a flag or a
@@ -108,7 +89,7 @@ static void print_paragraph(FILE *out, const char *at, int indent)
     }
     writer_u8(&w, '\0');
     assert(!w.failed);
-    print_wrapped(out, text, indent);
+    columns_put_wrapped(out, LINE_COLUMNS, "", indent, text);
 }
 
 /* Prints the paragraphs between a heading and the next one, except for the usage and the lists. */
@@ -217,13 +198,12 @@ static void print_common_flags(FILE *out, const struct cli_flag_list *list)
 
 static void print_program(FILE *out)
 {
-    print_wrapped(out,
+    columns_put_wrapped(out, LINE_COLUMNS, "", 0,
             "Weft connects the copies of your program across machines, without a broker. Peers "
             "send to a node, the members of a group send to a rank in rounds, and sources send to "
             "the sink that owns a key, which can commit each record exactly once. Peers and groups "
             "use a library for C or Python, and peers also one for Rust; see weft help peers. To "
-            "try Weft out, run weft dev.",
-            0);
+            "try Weft out, run weft dev.");
     (void)fputs("\nusage: weft COMMAND [ARGUMENT…] [FLAG…]\n", out);
     for (size_t i = 0; i < COUNT_OF(sections); i++) {
         (void)fprintf(out, "\n%s:\n", sections[i].heading);
@@ -233,7 +213,7 @@ static void print_program(FILE *out)
     }
     print_flags(out, NULL, &cli_common_flags);
     print_flag(out, NULL, &cli_flags[CLI_PROGRAM_VERSION]);
-    print_wrapped(out,
+    columns_put_wrapped(out, LINE_COLUMNS, "", 0,
             "\nFlags may come before or after the arguments. Everything after "
             "-- is an argument. Run weft COMMAND --help for the details of a "
             "command. Paths that begin with docs/ are pages of the manual. They are in the source "
@@ -241,8 +221,7 @@ static void print_program(FILE *out)
             "/usr/local.\n\n"
             "The exit code is 0 for success, 1 for failure or a negative "
             "answer, 2 for incorrect usage, 3 if no node answers, 5 after a "
-            "timeout, and 78 if the configuration is invalid.",
-            0);
+            "timeout, and 78 if the configuration is invalid.");
     (void)fputs("\nexample: weft dev\n", out);
 }
 
@@ -290,7 +269,7 @@ void cli_help(const struct cli *cli, FILE *out)
     if (cli->has_verb) {
         print_verb(out, cli->verb);
     } else if (cli->group != NULL && strcmp(cli->group, CLI_PEERS_TOPIC) == 0) {
-        print_wrapped(out, peers_topic, 0);
+        columns_put_wrapped(out, LINE_COLUMNS, "", 0, peers_topic);
     } else if (cli->group != NULL) {
         print_group(out, cli->group);
     } else {

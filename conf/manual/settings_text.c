@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/text/columns.h"
 #include "conf/value.h"
 
 enum {
@@ -16,21 +17,8 @@ static bool begins_section(size_t i)
 /* Prints one paragraph of comment, wrapped at spaces. */
 static void print_comment(const char *text, FILE *out)
 {
-    size_t column = 0;
-
-    while (*text != '\0') {
-        size_t word = strcspn(text, " ");
-
-        if (column == 0 || column + 1 + word > COLUMNS) {
-            (void)fprintf(out, "%s#", column == 0 ? "" : "\n");
-            column = 1;
-        }
-        (void)fprintf(out, " %.*s", (int)word, text);
-        column += 1 + word;
-        text += word;
-        text += strspn(text, " ");
-    }
-    (void)fputc('\n', out);
+    (void)fputs("# ", out);
+    columns_put_wrapped(out, COLUMNS, "#", 2, text);
 }
 
 void settings_print_sample(FILE *out)
