@@ -119,13 +119,6 @@ size_t format_control_size(struct bytes text, unsigned *code)
     return (*code >= 0x2028 && *code <= 0x202E) || (*code >= 0x2066 && *code <= 0x2069) ? 3 : 0;
 }
 
-static size_t control_size(struct bytes text)
-{
-    unsigned code;
-
-    return format_control_size(text, &code);
-}
-
 const char *format_printable(struct bytes text, char *out, size_t capacity)
 {
     size_t used = 0;
@@ -190,8 +183,9 @@ static const char *escaped_word(const char *word, char *out, size_t capacity)
 
     while (text.size > 0 && used + 3 * FORMAT_ESCAPE_BYTES + 2 <= capacity) {
         uint8_t c = text.data[0];
+        unsigned code;
 
-        for (size_t left = control_size(text); left > 0; left--) {
+        for (size_t left = format_control_size(text, &code); left > 0; left--) {
             used += (size_t)snprintf(out + used, capacity - used, "\\x%02x", text.data[0]);
             text = bytes_skip(text, 1);
             c = 0;
@@ -208,7 +202,9 @@ static const char *escaped_word(const char *word, char *out, size_t capacity)
 
 static bool has_control(struct bytes text)
 {
-    while (text.size > 0 && control_size(text) == 0) {
+    unsigned code;
+
+    while (text.size > 0 && format_control_size(text, &code) == 0) {
         text = bytes_skip(text, 1);
     }
     return text.size > 0;
