@@ -186,16 +186,13 @@ static void log_change(struct node *n, struct node_report *report)
 
 /* --- writing --- */
 
-/* Copies as much of the text as fits. A NUL would hide the rest, so it becomes a space. */
+/* Copies as much of the text as fits, without the dots that format_shortened would append. */
 static void copy_text(char *out, size_t capacity, struct bytes text)
 {
     if (text.size >= capacity) {
         text = bytes_shorten_utf8(text, capacity - 1);
     }
-    for (size_t i = 0; i < text.size; i++) {
-        out[i] = (char)(text.data[i] == 0 ? ' ' : text.data[i]);
-    }
-    out[text.size] = '\0';
+    (void)format_shortened(text, out, capacity);
 }
 
 static void drop(struct node_programs *table, size_t index)
