@@ -12,9 +12,9 @@
 #include "api/client_posix.h"
 #include "base/array.h"
 #include "base/files/descriptor_posix.h"
+#include "base/files/listing_posix.h"
 #include "base/writer.h"
 #include "clients/c/exactly_once/files/epoch_marker_posix.h"
-#include "clients/c/exactly_once/files/listing_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {

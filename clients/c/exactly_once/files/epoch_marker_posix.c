@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
-#include "clients/c/exactly_once/files/listing_posix.h"
+#include "base/files/listing_posix.h"
 
 enum {
     FILE_MODE = 0666, /* before the umask is applied */

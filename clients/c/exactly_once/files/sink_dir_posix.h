@@ -31,8 +31,8 @@
  * the cause. */
 #pragma once
 
+#include "base/files/listing_posix.h"
 #include "clients/c/exactly_once/files/commit_files.h"
-#include "clients/c/exactly_once/files/listing_posix.h"
 
 #define SINK_DIR_HIDDEN ".weft"
 #define SINK_DIR_ATTRIBUTE "user.weft." /* followed by the stage */
