@@ -7,18 +7,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-DIR *descriptor_list(int directory)
-{
-    /* Unlike dup(), reopening yields a descriptor with its own read position. */
-    int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *list = fd < 0 ? NULL : fdopendir(fd);
-
-    if (list == NULL) {
-        descriptor_close(&fd);
-    }
-    return list;
-}
-
 bool descriptor_rename_exclusive(
         int from_directory, const char *from, int to_directory, const char *to)
 {

@@ -1,7 +1,6 @@
-/* Operations on open files and directories: closing, listing, renaming, ownership and writeback. */
+/* Operations on open files and directories: closing, renaming, ownership and writeback. */
 #pragma once
 
-#include <dirent.h>
 #include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -30,10 +29,6 @@ static inline bool descriptor_has_name(int fd, int parent, const char *name, int
     return fstatat(parent, name, &entry, flags) == 0 && fstat(fd, &file) == 0 &&
            file.st_ino == entry.st_ino && file.st_dev == entry.st_dev;
 }
-
-/* Opens a directory stream that starts at the first entry. The caller closes it with closedir,
- * which leaves `directory` open. Returns NULL and sets errno on failure. */
-DIR *descriptor_list(int directory);
 
 /* Like renameat, but fails with EEXIST if `to` exists. Returns false and sets errno on failure.
  * On file systems without RENAME_NOREPLACE, such as NFS, the check and the rename are separate

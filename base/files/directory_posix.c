@@ -1,6 +1,5 @@
 #include "base/files/directory_posix.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -8,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
+#include "base/files/listing_posix.h"
 
 enum {
     FILE_MODE = 0666,
@@ -39,23 +39,12 @@ static int open_file(const struct directory *d, const char *name, int flags)
 static int list(struct directory *d, const char *name,
         void (*visit)(void *context, const char *entry), void *context)
 {
-    int fd = open_file(d, name, O_RDONLY | O_DIRECTORY);
-    DIR *entries = fd < 0 ? NULL : fdopendir(fd);
-    const struct dirent *entry;
-    int rc;
+    struct listing entries = listing_open_at(d->fd, name);
 
-    if (entries == NULL) {
-        descriptor_close(&fd);
-        return directory_posix_error(d);
+    while (listing_next(&entries)) {
+        visit(context, entries.name);
     }
-    while ((errno = 0, entry = readdir(entries)) != NULL) {
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
-            visit(context, entry->d_name);
-        }
-    }
-    rc = result(d, errno == 0);
-    (void)closedir(entries);
-    return rc;
+    return result(d, listing_close(&entries));
 }
 
 static uint64_t nanoseconds(struct timespec time)

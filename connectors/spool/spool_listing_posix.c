@@ -18,6 +18,7 @@
 #include "base/array.h"
 #include "base/files/descriptor_posix.h"
 #include "base/files/directory_posix.h"
+#include "base/files/listing_posix.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
@@ -115,33 +116,21 @@ static bool is_own_file(const char *name)
 {
     struct bytes text = bytes_text(name);
 
-    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ||
-           bytes_starts_with(text, bytes_text(SPOOL_SOURCE_FILE)) ||
+    return bytes_starts_with(text, bytes_text(SPOOL_SOURCE_FILE)) ||
            bytes_starts_with(text, bytes_text(SPOOL_TAKEN_PREFIX)) ||
            bytes_starts_with(text, bytes_text(SPOOL_HELD_PREFIX));
 }
 
 /* Classifies an entry without a system call, so that ignored files cost very little. */
-static enum spool_state classify(const struct spool_listing *l, const struct dirent *found)
+static enum spool_state classify(const struct spool_listing *l, const struct listing *found)
 {
-    const char *name = found->d_name;
+    const char *name = found->name;
 
     return name[0] == '.'                   ? SPOOL_HIDDEN
-           : found->d_type == DT_DIR        ? SPOOL_SUBDIRECTORY
+           : found->type == DT_DIR          ? SPOOL_SUBDIRECTORY
            : !is_included(name, l->include) ? SPOOL_NOT_INCLUDED
            : is_temporary(name, l->include) ? SPOOL_TEMPORARY
                                             : SPOOL_READY;
-}
-
-static const struct dirent *next_entry(DIR *list)
-{
-    const struct dirent *found;
-
-    do {
-        errno = 0;
-        found = readdir(list);
-    } while (found != NULL && is_own_file(found->d_name));
-    return found;
 }
 
 static void append(struct spool_listing *l, const char *name, enum spool_state state)
@@ -153,29 +142,26 @@ static void append(struct spool_listing *l, const char *name, enum spool_state s
 
 /* readdir may miss a file that arrives while it runs, and yet return one that arrives later. To
  * keep files in order, a first pass finds the last name, and the second pass leaves later names
- * for the next listing. Returns 0 or an errno. */
-static int read_entries(struct spool_listing *l, DIR *list)
+ * for the next listing. */
+static void read_entries(struct spool_listing *l, struct listing *list)
 {
     char last[DIRECTORY_NAME_BYTES] = "";
-    const struct dirent *found;
 
-    while ((found = next_entry(list)) != NULL) {
-        if (strcmp(found->d_name, last) > 0 && classify(l, found) == SPOOL_READY) {
-            (void)snprintf(last, sizeof(last), "%s", found->d_name);
+    while (listing_next(list)) {
+        if (strcmp(list->name, last) > 0 && classify(l, list) == SPOOL_READY) {
+            (void)snprintf(last, sizeof(last), "%s", list->name);
         }
     }
-    if (errno != 0) {
-        return errno;
+    if (list->stream != NULL) {
+        rewinddir(list->stream);
     }
-    rewinddir(list);
-    while ((found = next_entry(list)) != NULL) {
-        enum spool_state state = classify(l, found);
+    while (listing_next(list)) {
+        enum spool_state state = classify(l, list);
 
-        if (state != SPOOL_READY || strcmp(found->d_name, last) <= 0) {
-            append(l, found->d_name, state);
+        if (!is_own_file(list->name) && (state != SPOOL_READY || strcmp(list->name, last) <= 0)) {
+            append(l, list->name, state);
         }
     }
-    return errno;
 }
 
 static int compare_names(const void *a, const void *b)
@@ -267,21 +253,16 @@ static void observe_all(struct spool_listing *l, int directory)
 bool spool_listing_refresh(struct spool_listing *l, int directory)
 {
     struct spool_listing old = *l;
-    DIR *list = descriptor_list(directory);
-    int reason;
+    struct listing list = listing_open(directory);
 
-    if (list == NULL) {
-        return false;
-    }
     l->entries = NULL;
     l->count = 0;
     l->listed_ms = client_now_ms();
-    reason = read_entries(l, list);
-    (void)closedir(list);
-    if (reason != 0) {
+    read_entries(l, &list);
+    if (!listing_close(&list)) {
         free_entries(l->entries, l->count);
         *l = old;
-        errno = reason;
+        errno = list.error;
         return false;
     }
     if (l->count > 0) {

@@ -14,6 +14,7 @@
 #include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "base/files/directory_posix.h"
+#include "base/files/listing_posix.h"
 #include "base/keyring.h"
 #include "base/macros.h"
 #include "base/text/format.h"
@@ -109,19 +110,16 @@ static void check_held_file(struct spool *s, const char *name)
 
 static void check_held(struct spool *s)
 {
-    DIR *list = descriptor_list(s->fd);
-    const struct dirent *entry;
+    struct listing list = listing_open(s->fd);
     uint64_t pause_ms = IDLE_PAUSE_MS + s->listing.count;
 
-    while (list != NULL && (entry = readdir(list)) != NULL) {
-        if (bytes_starts_with(bytes_text(entry->d_name), bytes_text(SPOOL_HELD_PREFIX))) {
+    while (listing_next(&list)) {
+        if (bytes_starts_with(bytes_text(list.name), bytes_text(SPOOL_HELD_PREFIX))) {
             pause_ms += HELD_FILE_MS;
-            check_held_file(s, entry->d_name);
+            check_held_file(s, list.name);
         }
     }
-    if (list != NULL) {
-        (void)closedir(list);
-    }
+    (void)listing_close(&list);
     s->held_due_ms = client_now_ms() + pause_ms;
 }
 
@@ -613,24 +611,21 @@ int spool_check_all_sent(const struct spool *s, struct error *err)
 /* Adds the sizes of the files to `bytes`. Returns false if a listed file has vanished. */
 static bool add_sizes(const struct spool *s, uint64_t *bytes)
 {
-    DIR *list = descriptor_list(s->fd);
-    const struct dirent *entry;
+    struct listing list = listing_open(s->fd);
     bool is_complete = true;
     struct stat file;
 
-    while (list != NULL && (entry = readdir(list)) != NULL) {
-        if (bytes_starts_with(bytes_text(entry->d_name), bytes_text(SPOOL_SOURCE_FILE))) {
+    while (listing_next(&list)) {
+        if (bytes_starts_with(bytes_text(list.name), bytes_text(SPOOL_SOURCE_FILE))) {
             continue;
         }
-        if (fstatat(s->fd, entry->d_name, &file, AT_SYMLINK_NOFOLLOW) != 0) {
+        if (fstatat(s->fd, list.name, &file, AT_SYMLINK_NOFOLLOW) != 0) {
             is_complete &= errno != ENOENT;
         } else if (S_ISREG(file.st_mode)) {
             *bytes += (uint64_t)file.st_size;
         }
     }
-    if (list != NULL) {
-        (void)closedir(list);
-    }
+    (void)listing_close(&list);
     return is_complete;
 }
 
