@@ -7,6 +7,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* The permissions of new files and directories, before the umask is applied. */
+enum {
+    FILE_MODE = 0666,
+    DIRECTORY_MODE = 0777,
+};
+
 /* Closes `*fd` unless it is negative, and sets it to -1. Preserves errno. */
 static inline void descriptor_close(int *fd)
 {

@@ -9,11 +9,6 @@
 #include "base/files/descriptor_posix.h"
 #include "base/files/listing_posix.h"
 
-enum {
-    FILE_MODE = 0666,
-    DIRECTORY_MODE = 0777,
-};
-
 int directory_posix_error(struct directory *d)
 {
     d->error = errno;

@@ -19,10 +19,6 @@
 #include "connectors/common/cmd.h"
 #include "connectors/common/progress_posix.h"
 
-enum {
-    DIRECTORY_MODE = 0777,
-};
-
 static int fail_in_directory(const struct pipe_directory *d, const char *action, const char *name)
 {
     return cmd_fail(

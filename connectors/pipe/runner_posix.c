@@ -20,7 +20,6 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    FILE_MODE = 0666,
     RETRY_MS = 1000,
     RETRY_MAX_MS = 60000,
     WAIT_MS = 50, /* The pause between two checks for room or for a lock. */

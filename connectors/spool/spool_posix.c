@@ -20,8 +20,6 @@
 #include "base/text/format.h"
 
 enum {
-    DIRECTORY_MODE = 0777,
-    FILE_MODE = 0666,
     POLL_MS = 100,
     IDLE_PAUSE_MS = 2000, /* The longest pause when idle. Each entry adds 1 ms. */
     /* The longest pause while a file is waiting. Every WAITING_ENTRIES_PER_MS entries add 1 ms. */

@@ -6,10 +6,6 @@
 
 #include "base/files/descriptor_posix.h"
 
-enum {
-    FILE_MODE = 0666, /* before the umask is applied */
-};
-
 /* NFS grants an exclusive lock only on a file that is open for writing. A local file system also
  * accepts a read-only descriptor, which is all that we may get for the file of another user. */
 static int open_file(int parent_fd)

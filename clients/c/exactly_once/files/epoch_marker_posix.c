@@ -7,10 +7,6 @@
 #include "base/files/descriptor_posix.h"
 #include "base/files/listing_posix.h"
 
-enum {
-    FILE_MODE = 0666, /* before the umask is applied */
-};
-
 void epoch_marker_name(const struct commit_file *file, const char *suffix,
         char name[static EPOCH_MARKER_NAME_BYTES])
 {

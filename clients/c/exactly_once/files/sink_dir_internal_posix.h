@@ -12,7 +12,6 @@
 enum {
     /* How often an operation is tried while other processes remove what it needs. */
     ATTEMPTS_MAX = 16,
-    FILE_MODE = 0666, /* before the umask is applied */
     ATTRIBUTE_BYTES = sizeof(SINK_DIR_ATTRIBUTE) + SHUFFLE_STAGE_MAX,
 };
 

@@ -12,10 +12,6 @@
 #include "clients/c/exactly_once/files/epoch_marker_posix.h"
 #include "clients/c/exactly_once/files/sink_dir_internal_posix.h"
 
-enum {
-    DIRECTORY_MODE = 0777, /* before the umask is applied */
-};
-
 /* --- messages --- */
 
 /* A long path is truncated so that the cause still fits. */
