@@ -14,6 +14,7 @@
 
 #include "base/bytes.h"
 #include "base/files/descriptor_posix.h"
+#include "base/files/directory_posix.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "conf/key_file_posix.h"
@@ -84,7 +85,7 @@ static bool make_stamp(const struct store *s, char stamp[static STAMP_BYTES])
 
     return fstatat(s->dir_fd, "identity", &file, 0) == 0 &&
            snprintf(stamp, STAMP_BYTES, "%020" PRIu64 " %020" PRIu64 "\n", (uint64_t)file.st_ino,
-                   (uint64_t)file.st_ctim.tv_sec * 1000000000 + (uint64_t)file.st_ctim.tv_nsec) > 0;
+                   directory_posix_status(&file).changed_ns) > 0;
 }
 
 static bool has_valid_stamp(const struct store *s)
@@ -194,22 +195,16 @@ static const struct file {
 static int read_file(struct store *s, const char *dir, const struct file *file, struct error *err)
 {
     uint8_t text[DECISIONS_BYTES_MAX + 1];
-    int fd = openat(s->dir_fd, file->name, O_RDONLY | O_CLOEXEC);
+    struct directory d = directory_posix(s->dir_fd, dir);
     char name[32];
-    ssize_t size = -1;
+    size_t size;
 
-    if (fd < 0 && errno == ENOENT) {
-        return 0;
-    }
-    if (fd >= 0) {
-        size = read(fd, text, sizeof(text));
-        (void)close(fd);
-    }
-    if (size < 0) {
+    if (d.ops->read(&d, file->name, text, sizeof(text), &size) != 0) {
         (void)snprintf(name, sizeof(name), "/%s", file->name);
-        return fail_at(err, "read", dir, name);
+        errno = d.error;
+        return errno == ENOENT ? 0 : fail_at(err, "read", dir, name);
     }
-    return file->parse(s, bytes_of(text, (size_t)size))
+    return file->parse(s, bytes_of(text, size))
                    ? 0
                    : error_set(err, ERR_INVALID, "%s/%s %s", dir, file->name, file->damage_message);
 }
@@ -230,15 +225,13 @@ static int read_all(struct store *s, const char *dir, struct error *err)
 /* A new directory survives a crash only after its parent was synced. */
 static int sync_parent(const struct store *s, const char *dir, struct error *err)
 {
-    int fd = openat(s->dir_fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int code = 0;
+    struct directory d = directory_posix(s->dir_fd, dir);
 
-    if (fd < 0 || fsync(fd) != 0) {
-        code = error_set(err, ERR_IO, "cannot sync the parent of node.data_dir \"%s\": %s", dir,
-                strerror(errno));
+    if (d.ops->sync(&d, "..") != 0) {
+        return error_set(err, ERR_IO, "cannot sync the parent of node.data_dir \"%s\": %s", dir,
+                strerror(d.error));
     }
-    descriptor_close(&fd);
-    return code;
+    return 0;
 }
 
 int store_open(struct store *s, const char *dir, bool shares_process, struct error *err)
