@@ -45,7 +45,7 @@ static int remove_batches(void *context, uint64_t epoch, struct error *err)
     }
     rc = batch_files_open(&files, d->in, d->files.stage, err);
     if (rc == 0) {
-        rc = batch_files_list(&files, err);
+        rc = batch_files_list(&files, UINT64_MAX, err);
         rc = rc == 0 ? batch_files_remove(&files, epoch, err) : rc;
         batch_files_close(&files);
     }

@@ -262,7 +262,7 @@ static int remove_processed_batches(struct batch_sink *s)
         rc = batch_files_check_gap(&found, s->after, &s->error);
     }
     if (rc == 0) {
-        rc = batch_files_list(&found, &s->error);
+        rc = batch_files_list(&found, UINT64_MAX, &s->error);
     }
     if (rc == 0) {
         found.needs_sync = true; /* The previous program may have crashed before its last sync. */

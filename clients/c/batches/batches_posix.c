@@ -362,7 +362,7 @@ static int skip_processed(struct weft_batches *b)
 {
     batch_sink_note_taken(b->sink, b->current_number);
     if (batch_files_open(&b->files, b->sink->path, b->sink->stage, &b->error) != 0 ||
-            batch_files_list_until(&b->files, b->current_number, &b->error) != 0 ||
+            batch_files_list(&b->files, b->current_number, &b->error) != 0 ||
             batch_files_remove(&b->files, b->current_number, &b->error) != 0) {
         return fail_batches(EIO);
     }

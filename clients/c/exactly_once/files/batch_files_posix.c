@@ -248,7 +248,7 @@ static bool add_name(struct batch_files *f, struct batch_name name)
     return true;
 }
 
-int batch_files_list_until(struct batch_files *f, uint64_t epoch, struct error *err)
+int batch_files_list(struct batch_files *f, uint64_t epoch, struct error *err)
 {
     size_t known = f->names_count;
     struct batch_name latest = known > 0 ? f->names[known - 1] : (struct batch_name){0};
@@ -277,11 +277,6 @@ int batch_files_list_until(struct batch_files *f, uint64_t epoch, struct error *
     return rc;
 }
 
-int batch_files_list(struct batch_files *f, struct error *err)
-{
-    return batch_files_list_until(f, UINT64_MAX, err);
-}
-
 /* Renaming a file sets its change time, so that is the time of its commit. */
 static void add_usage(struct batch_usage *usage, uint64_t epoch, const struct stat *file)
 {
@@ -305,7 +300,7 @@ int batch_files_measure(const char *path, const char *stage, uint64_t ready,
     int rc = batch_files_open(&f, path, stage, err);
 
     *usage = (struct batch_usage){.bytes = 0};
-    rc = rc == 0 ? batch_files_list(&f, err) : rc;
+    rc = rc == 0 ? batch_files_list(&f, UINT64_MAX, err) : rc;
     for (size_t i = 0; i < f.names_count; i++) {
         batch_files_name(&f, i, name);
         if (fstatat(f.fd, name, &file, 0) == 0) {
@@ -411,7 +406,7 @@ int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err)
     int rc;
 
     if (f->names_first == f->names_count && f->listed_epoch < *epoch) {
-        rc = batch_files_list_until(f, *epoch, err);
+        rc = batch_files_list(f, *epoch, err);
         if (rc != 0) {
             return rc;
         }

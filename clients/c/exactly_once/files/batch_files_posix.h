@@ -78,11 +78,8 @@ struct batch_files {
 int batch_files_open(struct batch_files *f, const char *path, const char *stage, struct error *err);
 void batch_files_close(struct batch_files *f);
 
-/* Appends the files that have been committed after the known ones to `names`. */
-int batch_files_list(struct batch_files *f, struct error *err);
-
-/* Like batch_files_list, but omits the files after this epoch. */
-int batch_files_list_until(struct batch_files *f, uint64_t epoch, struct error *err);
+/* Appends the files that have been committed after the known ones to `names`, up to this epoch. */
+int batch_files_list(struct batch_files *f, uint64_t epoch, struct error *err);
 
 /* Formats the name of the known file with this index. */
 void batch_files_name(
