@@ -5,16 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "clients/c/exactly_once/files/commit_files.h"
 #include "connectors/pipe/pipe_files.h"
 #include "connectors/spool/spool_format.h"
 
 #define UNCHECKED_PREFIX ".unchecked-"
-
-static uint64_t lower(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* Parses `prefix`, followed by an epoch and perhaps by a pipe's token. */
 static uint64_t epoch_after(const char *prefix, const char *name)
@@ -42,7 +38,7 @@ static void add_marker(void *context, const char *name)
 {
     struct unsent *u = context;
 
-    u->input = lower(u->input, epoch_after(UNCHECKED_PREFIX, name));
+    u->input = MIN(u->input, epoch_after(UNCHECKED_PREFIX, name));
 }
 
 static void add_batch(void *context, const char *name)
@@ -53,7 +49,7 @@ static void add_batch(void *context, const char *name)
 
     if (commit_files_parse_final(&file, stage, name) ||
             (commit_files_parse(&file, stage, name) && file.epoch != 0)) {
-        u->input = lower(u->input, file.epoch);
+        u->input = MIN(u->input, file.epoch);
     }
 }
 
@@ -61,8 +57,8 @@ static void add_output(void *context, const char *name)
 {
     struct unsent *u = context;
 
-    u->output = lower(u->output, epoch_after("", name));
-    u->taken = lower(u->taken, unsent_taken_epoch(name));
+    u->output = MIN(u->output, epoch_after("", name));
+    u->taken = MIN(u->taken, unsent_taken_epoch(name));
 }
 
 static int survey(struct unsent *u, const char *place, void (*add)(void *context, const char *name),
@@ -85,7 +81,9 @@ int unsent_survey(struct unsent *u, struct error *err)
 
 uint64_t unsent_first(const struct unsent *u, bool is_name_known)
 {
-    return lower(lower(u->input, u->output), is_name_known ? UNSENT_NONE : u->taken);
+    uint64_t first = MIN(u->input, u->output);
+
+    return is_name_known ? first : MIN(first, u->taken);
 }
 
 static const char *marker_name(const struct unsent *u, char name[static PIPE_NAME_BYTES])
