@@ -34,6 +34,16 @@ void descriptor_inherit_owner(int dir_fd, int fd)
     }
 }
 
+int descriptor_create(int dir_fd, const char *name, int flags, mode_t mode)
+{
+    int fd = openat(dir_fd, name, flags | O_CREAT | O_NOFOLLOW | O_CLOEXEC, mode);
+
+    if (fd >= 0) {
+        descriptor_inherit_owner(dir_fd, fd);
+    }
+    return fd;
+}
+
 /* The end of the file is excluded, because the next write would dirty its pages again. */
 void descriptor_write_back(int fd, size_t *pending, size_t size)
 {

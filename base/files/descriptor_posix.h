@@ -48,6 +48,9 @@ bool descriptor_rename_exclusive(
  * Running a program once as root must not leave files that the directory's owner cannot open. */
 void descriptor_inherit_owner(int dir_fd, int fd);
 
+/* Like openat with O_CREAT and O_NOFOLLOW, followed by descriptor_inherit_owner. */
+int descriptor_create(int dir_fd, const char *name, int flags, mode_t mode);
+
 /* Early writeback of a file that will be synced.
  *
  * The kernel buffers written data until fsync, so the program and the disk would otherwise take

@@ -22,6 +22,7 @@
 #define NEW_JOURNAL STORE_COMMITS ".new"
 
 enum {
+    PRIVATE_MODE = 0600,
     PAGE_BYTES = 4096,
     IDENTITY_BYTES_MAX = 3 * 21 + 1, /* Room for "ID GENERATION FIRST", a line feed and a NUL. */
     /* A decision ends with a word that is longer than a third number. */
@@ -50,22 +51,11 @@ static int fail_at(struct error *err, const char *what, const char *dir, const c
     return code;
 }
 
-/* Opens a file of the data directory, creating it if it is missing. Returns -1 on error. */
-static int open_own(const struct store *s, const char *name, int flags)
-{
-    int fd = openat(s->dir_fd, name, flags | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-
-    if (fd >= 0) {
-        descriptor_inherit_owner(s->dir_fd, fd);
-    }
-    return fd;
-}
-
 static int lock_directory(struct store *s, const char *dir, int command, struct error *err)
 {
     struct flock whole = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
 
-    s->lock_fd = open_own(s, "lock", O_RDWR);
+    s->lock_fd = descriptor_create(s->dir_fd, "lock", O_RDWR, PRIVATE_MODE);
     if (s->lock_fd < 0) {
         return fail_at(err, "write", dir, "/lock");
     }
@@ -278,7 +268,7 @@ static bool swap_in(const struct store *s, const char *name, const char *text)
     int fd;
 
     (void)snprintf(temporary, sizeof(temporary), "%s.new", name);
-    fd = open_own(s, temporary, O_WRONLY | O_TRUNC);
+    fd = descriptor_create(s->dir_fd, temporary, O_WRONLY | O_TRUNC, PRIVATE_MODE);
     if (fd < 0) {
         return false;
     }
@@ -496,7 +486,7 @@ static bool begin_journal(struct store *s, const struct commit_write *write)
     if (unlinkat(s->dir_fd, NEW_JOURNAL, 0) != 0 && errno != ENOENT) {
         return false;
     }
-    s->journal_fd = open_own(s, NEW_JOURNAL, O_WRONLY | O_EXCL);
+    s->journal_fd = descriptor_create(s->dir_fd, NEW_JOURNAL, O_WRONLY | O_EXCL, PRIVATE_MODE);
     if (s->journal_fd < 0) {
         return false;
     }

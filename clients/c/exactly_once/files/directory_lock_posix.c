@@ -11,11 +11,9 @@
 static int open_file(int parent_fd)
 {
     const int flags = O_NOFOLLOW | O_CLOEXEC;
-    int fd = openat(parent_fd, DIRECTORY_LOCK_FILE, O_RDWR | O_CREAT | O_EXCL | flags, FILE_MODE);
+    int fd = descriptor_create(parent_fd, DIRECTORY_LOCK_FILE, O_RDWR | O_EXCL, FILE_MODE);
 
-    if (fd >= 0) {
-        descriptor_inherit_owner(parent_fd, fd);
-    } else if (errno == EEXIST) {
+    if (fd < 0 && errno == EEXIST) {
         fd = openat(parent_fd, DIRECTORY_LOCK_FILE, O_RDWR | flags);
         if (fd < 0 && errno == EACCES) {
             fd = openat(parent_fd, DIRECTORY_LOCK_FILE, O_RDONLY | flags);

@@ -31,16 +31,6 @@ bool epoch_marker_read(int fd, struct bytes stage, const char *suffix, struct co
     return listing_close(&list) || listing_was_removed(&list);
 }
 
-static void create_empty(int fd, const char *name)
-{
-    int created = openat(fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
-
-    if (created >= 0) {
-        descriptor_inherit_owner(fd, created);
-        (void)close(created);
-    }
-}
-
 void epoch_marker_advance(
         int fd, const char *suffix, const struct commit_file *known, const struct commit_file *file)
 {
@@ -65,6 +55,8 @@ void epoch_marker_advance(
     }
     (void)listing_close(&list);
     if (list.stream != NULL && !is_recorded) {
-        create_empty(fd, name);
+        int created = descriptor_create(fd, name, O_WRONLY | O_EXCL, FILE_MODE);
+
+        descriptor_close(&created);
     }
 }
