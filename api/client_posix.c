@@ -10,10 +10,10 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "api/socket_path_posix.h"
+#include "base/clock_posix.h"
 #include "shuffle/wire/wire.h"
 
 enum {
@@ -22,10 +22,7 @@ enum {
 
 uint64_t client_now_ms(void)
 {
-    struct timespec now;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return clock_now_ms(CLOCK_MONOTONIC);
 }
 
 int client_remaining_ms(uint64_t deadline_ms)

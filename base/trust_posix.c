@@ -10,10 +10,10 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/addr_posix.h"
+#include "base/clock_posix.h"
 #include "base/macros.h"
 
 enum {
@@ -24,10 +24,7 @@ enum {
 
 static uint64_t now_ms(void)
 {
-    struct timespec now = {0};
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return clock_now_ms(CLOCK_MONOTONIC);
 }
 
 /* --- the owner of a socket --- */

@@ -2,6 +2,8 @@
 
 #include <signal.h>
 
+#include "base/clock_posix.h"
+
 enum {
     MS_PER_S = 1000,
     US_PER_S = 1000000,
@@ -30,17 +32,9 @@ void thread_init_recursive_mutex(pthread_mutex_t *mutex)
     (void)pthread_mutexattr_destroy(&recursive);
 }
 
-uint64_t thread_clock_us(clockid_t clock)
-{
-    struct timespec now;
-
-    (void)clock_gettime(clock, &now);
-    return (uint64_t)now.tv_sec * US_PER_S + (uint64_t)now.tv_nsec / 1000;
-}
-
 static struct timespec deadline_on(clockid_t clock, int timeout_ms)
 {
-    uint64_t until_us = thread_clock_us(clock) + (uint64_t)timeout_ms * 1000;
+    uint64_t until_us = clock_now_us(clock) + (uint64_t)timeout_ms * 1000;
 
     return (struct timespec){(time_t)(until_us / US_PER_S), (long)(until_us % US_PER_S) * 1000};
 }

@@ -1,4 +1,4 @@
-/* Threads that the library starts in a program, and their clocks. */
+/* Threads that the library starts in a program, and their timed waits. */
 #pragma once
 
 #include <pthread.h>
@@ -15,8 +15,6 @@ enum {
 bool thread_start(pthread_t *thread, void *(*run)(void *), void *context);
 
 void thread_init_recursive_mutex(pthread_mutex_t *mutex);
-
-uint64_t thread_clock_us(clockid_t clock);
 
 /* Returns false if the mutex has stayed locked until the timeout. */
 bool thread_lock_within(pthread_mutex_t *mutex, int timeout_ms);

@@ -7,9 +7,9 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "base/clock_posix.h"
 #include "base/macros.h"
 #include "base/stop_requests.h"
 #include "node/daemon/notify_posix.h"
@@ -40,12 +40,9 @@ struct daemon {
  * it. */
 static void count_processor_time(struct node_loop_stats *loop)
 {
-    struct timespec t;
+    uint64_t used_us = clock_now_us(CLOCK_THREAD_CPUTIME_ID);
 
-    if (clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t) == 0) {
-        loop->busy_us =
-                MAX(loop->busy_us, (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000);
-    }
+    loop->busy_us = MAX(loop->busy_us, used_us);
 }
 
 /* A turn that was preempted includes a wait for a processor, which is not work. Subtracting too

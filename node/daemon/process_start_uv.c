@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock_posix.h"
 #include "conf/key_file_posix.h"
 #include "conf/text.h"
 #include "node/core/identity.h"
@@ -39,14 +40,6 @@ static void choose_name(struct process *p)
     }
 }
 
-uint64_t process_wall_clock_ms(void)
-{
-    uv_timeval64_t now;
-
-    (void)uv_gettimeofday(&now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_usec / 1000;
-}
-
 /* Chooses the id and the generation, and stores them before the first datagram is sent. */
 static int choose_identity(struct process *p, struct error *err)
 {
@@ -65,8 +58,8 @@ static int choose_identity(struct process *p, struct error *err)
     }
     id = identity_id(&facts);
     p->previous_generation = id == p->store.id && p->store.is_original ? p->store.generation : 0;
-    return store_write_identity(
-            &p->store, id, identity_generation(process_wall_clock_ms(), p->store.generation), err);
+    return store_write_identity(&p->store, id,
+            identity_generation(clock_now_ms(CLOCK_REALTIME), p->store.generation), err);
 }
 
 /* --- cluster keys --- */

@@ -1,7 +1,6 @@
 #include "node/daemon/process_uv.h"
 
-#include <time.h>
-
+#include "base/clock_posix.h"
 #include "base/macros.h"
 #include "node/monitor/programs/incidents_json.h"
 
@@ -149,20 +148,9 @@ static void perform_action(struct process *p, const struct node_action *action)
     }
 }
 
-/* Returns the time since the machine started, including any suspension, or 0 if it is unknown. */
-static uint64_t read_boot_clock_us(void)
-{
-    struct timespec t;
-
-    if (clock_gettime(CLOCK_BOOTTIME, &t) != 0) {
-        return 0;
-    }
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
 uint64_t process_suspended_us(uint64_t now_us)
 {
-    uint64_t since_boot_us = read_boot_clock_us();
+    uint64_t since_boot_us = clock_now_us(CLOCK_BOOTTIME);
 
     return since_boot_us > now_us ? since_boot_us - now_us : 0;
 }
@@ -196,7 +184,7 @@ static uint64_t read_all_clocks(struct process *p)
  * can have happened in that case. Otherwise this reads all clocks. */
 static void update_clock(struct process *p)
 {
-    uint64_t now_us = read_boot_clock_us() - p->suspended_us;
+    uint64_t now_us = clock_now_us(CLOCK_BOOTTIME) - p->suspended_us;
 
     if (now_us / 1000 == p->clock_ms && uv_now(&p->loop) == p->clock_ms) {
         node_note_clock_reading(&p->node, MAX(now_us, p->node.clock_us));
@@ -251,7 +239,7 @@ static void on_deadline(uv_timer_t *timer)
     trim_caches(p);
     local_uv_read_before_timeout(&p->local_uv);
     if (p->phase == RUNNING) {
-        node_incidents_set_clock(&p->node, process_wall_clock_ms());
+        node_incidents_set_clock(&p->node, clock_now_ms(CLOCK_REALTIME));
         node_tick(&p->node, uv_now(&p->loop));
     }
     process_drain(p);

@@ -185,7 +185,5 @@ void process_watch_address(struct process *p);
 /* Warns once about each resolved seed that cannot be reached from gossip.bind. */
 void process_check_seeds(struct process *p);
 
-uint64_t process_wall_clock_ms(void);
-
 /* Logs the seeds that the node has tried, if none of them has answered. */
 void process_log_silent_seeds(struct process *p);

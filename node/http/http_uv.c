@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/addr_posix.h"
+#include "base/clock_posix.h"
 #include "base/http/access_posix.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
@@ -664,7 +665,6 @@ int admin_http_init(
         struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err)
 {
     int fd = addr_posix_listen(at, &self->bound, err);
-    uv_timeval64_t now;
     int code;
 
     if (fd < 0) {
@@ -677,8 +677,7 @@ int admin_http_init(
         (void)close(fd);
         return error_set(err, ERR_IO, "cannot accept connections: %s", uv_strerror(code));
     }
-    (void)uv_gettimeofday(&now);
-    self->start_s = (double)now.tv_sec + (double)now.tv_usec / 1e6;
+    self->start_s = (double)clock_now_us(CLOCK_REALTIME) / 1e6;
     self->loop = loop;
     self->is_listening = true;
     return 0;

@@ -1,6 +1,7 @@
 #include "clients/c/batches/lease_posix.h"
 
 #include "api/fields.h"
+#include "base/clock_posix.h"
 #include "base/macros.h"
 #include "clients/c/stream_posix.h"
 #include "clients/c/thread_posix.h"
@@ -13,7 +14,7 @@ enum {
 
 uint64_t lease_now_ms(void)
 {
-    return thread_clock_us(CLOCK_BOOTTIME) / 1000;
+    return clock_now_ms(CLOCK_BOOTTIME);
 }
 
 /* --- for the program --- */

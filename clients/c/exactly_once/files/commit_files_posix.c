@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include "base/clock_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "clients/c/thread_posix.h"
 
@@ -72,10 +73,10 @@ struct file_sync {
 static void *sync_file(void *context)
 {
     struct file_sync *sync = context;
-    uint64_t began_us = thread_clock_us(CLOCK_MONOTONIC);
+    uint64_t began_us = clock_now_us(CLOCK_MONOTONIC);
 
     sync->error = fsync(sync->fd) == 0 ? 0 : errno;
-    sync->is_quick = thread_clock_us(CLOCK_MONOTONIC) - began_us < QUICK_SYNC_US;
+    sync->is_quick = clock_now_us(CLOCK_MONOTONIC) - began_us < QUICK_SYNC_US;
     return NULL;
 }
 

@@ -9,6 +9,7 @@
 #include <sys/eventfd.h>
 
 #include "api/client_posix.h"
+#include "base/clock_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
 #include "clients/c/thread_posix.h"
@@ -91,7 +92,7 @@ static void begin_linger(struct slot *s)
     uint64_t share_us = s->is_busy ? BUSY_SHARE_US * tender.busy_count : 0;
 
     s->is_resting = false;
-    s->due_us = thread_clock_us(CLOCK_MONOTONIC) + MAX((uint64_t)s->linger_us, share_us);
+    s->due_us = clock_now_us(CLOCK_MONOTONIC) + MAX((uint64_t)s->linger_us, share_us);
     if (s->linger_us == FULL_LINGER_US) {
         s->due_us -= s->due_us % 1000;
     }
@@ -224,7 +225,7 @@ static void tend_slot(size_t slot)
     }
     (void)pthread_mutex_lock(&tender.mutex);
     if (!is_locked && tender.slots[slot].handle == b) {
-        tender.slots[slot].due_us = thread_clock_us(CLOCK_MONOTONIC) + FULL_LINGER_US;
+        tender.slots[slot].due_us = clock_now_us(CLOCK_MONOTONIC) + FULL_LINGER_US;
     }
     tender.current = NULL;
     (void)pthread_cond_broadcast(&tender.tended);
@@ -235,7 +236,7 @@ static void sleep_until_due(void)
     struct pollfd set = {tender.epoll_fd, POLLIN, 0};
     struct epoll_event events[EVENTS_MAX];
     uint64_t due_us = UINT64_MAX;
-    uint64_t wait_us = thread_clock_us(CLOCK_MONOTONIC);
+    uint64_t wait_us = clock_now_us(CLOCK_MONOTONIC);
     struct timespec timeout;
     int count = 0;
 
@@ -267,7 +268,7 @@ static void *run_thread(void *unused)
         uint64_t woken_us;
 
         sleep_until_due();
-        woken_us = thread_clock_us(CLOCK_MONOTONIC);
+        woken_us = clock_now_us(CLOCK_MONOTONIC);
         for (size_t i = 0; i < tender.slots_count; i++) {
             if (tender.slots[i].due_us <= woken_us) {
                 tend_slot(i);
