@@ -44,6 +44,20 @@ int descriptor_create(int dir_fd, const char *name, int flags, mode_t mode)
     return fd;
 }
 
+bool descriptor_write_all(int fd, struct bytes data)
+{
+    while (data.size > 0) {
+        ssize_t written = write(fd, data.data, data.size);
+
+        if (written >= 0) {
+            data = bytes_skip(data, (size_t)written);
+        } else if (errno != EINTR) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* The end of the file is excluded, because the next write would dirty its pages again. */
 void descriptor_write_back(int fd, size_t *pending, size_t size)
 {

@@ -1,4 +1,4 @@
-/* Operations on open files and directories: closing, renaming, ownership and writeback. */
+/* Operations on open files and directories: closing, renaming, ownership and writing. */
 #pragma once
 
 #include <errno.h>
@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "base/bytes.h"
 
 /* The permissions of new files and directories, before the umask is applied. */
 enum {
@@ -50,6 +52,9 @@ void descriptor_inherit_owner(int dir_fd, int fd);
 
 /* Like openat with O_CREAT and O_NOFOLLOW, followed by descriptor_inherit_owner. */
 int descriptor_create(int dir_fd, const char *name, int flags, mode_t mode);
+
+/* Continues after a partial or interrupted write. Returns false and sets errno on failure. */
+bool descriptor_write_all(int fd, struct bytes data);
 
 /* Early writeback of a file that will be synced.
  *

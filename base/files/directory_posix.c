@@ -105,14 +105,8 @@ static int write_file(struct directory *d, const char *name, struct bytes conten
 {
     int fd = open_file(d, name, O_WRONLY | O_CREAT | O_TRUNC);
 
-    while (fd >= 0 && contents.size > 0) {
-        ssize_t count = write(fd, contents.data, contents.size);
-
-        if (count < 0) {
-            descriptor_close(&fd);
-        } else {
-            contents = bytes_skip(contents, (size_t)count);
-        }
+    if (fd >= 0 && !descriptor_write_all(fd, contents)) {
+        descriptor_close(&fd);
     }
     return result(d, fd >= 0 && close(fd) == 0);
 }

@@ -151,17 +151,6 @@ static int measure_input(struct run *r, struct error *err)
     return rc;
 }
 
-/* Returns false and sets errno if a write fails. */
-static bool write_all(int fd, const uint8_t *data, size_t size)
-{
-    ssize_t written = 0;
-
-    for (size_t at = 0; at < size && written >= 0; at += (size_t)written) {
-        written = write(fd, data + at, size - at);
-    }
-    return written >= 0;
-}
-
 int filter_copy_input(const struct filter *filter, struct error *err)
 {
     struct run r = run_of(filter);
@@ -169,7 +158,7 @@ int filter_copy_input(const struct filter *filter, struct error *err)
 
     add_header(&r);
     while (rc == FILTER_DONE) {
-        if (!write_all(filter->out_fd, r.input.data, r.input.end)) {
+        if (!descriptor_write_all(filter->out_fd, bytes_of(r.input.data, r.input.end))) {
             rc = error_set_system(
                     err, filter_result_of(errno), errno, "cannot write a copy of the input");
         } else if (r.is_input_buffered) {
@@ -195,7 +184,10 @@ static ssize_t copy_output(const struct run *r)
     uint8_t output[COPY_BYTES];
     ssize_t size = read(r->stdout_fd, output, sizeof(output));
 
-    return size <= 0 || write_all(r->filter->out_fd, output, (size_t)size) ? size : -1;
+    if (size > 0 && !descriptor_write_all(r->filter->out_fd, bytes_of(output, (size_t)size))) {
+        return -1;
+    }
+    return size;
 }
 
 static int take_output(struct run *r, struct error *err)

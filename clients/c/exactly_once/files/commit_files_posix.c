@@ -29,16 +29,10 @@ void commit_files_release(struct commit_directory *d)
 
 static int write_current(struct commit_directory *d, struct bytes data, struct error *err)
 {
-    while (data.size > 0) {
-        ssize_t written = write(d->current.fd, data.data, data.size);
-
-        if (written >= 0) {
-            data = bytes_skip(data, (size_t)written);
-            descriptor_write_back(d->current.fd, &d->pending_bytes, (size_t)written);
-        } else if (errno != EINTR) {
-            return sink_dir_fail_file(d->dir, "write to", &d->current, err);
-        }
+    if (!descriptor_write_all(d->current.fd, data)) {
+        return sink_dir_fail_file(d->dir, "write to", &d->current, err);
     }
+    descriptor_write_back(d->current.fd, &d->pending_bytes, data.size);
     return 0;
 }
 
