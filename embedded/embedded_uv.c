@@ -375,17 +375,6 @@ static void *run_thread(void *context)
 
 /* --- the program's calls --- */
 
-/* With this kind of mutex, the handlers of exit() notice at once if their own thread holds it. */
-static void init_lock(pthread_mutex_t *lock)
-{
-    pthread_mutexattr_t checked;
-
-    (void)pthread_mutexattr_init(&checked);
-    (void)pthread_mutexattr_settype(&checked, PTHREAD_MUTEX_ERRORCHECK);
-    (void)pthread_mutex_init(lock, &checked);
-    (void)pthread_mutexattr_destroy(&checked);
-}
-
 struct weft_embedded *weft_embedded_start_with(
         const char *file, const char *const *settings, weft_log_function *log, void *context)
 {
@@ -403,7 +392,8 @@ struct weft_embedded *weft_embedded_start_with(
     e->settings = settings;
     e->log = log;
     e->log_context = context;
-    init_lock(&e->lock);
+    /* With this type, the handlers of exit() notice at once if their own thread holds the lock. */
+    thread_init_mutex(&e->lock, PTHREAD_MUTEX_ERRORCHECK);
     (void)pthread_mutex_init(&e->state_mutex, NULL);
     thread_init_condition(&e->state_changed);
     e->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);

@@ -22,14 +22,14 @@ bool thread_start(pthread_t *thread, void *(*run)(void *), void *context)
     return is_started;
 }
 
-void thread_init_recursive_mutex(pthread_mutex_t *mutex)
+void thread_init_mutex(pthread_mutex_t *mutex, int type)
 {
-    pthread_mutexattr_t recursive;
+    pthread_mutexattr_t attributes;
 
-    (void)pthread_mutexattr_init(&recursive);
-    (void)pthread_mutexattr_settype(&recursive, PTHREAD_MUTEX_RECURSIVE);
-    (void)pthread_mutex_init(mutex, &recursive);
-    (void)pthread_mutexattr_destroy(&recursive);
+    (void)pthread_mutexattr_init(&attributes);
+    (void)pthread_mutexattr_settype(&attributes, type);
+    (void)pthread_mutex_init(mutex, &attributes);
+    (void)pthread_mutexattr_destroy(&attributes);
 }
 
 static struct timespec deadline_on(clockid_t clock, int timeout_ms)

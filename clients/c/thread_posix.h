@@ -14,7 +14,8 @@ enum {
  * threads. */
 bool thread_start(pthread_t *thread, void *(*run)(void *), void *context);
 
-void thread_init_recursive_mutex(pthread_mutex_t *mutex);
+/* `type` is a type of pthread_mutexattr_settype. */
+void thread_init_mutex(pthread_mutex_t *mutex, int type);
 
 /* Returns false if the mutex has stayed locked until the timeout. */
 bool thread_lock_within(pthread_mutex_t *mutex, int timeout_ms);

@@ -93,7 +93,7 @@ bool source_start_thread(struct weft_source *s)
 {
     struct linger *l = &s->linger;
 
-    thread_init_recursive_mutex(&l->mutex);
+    thread_init_mutex(&l->mutex, PTHREAD_MUTEX_RECURSIVE);
     thread_init_condition(&l->changed);
     (void)pthread_mutex_lock(&l->mutex);
     if (!thread_start(&l->thread, run_linger_thread, s)) {
