@@ -568,13 +568,13 @@ int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
     return WEFT_OK;
 }
 
-/* Waits until the last frames have been sent to the node. */
-static int flush_last_frames(struct weft_sink *s)
+int sink_await_sent(struct weft_sink *s, int timeout_ms)
 {
-    uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    struct client *c = &s->stream.client;
+    uint64_t deadline_ms = stream_deadline_ms(timeout_ms);
 
-    while (client_flush(&s->stream.client), client_queued_bytes(&s->stream.client) > 0) {
-        if (stream_wait(&s->stream, weft_sink_poll(s), deadline_ms) != WEFT_OK) {
+    while (client_flush(c), client_queued_bytes(c) > 0) {
+        if (stream_wait(&s->stream, (struct weft_poll){c->fd, POLLOUT}, deadline_ms) != WEFT_OK) {
             return WEFT_AGAIN;
         }
     }
@@ -597,7 +597,7 @@ static int next_batch(struct weft_sink *s)
         s->batch = batch_of(s, bytes_of(records, size));
         client_flush(&s->stream.client); /* A checkpoint must not wait for the later records. */
     } else if (rc == WEFT_END) {
-        rc = flush_last_frames(s);
+        rc = sink_await_sent(s, s->stream.timeout_ms);
         if (rc == WEFT_END && s->lost > 0) {
             s->stream.error = s->loss;
             if (s->lost > 1) {

@@ -31,6 +31,9 @@ struct weft_sink *sink_open_worker(struct committer *c, int fd, struct sink_opti
 /* Changes the commit interval of a worker. The node learns of it with the next flush. */
 void sink_set_interval(struct weft_sink *s, uint32_t interval_ms);
 
+/* Waits until the last frames have been sent. Returns WEFT_END, or WEFT_AGAIN after the timeout. */
+int sink_await_sent(struct weft_sink *s, int timeout_ms);
+
 /* True if the latest event WEFT_WAITING reports a wait for this reason. */
 bool sink_waits_for(const struct weft_sink *s, enum shuffle_reason_code code);
 
