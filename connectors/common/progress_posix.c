@@ -112,29 +112,20 @@ static void add_clause(struct error *cause, const char *prefix, struct bytes tex
 
 struct error progress_ask_cause(const char *socket)
 {
+    uint64_t deadline_ms = client_now_ms() + ANSWER_MS;
+    struct json_object *health =
+            cmd_query(socket, &(struct request){.command = REQUEST_HEALTH}, ANSWER_MS);
     struct error cause = {.text = ""};
-    struct client_answer answer;
-    struct client client;
-    int rc;
 
-    if (client_connect(&client, socket, NULL) != 0) {
-        return cause;
-    }
-    client_call(&client, &(struct request){.command = REQUEST_HEALTH});
-    rc = client_wait_full_answer(&client, client_now_ms() + ANSWER_MS, &answer, NULL);
-    if (rc == CLIENT_TIMED_OUT) {
+    if (health == NULL && client_now_ms() >= deadline_ms) {
         (void)error_set(&cause, 0, "; the node does not answer, and may be paused or overloaded");
-    } else if (rc == 0) {
-        struct json_object *health = json_parse(answer.json);
-
-        if (!json_flag(health, "healthy")) {
-            add_clause(&cause, "weft health reports: ", json_text(health, "reason"));
-        }
-        add_clause(&cause, "", json_text(health, "join_trouble"));
-        add_clause(&cause, "", json_text(health, "commit_trouble"));
-        json_close(health);
     }
-    client_close(&client);
+    if (!json_flag(health, "healthy")) {
+        add_clause(&cause, "weft health reports: ", json_text(health, "reason"));
+    }
+    add_clause(&cause, "", json_text(health, "join_trouble"));
+    add_clause(&cause, "", json_text(health, "commit_trouble"));
+    json_close(health);
     return cause;
 }
 
