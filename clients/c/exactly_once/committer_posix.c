@@ -1,7 +1,6 @@
 #include "clients/c/exactly_once/committer_posix.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <sys/random.h>
 
@@ -44,8 +43,7 @@ bool committer_await(
 
     while ((rc = client_wait_answer(client, 0, answer, NULL)) == CLIENT_TIMED_OUT &&
             client_remaining_ms(deadline_ms) != 0) {
-        struct weft_poll what = {
-                client->fd, client_queued_bytes(client) > 0 ? POLLIN | POLLOUT : POLLIN};
+        struct weft_poll what = stream_poll(client);
 
         if (c->storage->wait(c->storage_context, what, client_remaining_ms(deadline_ms)) != 0) {
             break;
