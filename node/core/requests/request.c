@@ -357,8 +357,8 @@ static struct shuffle_wire_sinks at_most_once_sinks(const struct node *n, struct
     return in_use.packed.size > 0 ? in_use : all;
 }
 
-/* Chooses among the kinds of sinks in the same order as a source does. Returns false if the stage is
- * unknown. */
+/* Chooses among the kinds of sinks in the same order as a source does. Returns false if the stage
+ * is unknown. */
 static bool find_owner(const struct node *n, struct bytes stage, uint64_t hash, struct owner *owner)
 {
     const struct shuffle_partition *partitions = commit_find_partitions(&n->commit, stage);
