@@ -2,7 +2,6 @@
 
 #include <assert.h>
 
-#include "agreement/commit/state/stages.h"
 #include "node/core/cluster/member_view.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/tables/stage_set.h"

@@ -10,7 +10,6 @@
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/source.h"
-#include "shuffle/tables/key_owners.h"
 #include "shuffle/tables/member_table.h"
 
 /* ---- sources ---- */

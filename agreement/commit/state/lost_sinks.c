@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "agreement/commit/state/participants.h"
-#include "agreement/commit/state/stages.h"
 
 enum {
     /* The time that gossip needs to show all nodes that a member has detached its lost sink. */

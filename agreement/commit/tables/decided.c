@@ -1,11 +1,9 @@
 #include "agreement/commit/tables/decided.h"
 
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/macros.h"
-#include "base/xmalloc.h"
 #include "shuffle/exactly_once/tables/unfinished.h"
 #include "shuffle/tables/key_owners.h"
 

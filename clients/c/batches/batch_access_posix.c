@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "base/macros.h"
-#include "shuffle/wire/marker_texts.h"
 
 enum {
     LOCK_MS = 5000, /* how long to wait for an exiting program to unlock the directory */

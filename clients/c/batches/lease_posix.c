@@ -4,7 +4,6 @@
 #include "base/clock_posix.h"
 #include "base/macros.h"
 #include "clients/c/stream_posix.h"
-#include "clients/c/thread_posix.h"
 
 enum {
     ANSWER_MS = 200, /* This is short, because an attached sink reads no records meanwhile. */

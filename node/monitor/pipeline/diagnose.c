@@ -5,7 +5,6 @@
 #include "base/text/format.h"
 #include "agreement/commit/state/detours.h"
 #include "agreement/commit/state/participants.h"
-#include "agreement/commit/state/stages.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/pipeline/peers_json.h"
