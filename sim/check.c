@@ -209,8 +209,7 @@ void world_check_node(struct world *w, struct world_node *n)
 static uint64_t *next_of(struct world_program *sink, size_t source)
 {
     while (sink->nexts_count <= source) {
-        sink->nexts = array_grow(sink->nexts, sink->nexts_count, sizeof(sink->nexts[0]));
-        sink->nexts[sink->nexts_count++] = 0;
+        *ARRAY_PUSH(sink->nexts, sink->nexts_count) = 0;
     }
     return &sink->nexts[source];
 }

@@ -31,8 +31,7 @@ static struct world_attempt *find_or_add(
     struct world_attempt *a = find_attempt(w, checkpoint);
 
     if (a == NULL) {
-        w->attempts = array_grow(w->attempts, w->attempts_count, sizeof(w->attempts[0]));
-        a = &w->attempts[w->attempts_count++];
+        a = ARRAY_PUSH(w->attempts, w->attempts_count);
         *a = (struct world_attempt){.checkpoint = checkpoint, .leader = leader, .epoch = epoch};
     }
     return a;

@@ -157,8 +157,7 @@ static void add_record(struct world *w, struct world_program *c, struct bytes bo
         c->on.record(w, c, &record);
         return;
     }
-    c->records = array_grow(c->records, c->records_count, sizeof(c->records[0]));
-    c->records[c->records_count++] = record;
+    *ARRAY_PUSH(c->records, c->records_count) = record;
     world_check_record(w, c);
 }
 
@@ -182,8 +181,7 @@ static void on_data(struct world *w, struct world_program *c, const union messag
 static void add_mark(
         struct world_program *c, const struct shuffle_wire_mark *mark, uint64_t records)
 {
-    c->marks = array_grow(c->marks, c->marks_count, sizeof(c->marks[0]));
-    c->marks[c->marks_count++] = (struct world_mark){
+    *ARRAY_PUSH(c->marks, c->marks_count) = (struct world_mark){
             .checkpoint = mark->cut_id, .epoch = mark->epoch, .records = records};
 }
 

@@ -47,8 +47,7 @@ static void add_entry(struct follow_listing *l, const char *name, struct follow_
     const uint64_t state[] = {identity[0], identity[1], entry.stat.size, entry.stat.modified_ns};
 
     entry.name = xmemdup(name, strlen(name) + 1);
-    l->entries = array_grow(l->entries, l->total, sizeof(entry));
-    l->entries[l->total++] = entry;
+    *ARRAY_PUSH(l->entries, l->total) = entry;
     l->count += entry.kind == FOLLOW_TEMPORARY ? 0 : 1;
     l->names_hash += hash_words(identity, COUNT_OF(identity));
     l->sizes_hash += hash_words(state, COUNT_OF(state));

@@ -12,8 +12,7 @@
 
 static void add_field(struct record_key_finder *k, uint64_t number)
 {
-    k->fields = array_grow(k->fields, k->fields_count, sizeof(*k->fields));
-    k->fields[k->fields_count++] = number;
+    *ARRAY_PUSH(k->fields, k->fields_count) = number;
     k->last = MAX(number, k->last);
 }
 

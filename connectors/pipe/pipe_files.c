@@ -229,8 +229,7 @@ static void add_if_set_aside(void *context, const char *name)
     (void)snprintf(file.path, sizeof(file.path), PIPE_FAILED "/%s", name);
     if (is_set_aside(bytes_text(failed->stage), name) &&
             d->ops->stat(d, file.path, &file.status) == 0 && file.status.is_regular) {
-        failed->files = array_grow(failed->files, failed->count, sizeof(file));
-        failed->files[failed->count++] = file;
+        *ARRAY_PUSH(failed->files, failed->count) = file;
     }
 }
 

@@ -135,8 +135,7 @@ static enum spool_state classify(const struct spool_listing *l, const struct lis
 
 static void append(struct spool_listing *l, const char *name, enum spool_state state)
 {
-    l->entries = array_grow(l->entries, l->count, sizeof(*l->entries));
-    l->entries[l->count++] =
+    *ARRAY_PUSH(l->entries, l->count) =
             (struct spool_entry){.name = xmalloc_check(strdup(name)), .state = state};
 }
 

@@ -29,8 +29,7 @@ static void write_key(struct run *r, uint64_t node)
     char key[32];
     int size;
 
-    w->times_ms = array_grow(w->times_ms, w->count, sizeof(w->times_ms[0]));
-    w->times_ms[w->count++] = run_now_ms(r);
+    *ARRAY_PUSH(w->times_ms, w->count) = run_now_ms(r);
     (void)snprintf(key, sizeof(key), "%s%" PRIu64, prefix, w->count % r->scenario->keys);
     size = snprintf(k->value, bytes, "%zu ", w->count);
     memset(k->value + size, '.', bytes - (uint64_t)size);

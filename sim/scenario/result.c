@@ -96,8 +96,7 @@ bool scenario_result_read(struct scenario_result *all, FILE *in)
         if (sample[0] < SCENARIO_MEASURES) {
             struct scenario_samples *samples = &all->samples[sample[0]];
 
-            samples->values = array_grow(samples->values, samples->count, sizeof(sample[0]));
-            samples->values[samples->count++] = sample[1];
+            *ARRAY_PUSH(samples->values, samples->count) = sample[1];
         } else if (fread(&moment, sizeof(moment), 1, in) == 1 && all->runs == 0) {
             add_moment(all, &moment);
         }

@@ -118,8 +118,7 @@ struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct by
 void pipeline_view_add_member(struct pipeline_view *view, uint64_t id)
 {
     assert(view->members_count == 0 || view->members[view->members_count - 1].id < id);
-    view->members = array_grow(view->members, view->members_count, sizeof(view->members[0]));
-    view->members[view->members_count++] = (struct pipeline_member){.id = id};
+    *ARRAY_PUSH(view->members, view->members_count) = (struct pipeline_member){.id = id};
 }
 
 struct pipeline_member *pipeline_view_member(const struct pipeline_view *view, uint64_t id)
@@ -141,8 +140,7 @@ void pipeline_view_add_node(
         stage->rows_left_out++;
         return;
     }
-    stage->nodes = array_grow(stage->nodes, stage->nodes_count, sizeof(*node));
-    stage->nodes[stage->nodes_count++] = *node;
+    *ARRAY_PUSH(stage->nodes, stage->nodes_count) = *node;
     view->node_rows++;
 }
 
@@ -198,8 +196,7 @@ void pipeline_view_add_sink(
         view->is_truncated |= pipeline_sink_needs_attention(sink);
         return;
     }
-    stage->sinks = array_grow(stage->sinks, stage->sinks_count, sizeof(*sink));
-    copy = &stage->sinks[stage->sinks_count++];
+    copy = ARRAY_PUSH(stage->sinks, stage->sinks_count);
     *copy = *sink;
     copy_texts(request_report_fields, &copy->report);
     view->sink_rows++;
@@ -379,8 +376,7 @@ struct pipeline_peer *pipeline_peer_of(
         return NULL;
     }
     view->peer_rows++;
-    stage->peers = array_grow(stage->peers, stage->peers_count, sizeof(*stage->peers));
-    array_insert(stage->peers, &stage->peers_count, at, sizeof(*stage->peers));
-    stage->peers[at] = (struct pipeline_peer){.node = node, .lost_ms = UINT64_MAX};
+    *ARRAY_PUSH_AT(stage->peers, stage->peers_count, at) =
+            (struct pipeline_peer){.node = node, .lost_ms = UINT64_MAX};
     return &stage->peers[at];
 }
