@@ -21,7 +21,7 @@
 #define NODE_LEVEL_KEY "weft:level" /* The node's protocol level, in decimal. */
 #define NODE_ZONE_KEY "weft:zone" /* The value of node.zone, unless that is empty. */
 /* The generation that the node had when its current session began. The value does not change when
- * the node raises its generation without restarting (node/core/cluster/session.c). */
+ * the node raises its generation without restarting (node/core/node_rejoin.c). */
 #define NODE_SESSION_KEY "weft:session"
 #define NODE_PORT_KEY "weft:port" /* Promises that the shuffle port is open until the node exits. */
 /* Present once a slow link has made the node drain for longer than usual. */

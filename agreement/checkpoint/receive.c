@@ -5,11 +5,11 @@
  *
  * LaminarDB servers announce and ack only through KV entries, which identify an attempt by nothing
  * but its epoch. The version of an entry distinguishes attempts with the same epoch. */
-#include "base/array.h"
 #include "agreement/checkpoint/checkpoint.h"
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "agreement/checkpoint/leader/leader.h"
