@@ -166,7 +166,7 @@ static struct shuffle_wire_attach attach_of(
         o.attach.sources = recall_sources(o.list, sources);
     }
     o.attach.has_since = shuffle_role_commits(o.role) && o.attach.since != WEFT_NO_EPOCH;
-    return (struct shuffle_wire_attach){.role = (uint8_t)o.role,
+    return (struct shuffle_wire_attach){.role = o.role,
             .format = (uint8_t)o.format,
             .want = o.sources,
             .name = shuffle_sink_options_format(o.role, &o.attach, name)};

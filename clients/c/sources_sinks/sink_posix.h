@@ -6,7 +6,7 @@
 #include "clients/c/exactly_once/committer_posix.h"
 
 struct sink_options {
-    enum shuffle_role role;
+    uint8_t role; /* enum shuffle_role */
     const char *stage;
     /* The input ends after this many sources have ended, or never if this is 0. */
     uint32_t sources;
