@@ -84,13 +84,33 @@ static void destroy(struct gossip_member *member)
     free(member);
 }
 
+static void free_removed(struct gossip_members *t)
+{
+    if (t->removed != NULL) {
+        destroy(t->removed);
+        t->removed = NULL;
+    }
+}
+
+/* Frees the members that have been removed from the table but are still in the event queue. */
+static void destroy_queued(struct gossip_members *t)
+{
+    struct ring *link = t->queue.next; /* This is NULL if the table was never initialized. */
+
+    while (link != NULL && link != &t->queue) {
+        struct gossip_member *member = RING_ITEM(link, gossip_member, queue_link);
+
+        link = link->next;
+        if ((member->events & 1U << GOSSIP_REMOVED) != 0) {
+            destroy(member);
+        }
+    }
+    free_removed(t);
+}
+
 void gossip_members_close(struct gossip_members *t)
 {
-    struct gossip_action action;
-
-    /* A member that has been removed from the table is freed when its events have been fetched. */
-    while (t->list != NULL && gossip_members_next_event(t, &action)) {
-    }
+    destroy_queued(t);
     for (size_t i = 0; i < t->count; i++) {
         destroy(t->list[i]);
     }
@@ -310,12 +330,19 @@ void gossip_members_add_event(
     }
 }
 
+static enum gossip_event first_of(unsigned events)
+{
+    unsigned event = 0;
+
+    while ((events >> event & 1) == 0) {
+        event++;
+    }
+    return (enum gossip_event)event;
+}
+
 bool gossip_members_next_event(struct gossip_members *t, struct gossip_action *action)
 {
-    if (t->removed != NULL) {
-        destroy(t->removed);
-        t->removed = NULL;
-    }
+    free_removed(t);
     while (!ring_is_empty(&t->queue)) {
         struct gossip_member *m = RING_ITEM(t->queue.next, gossip_member, queue_link);
 
@@ -323,8 +350,7 @@ bool gossip_members_next_event(struct gossip_members *t, struct gossip_action *a
             ring_remove(&m->queue_link);
             continue;
         }
-        *action = (struct gossip_action){
-                .kind = (enum gossip_event)__builtin_ctz(m->events), .member = m};
+        *action = (struct gossip_action){.kind = first_of(m->events), .member = m};
         if (action->kind == GOSSIP_KEY) {
             action->entry = kv_state_next_change(&m->state);
         } else if (action->kind == GOSSIP_KEY_DROPPED) {
