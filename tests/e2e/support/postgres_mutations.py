@@ -40,7 +40,7 @@ INSERT = "self._insert(self._marked)"
 KEEP_ABORTED = "self._full[:0] = marked.parts"
 FIND_OLDEST = "FROM weft_batches b WHERE stage = stage_ AND epoch >= oldest_ ORDER BY epoch LIMIT 1"
 IS_UNRESOLVED = "IF NOT FOUND OR cut_ IS DISTINCT FROM committed_cut THEN"
-CALL = "transaction.call(Part(claim.header, records))"
+CALL = "transaction.call(claim.header, records)"
 
 MUTATIONS = {
     # --- storing ---

@@ -24,7 +24,7 @@ from .._protocol import WeftError
 from . import _failed
 from ._claim import Claim, Claims, Found, Place
 from ._database import Database, Session, has_state
-from ._inbox import LENGTH, Inbox, Part
+from ._inbox import LENGTH, Inbox
 from ._pace import SLACK, Pace, Success
 from ._progress import estimate_records
 from ._transaction import BadBatch, Failure, Rules, Temporary, TimeLimit, Transaction
@@ -123,7 +123,7 @@ class Calls:
                             *(each.records[:end] for each, end in shares[1:])])
         try:
             with self._inbox.lock_waits.watching(self._claims.server_pid, is_watched) as watch:
-                transaction.call(Part(claim.header, records))
+                transaction.call(claim.header, records)
                 if suspects.errors:
                     transaction.check_and_roll_back()
                     suspects.is_complete = True

@@ -12,7 +12,6 @@ import psycopg
 from .._protocol import WeftError
 from . import _transaction
 from ._database import Database, Session, causes, fetch, has_state
-from ._inbox import LENGTH, Part
 from ._transaction import (
     BadBatch,
     Failure,
@@ -97,7 +96,7 @@ def _retry(stage: str, session: Session, function: Function) -> int:
             return failed
         transaction = Transaction(session.connection, number, epoch, Rules(function))
         try:
-            transaction.call(Part(header, LENGTH.pack(len(record)) + record))
+            transaction.call(header, [record])
             transaction.commit()
         except (BadBatch, Temporary) as failure:
             # A record that was set aside for a timeout must not block the records after it.

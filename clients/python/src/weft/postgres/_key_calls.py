@@ -14,14 +14,13 @@ import dataclasses
 import enum
 import queue
 import threading
-from typing import Any, Callable, Optional
+from typing import Callable, Optional
 
 import psycopg
 
 from .._protocol import WeftError
 from . import _calls, _failed, _moves, _transaction
 from ._database import Database, Session, is_temporary
-from ._inbox import LENGTH, Part
 from ._lock_waits import LockWaits
 from ._pool import Pool
 from ._record_key import KeyReader
@@ -180,7 +179,7 @@ class Caller:
         transaction = Transaction(connection, number, attempt.epoch, self._rules)
         with self._lock_waits.watching(pid, at_once=not is_first) as watch:
             try:
-                transaction.call(Part(header, _encode(rows)))
+                transaction.call(header, [row[-1] for row in rows])
                 statements = ["SET CONSTRAINTS ALL IMMEDIATE", "RELEASE weft_call",
                               f"SELECT weft_consume_key('{attempt.key}', {done}, {rows[-1][4]})"]
                 attempt.has_hooks = transaction.has_user_hooks
@@ -214,7 +213,3 @@ class Caller:
         return WeftError(f"cannot read the key of a record ({cause}); to move such records to "
                          "weft_failed, set max_failed, or run: python3 -m weft.postgres keys STAGE "
                          "DATABASE '(unreadable)' --set-aside")
-
-
-def _encode(rows: list[tuple[Any, ...]]) -> bytes:
-    return b"".join(LENGTH.pack(len(row[-1])) + row[-1] for row in rows)

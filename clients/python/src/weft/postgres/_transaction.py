@@ -15,7 +15,7 @@ import re
 import sys
 import time
 import traceback
-from typing import Any, Callable, NamedTuple, NoReturn, Optional, Sequence, TypeVar
+from typing import Any, Callable, NamedTuple, NoReturn, Optional, Sequence, TypeVar, Union
 
 import psycopg
 from psycopg import adapt, errors, generators, pq, sql
@@ -23,7 +23,6 @@ from psycopg import adapt, errors, generators, pq, sql
 from .._batches.batch import Batch, MemoryBatch
 from .._protocol import WeftError
 from ._database import Connection, has_state, has_temporary_state, involves
-from ._inbox import Part
 
 Function = Callable[[Batch, Connection], object]
 
@@ -157,9 +156,9 @@ class Transaction:
         self._deadline = time.monotonic() + rules.timeout_s
         self._after = AfterCommit(None)
 
-    def call(self, part: Part) -> None:
+    def call(self, header: bytes, records: Union[bytes, list[bytes]]) -> None:
         try:
-            result = self._rules.function(MemoryBatch(self.epoch, *part), self.connection)
+            result = self._rules.function(MemoryBatch(self.epoch, header, records), self.connection)
         except ListenerError as misuse:
             failure = self._classify(misuse.error)
             if isinstance(failure, Temporary):
