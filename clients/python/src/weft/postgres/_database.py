@@ -85,17 +85,14 @@ def causes(error: Optional[BaseException]) -> Iterator[BaseException]:
         found += {id(one): one for one in inner if isinstance(one, BaseException)}.values()
 
 
-def involves(error: BaseException, kinds: tuple[type[Exception], ...]) -> bool:
-    return any(isinstance(cause, kinds) for cause in causes(error))
-
-
 def has_state(error: BaseException, prefixes: Union[str, tuple[str, ...]]) -> bool:
     return any(isinstance(cause, psycopg.Error) and (cause.sqlstate or "").startswith(prefixes)
                for cause in causes(error))
 
 
-def has_temporary_state(error: BaseException) -> bool:
-    return has_state(error, _TEMPORARY_STATES)
+def is_temporary_in_call(error: BaseException, kinds: tuple[type[Exception], ...]) -> bool:
+    return has_state(error, _TEMPORARY_STATES) or any(
+        isinstance(cause, kinds) for cause in causes(error))
 
 
 def is_temporary(error: psycopg.Error) -> bool:

@@ -17,7 +17,7 @@ from typing import Callable, Optional, Sequence, Union
 from .._native import split_records
 from ._calls import Result
 from ._claim import Claim, Claims, Found
-from ._database import Session, fetch_all, has_temporary_state, involves
+from ._database import Session, fetch_all, is_temporary_in_call
 from ._failed import describe
 from ._inbox import Inbox
 from ._record_key import KeyReader, show_key
@@ -66,7 +66,7 @@ def _try_reading(read_key: KeyReader, rules: Rules, header: bytes,
     try:
         return read_key(header, record)
     except Exception as error:
-        if has_temporary_state(error) or involves(error, rules.temporary):
+        if is_temporary_in_call(error, rules.temporary):
             raise Temporary(error) from error
         return error
 

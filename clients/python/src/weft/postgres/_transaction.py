@@ -22,7 +22,7 @@ from psycopg import adapt, errors, generators, pq, sql
 
 from .._batches.batch import Batch, MemoryBatch
 from .._protocol import WeftError
-from ._database import Connection, has_state, has_temporary_state, involves
+from ._database import Connection, has_state, is_temporary_in_call
 
 Function = Callable[[Batch, Connection], object]
 
@@ -221,8 +221,7 @@ class Transaction:
             return overdue(self._rules.timeout_s)
         if has_state(error, _TIME_LIMIT_STATES):
             return TimeLimit(error)
-        if (self.connection.broken or has_temporary_state(error)
-                or involves(error, self._rules.temporary)):
+        if self.connection.broken or is_temporary_in_call(error, self._rules.temporary):
             return Temporary(error)
         if self.connection.closed or has_state(error, _ENDED_STATES):
             return Misuse(ENDED, error)
