@@ -46,7 +46,7 @@ class Picker:
         self._reporter = reporter
         self._rules = rules
         self._on_end = on_end
-        self._database = inbox.session.database
+        self._database = inbox.database
         self._session = Session(self._database, _transaction.configure)
         self._trouble = Trouble(reporter)
         self._thread_trouble = Trouble(reporter)

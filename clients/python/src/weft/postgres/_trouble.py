@@ -57,7 +57,7 @@ class Reporter:
             figures = backlog.batches, backlog.size, int(1000 * age_s)
             fields["failed_records"] = backlog.failed
         self._records = self.storage.report(
-            encode(inbox.session.database.name), inbox.worker, inbox.destination, *figures,
+            encode(inbox.database.name), inbox.worker, inbox.database.tables_id, *figures,
             json.dumps(fields, ensure_ascii=False).encode(errors="replace"),
             self.has_finished_batch)
 
