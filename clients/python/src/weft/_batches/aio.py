@@ -50,7 +50,7 @@ class Batches(BaseBatches):
             reader.confirm(await _result_of(reader.read_after))
         await self._run_in_thread(reader.finish, is_optional=True)
         while (batch := await run(reader.next(), deadline, reader.timeout_message)) is None:
-            if reader.has_ended or reader.read_after is None:
+            if reader.end is not None or reader.read_after is None:
                 raise StopAsyncIteration
             reader.resume(await _result_of(reader.read_after))
         return batch

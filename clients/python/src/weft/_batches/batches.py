@@ -110,16 +110,12 @@ class BatchReader(BoundToProcess):
         self._lost: list[str] = []
         self._reason = ""  # What the sink is waiting for.
         # The error with which the batches have ended, which may be empty, and their records.
-        self._end: Optional[tuple[str, int]] = None
+        self.end: Optional[tuple[str, int]] = None
         self._is_closed = False
         _watched.pop(self._directory, None)
         _watched[self._directory] = self._batches
         for oldest in list(_watched)[:-WATCHED_MAX]:
             _watched.pop(oldest, None)
-
-    @property
-    def has_ended(self) -> bool:
-        return self._end is not None
 
     def check(self) -> None:
         if self._connection.is_inherited:
@@ -153,7 +149,7 @@ class BatchReader(BoundToProcess):
 
     def finish(self) -> None:
         """Removes the current batch, which may have to wait for the disk."""
-        if self._end is None:
+        if self.end is None:
             self._batches.finish(self.current != 0)
             self.current = 0
 
@@ -165,7 +161,7 @@ class BatchReader(BoundToProcess):
         else if the caller must pass the result of `read_after` to `resume`. After the last batch,
         raises StreamError if the sink has failed or a source was lost."""
         self.finish()
-        while self._end is None:
+        while self.end is None:
             result, has_ended, number, text = self._batches.next()
             self.take_events()
             if result == _native.OK:
@@ -179,8 +175,8 @@ class BatchReader(BoundToProcess):
                 raise WeftError(text)
             else:
                 return None
-        if self._end[0]:
-            raise StreamError(*self._end)
+        if self.end[0]:
+            raise StreamError(*self.end)
         return None
 
     def _hand_out(self, number: int) -> Batch:
@@ -191,7 +187,7 @@ class BatchReader(BoundToProcess):
         return batch
 
     def _note_end(self, error: str, records: int) -> None:
-        self._end = error, records
+        self.end = error, records
         self._stop_watching()
         self._release()
 
@@ -272,7 +268,7 @@ class Batches(BaseBatches):
         if reader.read_after is not None and reader.current:
             reader.confirm(reader.read_after())
         while (batch := run(reader.next(), deadline, reader.timeout_message)) is None:
-            if reader.has_ended or reader.read_after is None:
+            if reader.end is not None or reader.read_after is None:
                 raise StopIteration
             reader.resume(reader.read_after())
         return batch

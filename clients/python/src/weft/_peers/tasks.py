@@ -27,8 +27,8 @@ from .._peer_messages import Barrier, Message
 from .._protocol import WeftError
 from .._streams.blocking import deadline_of
 from .._streams.connection import PAUSE_S
-from .._streams.looping import await_restart, wait_for_event
-from .._streams.requests import is_accepting
+from .._streams.looping import run, wait_for_event
+from .._streams.requests import STILL_STOPPING, is_accepting, wait_for_restart
 from .handle import BUSY, CLOSED, RECORD_BYTES, Handle
 
 TURN_S = 0.002
@@ -121,7 +121,7 @@ class TaskHandle(Handle):
         try:
             if len(self._openers) > 1:
                 await wait_for_event(turn, 0 if self._descriptor >= 0 else deadline - monotonic())
-            await await_restart(self._path, deadline)
+            await run(wait_for_restart(self._path), deadline, lambda: STILL_STOPPING)
             while not self._try_connect():
                 if monotonic() >= deadline:
                     raise TimeoutError(BUSY)

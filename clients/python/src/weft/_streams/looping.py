@@ -11,7 +11,6 @@ from typing import Any, Callable, TypeVar
 
 from .._protocol import SendTimeoutError
 from .connection import PAUSE_S, Connection, Steps
-from .requests import STILL_STOPPING, wait_for_restart
 
 _Result = TypeVar("_Result")
 
@@ -43,10 +42,6 @@ async def run(steps: Steps[_Result], deadline: float, message: Callable[[], str]
         return result
     finally:
         steps.close()
-
-
-async def await_restart(path: str, deadline: float) -> None:
-    await run(wait_for_restart(path), deadline, lambda: STILL_STOPPING)
 
 
 async def _wait(loop: asyncio.AbstractEventLoop, link: Connection[Any], seconds: float) -> None:

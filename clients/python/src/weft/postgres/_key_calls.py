@@ -182,7 +182,7 @@ class Caller:
                 transaction.call(header, [row[-1] for row in rows])
                 statements = ["SET CONSTRAINTS ALL IMMEDIATE", "RELEASE weft_call",
                               f"SELECT weft_consume_key('{attempt.key}', {done}, {rows[-1][4]})"]
-                attempt.has_hooks = transaction.has_user_hooks
+                attempt.has_hooks = transaction.after.has_user_hooks
                 if attempt.has_hooks:
                     statements.append(_HOLD.format(key=attempt.key, seconds=HOOKS_S))
                 call_in_parent(transaction.commit, *statements)  # The hooks may fork too.

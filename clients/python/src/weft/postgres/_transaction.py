@@ -154,7 +154,7 @@ class Transaction:
         self._number = int(number)
         self._rules = rules
         self._deadline = time.monotonic() + rules.timeout_s
-        self._after = AfterCommit(None)
+        self.after = AfterCommit(None)
 
     def call(self, header: bytes, records: Union[bytes, list[bytes]]) -> None:
         try:
@@ -169,7 +169,7 @@ class Transaction:
         except BaseException as error:
             raise self._classify(error) from error
         if isinstance(result, AfterCommit):
-            self._after, result = result, result.result
+            self.after, result = result, result.result
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise TypeError("the function must do its work before it returns, so it cannot be a "
                             "coroutine or a generator")
@@ -179,27 +179,23 @@ class Transaction:
         if status != pq.TransactionStatus.INTRANS:
             raise Misuse(_SWALLOWED if status == pq.TransactionStatus.INERROR else ENDED)
 
-    @property
-    def has_user_hooks(self) -> bool:
-        return self._after.has_user_hooks
-
     def check_and_roll_back(self) -> None:
         """Raises what `commit` would raise, but changes nothing."""
         self._run(*self._finish(), f"SELECT weft_check_constraints('{self._number}')", "ROLLBACK")
-        _run_hooks(self._after.rollback_hooks)
+        _run_hooks(self.after.rollback_hooks)
 
     def commit(self, *statements: str) -> None:
         """The statements run as the worker, even if the function has set another role."""
         self._run(*self._finish(), *statements, "COMMIT")
-        _run_hooks(self._after.hooks)
+        _run_hooks(self.after.hooks)
 
     def _finish(self) -> list[str]:
         """Returns the statements that disarm the guard, and restore the worker's settings."""
         finish = f"SELECT weft_finish('{self._number}')"
         role = "set_config('role', current_setting('weft.role'), true)"
-        if self._after.search_path is None:
+        if self.after.search_path is None:
             return [f"{finish}, {role}"]
-        path = literals(self.connection, self._after.search_path)
+        path = literals(self.connection, self.after.search_path)
         restore = (f"SELECT set_config('search_path', {path}, false) "
                    f"WHERE current_setting('search_path') <> {path}")
         # The application's deferred triggers must still run with the search_path of the call.
@@ -213,7 +209,7 @@ class Transaction:
         try:
             execute(self.connection, "; ".join(statements))
         except psycopg.Error as error:
-            _run_hooks(self._after.rollback_hooks)
+            _run_hooks(self.after.rollback_hooks)
             raise self._classify(error) from error
 
     def _classify(self, error: BaseException) -> Failure:
