@@ -81,7 +81,6 @@ def _adapt(engine: Union[Engine, sessionmaker[Any]], function: Callable[[Batch, 
                              "begins and commits the transaction of each call; remove that option")
     maker.class_ = type(maker.class_.__name__, (_Session, maker.class_), {})
     event.listen(maker, "after_transaction_create", _Session.redirect_commit)
-    event.listen(maker, "after_transaction_end", _Session.restore_options)
     event.listen(maker, "after_transaction_end", _Session.note_end)
     return adaptor.connect, adaptor.adapt(function, functools.partial(_call, maker))
 
@@ -252,15 +251,14 @@ class _Session(Session):
         self.weft_phases[bind] = _Phases(transaction)
         return self.weft_phases[bind]
 
-    def restore_options(self, transaction: SessionTransaction) -> None:
-        """An ordinary session takes a new connection from its engine for each transaction."""
-        if transaction.parent is None:
-            for bind in self.weft_connections.values():
-                bind._execution_options = self.weft_options.pop(bind, bind._execution_options)
-
     def note_end(self, transaction: SessionTransaction) -> None:
-        """Any end other than a commit may discard the changes of records that have succeeded."""
-        if transaction.parent is None and transaction is not self.weft_committed:
+        if transaction.parent is not None:
+            return
+        # An ordinary session takes a new connection from its engine for each transaction.
+        for bind in self.weft_connections.values():
+            bind._execution_options = self.weft_options.pop(bind, bind._execution_options)
+        # Any end other than a commit may discard the changes of records that have succeeded.
+        if transaction is not self.weft_committed:
             self.has_discarded_changes = True
 
     def release_connections(self, wrapper: _Connection) -> None:
