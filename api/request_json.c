@@ -2,7 +2,6 @@
 
 #include <json-c/json.h>
 
-#include "api/fields.h"
 #include "base/hash.h"
 #include "base/keyring.h"
 #include "base/text/json_walk.h"
@@ -255,11 +254,11 @@ static int read_fields(struct request *r, struct json_object *object, struct err
  * and json-c leaves copies of every string in freed memory. */
 static int parse_keys_request(struct request *r, struct bytes object, struct error *err)
 {
-    struct bytes command = fields_find(object, "cmd");
+    struct bytes command = json_walk_field(object, "cmd");
     struct writer w = writer_of(r->secret, sizeof(r->secret));
 
     *r = (struct request){.document = NULL};
-    if (!json_walk_text(fields_find(object, "key"), &w)) {
+    if (!json_walk_text(json_walk_field(object, "key"), &w)) {
         w.size = 0; /* Treat a missing or overlong cluster key as empty. */
     }
     r->key = writer_bytes(&w);
@@ -269,7 +268,7 @@ static int parse_keys_request(struct request *r, struct bytes object, struct err
 static bool is_cluster_keys_request(struct bytes json, struct bytes *object)
 {
     return json_walk_document(json, object) &&
-           bytes_starts_with(fields_find(*object, "cmd"), bytes_text("\"keys"));
+           bytes_starts_with(json_walk_field(*object, "cmd"), bytes_text("\"keys"));
 }
 
 int request_parse(struct request *r, struct bytes json, struct error *err)

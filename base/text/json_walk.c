@@ -1,5 +1,7 @@
 #include "base/text/json_walk.h"
 
+#include <string.h>
+
 /* Errors are sticky: once `failed` is set, every function below stops consuming text. */
 
 /* Records an error in the token that begins at `from`. Any error at the end of the text means
@@ -375,4 +377,30 @@ bool json_walk_text(struct bytes value, struct writer *w)
         }
     }
     return !s.failed && !w->failed;
+}
+
+struct bytes json_walk_field(struct bytes object, const char *name)
+{
+    struct bytes last = bytes_of(NULL, 0);
+    struct json_walk walk;
+    struct bytes found;
+    struct bytes value;
+
+    if (json_walk_enter(object, '{', &walk)) {
+        while (json_walk_next(&walk, &found, &value)) {
+            if (found.size == strlen(name) + 2 &&
+                    memcmp(found.data + 1, name, found.size - 2) == 0) {
+                last = value;
+            }
+        }
+    }
+    return last;
+}
+
+bool json_walk_digits(struct bytes object, const char *name, uint64_t *number)
+{
+    struct bytes value = json_walk_field(object, name);
+
+    return value.size > 2 && value.data[0] == '"' &&
+           bytes_to_u64(bytes_of(value.data + 1, value.size - 2), number);
 }

@@ -75,3 +75,11 @@ bool json_walk_i64(struct bytes value, int64_t *number);
 /* Decodes a JSON string into `w`. Returns false if the value is not a string, if it contains an
  * unpaired surrogate, or if `w` is full. */
 bool json_walk_text(struct bytes value, struct writer *w);
+
+/* Returns the JSON text of a field's value, which is empty if there is no such field. Of several
+ * fields with one name, it returns the last, as json-c does. */
+struct bytes json_walk_field(struct bytes object, const char *name);
+
+/* Reads a field whose value is a string of digits, which is how ids and epochs are written. Returns
+ * false for any other value. */
+bool json_walk_digits(struct bytes object, const char *name, uint64_t *number);

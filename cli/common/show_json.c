@@ -8,7 +8,6 @@
 
 #include <json-c/json.h>
 
-#include "api/fields.h"
 #include "base/macros.h"
 #include "base/text/build_json.h"
 #include "base/text/format.h"
@@ -25,7 +24,7 @@ enum {
 
 static bool has_string(struct bytes object, const char *field)
 {
-    return bytes_starts_with(fields_find(object, field), bytes_text("\""));
+    return bytes_starts_with(json_walk_field(object, field), bytes_text("\""));
 }
 
 /* Builds no objects, which would double the cost of a long list. */

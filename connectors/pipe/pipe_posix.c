@@ -7,9 +7,9 @@
 #include <sys/eventfd.h>
 
 #include "api/client_posix.h"
-#include "api/fields.h"
 #include "base/files/descriptor_posix.h"
 #include "base/hash.h"
+#include "base/text/json_walk.h"
 #include "clients/c/batches/batches_posix.h"
 #include "clients/c/sources_sinks/source_posix.h"
 #include "connectors/common/cmd.h"
@@ -132,8 +132,8 @@ static int check_outdated(const struct pipe_directory *d, struct client *client,
     if (rc != 0) {
         return error_set(err, rc == CLIENT_TIMED_OUT ? rc : ERR_IO, "the node is not responding");
     }
-    if (!bytes_to_u64(fields_find(answer.json, "partitions"), &partitions) ||
-            partitions != own.count || !fields_digits(answer.json, "passed_epoch", &passed)) {
+    if (!bytes_to_u64(json_walk_field(answer.json, "partitions"), &partitions) ||
+            partitions != own.count || !json_walk_digits(answer.json, "passed_epoch", &passed)) {
         passed = 0; /* The cluster has no record of this partition. */
     }
     if (unsent > passed) {

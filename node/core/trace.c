@@ -2,8 +2,8 @@
 
 #include <inttypes.h>
 
-#include "api/fields.h"
 #include "base/macros.h"
+#include "base/text/json_walk.h"
 
 /* --- connections --- */
 
@@ -67,8 +67,9 @@ void node_trace_commit_message(struct node *n, const char *event, uint64_t peer,
     if (message.kind < COUNT_OF(kind_names) && kind_names[message.kind] != NULL) {
         name = kind_names[message.kind];
     }
-    if (!fields_digits(text, "round", &term.round) || term.round == 0 ||
-            !fields_digits(text, "by", &term.leader) || !fields_digits(text, "epoch", &epoch)) {
+    if (!json_walk_digits(text, "round", &term.round) || term.round == 0 ||
+            !json_walk_digits(text, "by", &term.leader) ||
+            !json_walk_digits(text, "epoch", &epoch)) {
         node_log(n, LOG_DEBUG, "%s %s node %" PRIu64, name, event, peer);
         return;
     }

@@ -1,8 +1,8 @@
 #include "clients/c/batches/lease_posix.h"
 
-#include "api/fields.h"
 #include "base/clock_posix.h"
 #include "base/macros.h"
+#include "base/text/json_walk.h"
 #include "clients/c/stream_posix.h"
 
 enum {
@@ -79,7 +79,7 @@ static bool read_decided(struct client *client, uint64_t epoch, uint64_t *decide
     struct client_answer answer;
 
     return call(client, &(struct request){.command = REQUEST_OUTCOME, .epoch = epoch}, &answer) &&
-           fields_digits(answer.json, "decided", decided);
+           json_walk_digits(answer.json, "decided", decided);
 }
 
 /* A hash below the number of partitions selects the partition with that index. Nobody holds a
@@ -93,13 +93,13 @@ static enum lease_verdict check_owner(struct client *client, const struct lease_
     uint64_t epoch = 0;
     uint64_t count;
 
-    if (!call(client, &request, &answer) || fields_find(answer.json, "was_paused").size > 0) {
+    if (!call(client, &request, &answer) || json_walk_field(answer.json, "was_paused").size > 0) {
         return LEASE_PENDING;
     }
-    if (bytes_to_u64(fields_find(answer.json, "partitions"), &count) &&
+    if (bytes_to_u64(json_walk_field(answer.json, "partitions"), &count) &&
             count == q->partition.count) {
-        (void)fields_digits(answer.json, "node", &holder);
-        (void)fields_digits(answer.json, "epoch", &epoch);
+        (void)json_walk_digits(answer.json, "node", &holder);
+        (void)json_walk_digits(answer.json, "epoch", &epoch);
     }
     if (holder != q->holder) {
         return LEASE_PENDING;

@@ -1,7 +1,7 @@
 #include "clients/c/batches/storage_sink_posix.h"
 
-#include "api/fields.h"
 #include "base/files/descriptor_posix.h"
+#include "base/text/json_walk.h"
 #include "clients/c/stream_posix.h"
 #include "shuffle/wire/record.h"
 
@@ -44,7 +44,7 @@ static void count_ended(struct storage_sink *s)
 
     if (sources > 0 && s->status.fd >= 0 &&
             committer_await(s->committer, &s->status, ANSWER_MS, &answer) &&
-            fields_digits(answer.json, "ended", &ended)) {
+            json_walk_digits(answer.json, "ended", &ended)) {
         s->options.attach.ended = MIN(ended, sources - 1);
     }
 }

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "api/fields.h"
+#include "base/text/json_walk.h"
 #include "clients/c/stream_posix.h"
 
 enum {
@@ -84,7 +84,7 @@ static bool knows_latest(struct run_file *r, struct client *client, uint64_t *de
     }
     return stream_ask(client, &(struct request){.command = REQUEST_OUTCOME, .epoch = r->next},
                    client_now_ms() + ANSWER_MS, &answer) &&
-           fields_digits(answer.json, "decided", decided) && *decided >= r->next;
+           json_walk_digits(answer.json, "decided", decided) && *decided >= r->next;
 }
 
 int run_file_begin(struct run_file *r, bool is_exclusive, struct client *client,

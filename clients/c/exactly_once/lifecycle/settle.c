@@ -3,12 +3,12 @@
 #include <assert.h>
 #include <inttypes.h>
 
-#include "api/fields.h"
 #include "base/macros.h"
+#include "base/text/json_walk.h"
 
 enum outcome outcome_read(struct bytes json, uint64_t epoch)
 {
-    struct bytes outcome = fields_find(json, "outcome");
+    struct bytes outcome = json_walk_field(json, "outcome");
     uint64_t decided;
 
     if (bytes_equal_text(outcome, "\"committed\"")) {
@@ -17,16 +17,16 @@ enum outcome outcome_read(struct bytes json, uint64_t epoch)
     if (bytes_equal_text(outcome, "\"aborted\"")) {
         return OUTCOME_ABORTED;
     }
-    return fields_digits(json, "decided", &decided) && epoch <= decided ? OUTCOME_FORGOTTEN
-                                                                        : OUTCOME_PENDING;
+    return json_walk_digits(json, "decided", &decided) && epoch <= decided ? OUTCOME_FORGOTTEN
+                                                                           : OUTCOME_PENDING;
 }
 
 bool outcome_read_node(struct bytes json, struct outcome_node *node)
 {
     *node = (struct outcome_node){.id = 0};
-    node->has_decided = fields_digits(json, "decided", &node->decided);
-    (void)fields_digits(json, "history", &node->history);
-    return fields_digits(json, "node", &node->id);
+    node->has_decided = json_walk_digits(json, "decided", &node->decided);
+    (void)json_walk_digits(json, "history", &node->history);
+    return json_walk_digits(json, "node", &node->id);
 }
 
 void settle_init(struct settle *s, const char *path, struct bytes stage,
