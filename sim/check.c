@@ -256,12 +256,7 @@ void world_check_source_end(struct world *w, const struct world_program *p)
 
 const struct world_mark *world_mark_of(const struct world_program *c, uint64_t checkpoint)
 {
-    for (size_t i = 0; i < c->marks_count; i++) {
-        if (c->marks[i].checkpoint == checkpoint) {
-            return &c->marks[i];
-        }
-    }
-    return NULL;
+    return array_find_id(c->marks, c->marks_count, sizeof(c->marks[0]), checkpoint);
 }
 
 /* Counts the source's records before the cut at this sink. A sink without the mark may

@@ -206,7 +206,7 @@ static bool was_replaced(const struct world_attempt *a)
 
 static void read_ack(struct world *w, struct world_node *n, struct bytes text)
 {
-    struct world_listed *me = NULL;
+    struct world_listed *me;
     struct world_attempt *a;
     struct control_ack ack;
 
@@ -221,11 +221,7 @@ static void read_ack(struct world *w, struct world_node *n, struct bytes text)
     if (a == NULL || a->number == 0) {
         world_fail(w, n->number, "acks %" PRIx64 ", which has no Prepare", ack.checkpoint_id);
     }
-    for (size_t i = 0; i < a->members_count; i++) {
-        if (a->members[i].id == n->settings.id) {
-            me = &a->members[i];
-        }
-    }
+    me = array_find_id(a->members, a->members_count, sizeof(a->members[0]), n->settings.id);
     if (!ack.ok || (me != NULL && me->has_acked)) {
         return;
     }

@@ -5,7 +5,6 @@
  * fault can interrupt a turn anywhere. */
 #include "sim/internal.h"
 
-#include "base/array.h"
 #include "base/list.h"
 #include "base/macros.h"
 

@@ -312,9 +312,7 @@ static void write_record(struct writer *payload, const struct world_program *c)
     writer_u32le(payload, (uint32_t)c->record_bytes);
     writer_put(payload, bytes_of(words, sizeof(words)));
     for (size_t size = sizeof(words); size < c->record_bytes; size += sizeof(zeros)) {
-        size_t rest = c->record_bytes - size;
-
-        writer_put(payload, bytes_of(zeros, rest < sizeof(zeros) ? rest : sizeof(zeros)));
+        writer_put(payload, bytes_of(zeros, MIN(c->record_bytes - size, sizeof(zeros))));
     }
 }
 
@@ -403,7 +401,6 @@ struct world_program *world_add_program(
     struct world_program *c = xcalloc(1, sizeof(*c));
 
     assert(w->nodes[node]->is_up);
-    w->programs = array_grow(w->programs, w->programs_count, sizeof(w->programs[0]));
     c->at_us = UINT64_MAX;
     c->window_bytes = WINDOW_BYTES;
     c->role = role;
@@ -412,7 +409,7 @@ struct world_program *world_add_program(
     (void)snprintf(c->stage, sizeof(c->stage), "%s", stage);
     c->next = w->nodes[node]->first_client;
     w->nodes[node]->first_client = c;
-    w->programs[w->programs_count++] = c;
+    *ARRAY_PUSH(w->programs, w->programs_count) = c;
     world_wake(w, w->nodes[node]);
     return c;
 }

@@ -132,7 +132,7 @@ static void add_programs(
 {
     for (uint64_t i = 1; i <= r->nodes_count; i++) {
         if (nodes->has[i]) {
-            r->records.programs[r->records.programs_count++] = (struct run_program){
+            *ARRAY_PUSH(r->records.programs, r->records.programs_count) = (struct run_program){
                     .stage = stage, .node = i, .is_sink = nodes == &stage->sinks};
         }
     }
@@ -277,7 +277,6 @@ void run_load_open(struct run *r)
         r->keys.seen = xcalloc(nodes * nodes, sizeof(r->keys.seen[0]));
         r->keys.value = xmalloc(s->value_bytes + 1);
     }
-    r->records.programs = xcalloc(2 * s->stages_count * nodes + 1, sizeof(r->records.programs[0]));
     for (size_t i = 0; i < s->stages_count; i++) {
         add_programs(r, &s->stages[i], &s->stages[i].sinks);
         add_programs(r, &s->stages[i], &s->stages[i].sources);

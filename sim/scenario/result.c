@@ -75,12 +75,10 @@ static void add_moment(struct scenario_result *all, const struct scenario_moment
         all->moments_left_out++;
         return;
     }
-    all->moments = array_grow(all->moments, i, sizeof(all->moments[0]));
-    for (; i > 0 && all->moments[i - 1].at_ms > m->at_ms; i--) {
-        all->moments[i] = all->moments[i - 1];
+    while (i > 0 && all->moments[i - 1].at_ms > m->at_ms) {
+        i--;
     }
-    all->moments[i] = *m;
-    all->moments_count++;
+    *ARRAY_PUSH_AT(all->moments, all->moments_count, i) = *m;
 }
 
 bool scenario_result_read(struct scenario_result *all, FILE *in)
