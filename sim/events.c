@@ -87,15 +87,6 @@ void world_wake_at(struct world *w, struct world_node *n, uint64_t at_us)
     }
 }
 
-void world_free_events(struct world *w)
-{
-    for (size_t i = 0; i < w->heap_count; i++) {
-        free(w->heap[i].packet);
-        free(w->heap[i].write.text);
-    }
-    free(w->heap);
-}
-
 /* --- time ----------------------------------------------------------------------- */
 
 uint64_t world_now_ms(const struct world *w)

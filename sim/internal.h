@@ -438,7 +438,6 @@ bool world_skips_pair(const struct world *w, uint64_t a, uint64_t b);
 
 /* --- events.c --- */
 
-void world_free_events(struct world *w);
 /* Schedules an event. The caller must fill in its other fields immediately, because the pointer is
  * only valid until the heap changes. */
 struct world_event *world_at(struct world *w, uint64_t due_us, world_handler *handler);

@@ -48,7 +48,11 @@ void world_free(struct world *w)
             world_end_process(w, w->nodes[i], WORLD_LOSE);
         }
     }
-    world_free_events(w);
+    for (size_t i = 0; i < w->heap_count; i++) {
+        free(w->heap[i].packet);
+        free(w->heap[i].write.text);
+    }
+    free(w->heap);
     for (struct world_conn *c = w->conns; c != NULL; c = c->next) {
         c->events = 0;
     }
