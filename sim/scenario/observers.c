@@ -330,7 +330,7 @@ void run_checkpoints_end(struct run *r)
 {
     const struct run_checkpoints *c = &r->checkpoints;
 
-    if (r->options->node_template->checkpoint.interval_ms == 0) {
+    if (r->world->options.node_template->checkpoint.interval_ms == 0) {
         return; /* Checkpoints are made on request only. */
     }
     (void)measure_gap(r);

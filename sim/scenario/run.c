@@ -196,10 +196,8 @@ static void on_end(void *owner, uint64_t node, enum world_fault why)
     }
 }
 
-static void open(struct run *r)
+static void open(struct run *r, struct world_options o)
 {
-    struct world_options o = *r->options;
-
     o.nodes = r->nodes_count;
     o.link.delay_us = LINK_DELAY_US;
     o.link.jitter_us = LINK_DELAY_US;
@@ -271,9 +269,9 @@ static void report_traffic(struct run *r)
 
 void scenario_run(const struct scenario *s, const struct world_options *options, FILE *out)
 {
-    struct run r = {.options = options, .scenario = s, .out = out, .nodes_count = s->nodes};
+    struct run r = {.scenario = s, .out = out, .nodes_count = s->nodes};
 
-    open(&r);
+    open(&r, *options);
     run_report(&r, 0, "event", "%" PRIu64 " node%s start%s", s->nodes, s->nodes == 1 ? "" : "s",
             s->nodes == 1 ? "s" : "");
     while (run_now_ms(&r) < s->duration_ms) {

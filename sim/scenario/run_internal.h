@@ -100,7 +100,6 @@ struct run_records {
 };
 
 struct run {
-    const struct world_options *options;
     const struct scenario *scenario;
     FILE *out; /* Receives the result. */
     struct world *world;
