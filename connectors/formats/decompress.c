@@ -142,11 +142,6 @@ static void consume(struct decompress *d, struct bytes *input, size_t size)
     d->offset += size;
 }
 
-static uInt clamp(size_t size)
-{
-    return size < UINT_MAX ? (uInt)size : UINT_MAX;
-}
-
 static void begin_member(struct decompress_gzip *g)
 {
     memset(g->extra, 0, sizeof(g->extra));
@@ -158,8 +153,8 @@ static void begin_member(struct decompress_gzip *g)
 static void step_gzip(struct decompress *d, struct bytes *input, struct writer *output)
 {
     z_stream *z = &d->gzip->stream;
-    uInt offered = clamp(input->size);
-    uInt room = clamp(output->capacity - output->size);
+    uInt offered = (uInt)MIN(input->size, UINT_MAX);
+    uInt room = (uInt)MIN(output->capacity - output->size, UINT_MAX);
     int rc;
 
     z->next_in = input->data;
