@@ -230,6 +230,10 @@ class ThreadSanitizer(Stress):
              "-I", sysconfig.get_path("include"), "-o", package / "_native.abi3.so",
              *(path for pattern in patterns for path in root.glob(pattern))], check=True)
         runtime = subprocess.check_output(["cc", "-print-file-name=libtsan.so"], text=True)
+        # The kernel tells glibc when a detached thread has ended, which the sanitizer cannot see.
+        # Another thread then frees the thread-local variables of the extension.
+        suppressions = pathlib.Path(self.path("suppressions"))
+        suppressions.write_text("race:_dl_deallocate_tls\n", encoding="utf-8")
         return {"PYTHONPATH": str(package.parent),
                 "LD_PRELOAD": runtime.strip(), "PYTHONMALLOC": "malloc",
-                "TSAN_OPTIONS": "report_signal_unsafe=0"}
+                "TSAN_OPTIONS": f"report_signal_unsafe=0 suppressions={suppressions}"}
