@@ -54,7 +54,8 @@ fn one_connection_serves_many_sends() {
     };
 
     (0..500).for_each(&mut exchange);
-    assert_eq!(cluster.connections(1), 1);
+    // After three seconds, node 1 checks its own port by asking node 2 to connect to it.
+    assert!(matches!(cluster.connections(1), 1 | 2));
 }
 
 #[test]

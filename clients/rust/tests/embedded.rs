@@ -25,12 +25,12 @@ async fn start(settings: Settings) -> io::Result<(Embedded<Node>, Sender, Receiv
     Ok((node, tx, rx))
 }
 
-/// Asks the kernel for the remote addresses of the established connections to these servers.
-fn clients_of(servers: &[SocketAddr]) -> Vec<String> {
-    let ports = Vec::from_iter(servers.iter().map(|server| format!(":{:04X}", server.port())));
+/// Asks the kernel for the remote addresses of the established connections to this server.
+fn clients_of(server: SocketAddr) -> Vec<String> {
+    let port = format!(":{:04X}", server.port());
     let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
     let rows = table.lines().map(|line| Vec::from_iter(line.split_whitespace()));
-    rows.filter(|row| row[3] == "01" && ports.iter().any(|port| row[1].ends_with(port)))
+    rows.filter(|row| row[3] == "01" && row[1].ends_with(&port))
         .map(|row| row[2].to_owned())
         .collect()
 }
@@ -56,7 +56,7 @@ async fn many_sends_share_one_connection() -> io::Result<()> {
     for number in 0..20 {
         tx.send_to(2, &[number]).await?;
         assert_eq!(rx.recv().await?, Some((1, Message::Record(&[number]))));
-        used.extend(clients_of(&[first.shuffle_address(), second.shuffle_address()]));
+        used.extend(clients_of(second.shuffle_address()));
     }
     assert_eq!(used.len(), 1, "{used:?}");
     tx.flush().await
