@@ -512,14 +512,15 @@ class Calls(Shared, Tasks):
 
     @story
     async def test_task_is_not_told_of_a_loss_that_was_reported_before_it_began_to_send(self):
-        one, two = await self.mesh(2)
+        one, two = self.handle(self.nodes[0]), self.open(self.nodes[1])
 
         async def lose():
             await one.send_to(2, "unread")
-            await two.close()
+            two.close()
             with self.assertRaises(weft.LostMessagesError):
                 await one.flush()
 
+        await one.list(2)
         await one.flush()
         await asyncio.create_task(lose())
         await one.send_to(1, "x")
