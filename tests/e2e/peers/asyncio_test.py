@@ -497,6 +497,21 @@ class Calls(Shared, Tasks):
         await asyncio.gather(one.flush(), receive(two, 1))
 
     @story
+    async def test_flush_serves_a_handle_whose_receiver_ends_while_it_waits(self):
+        one, two = await self.mesh(2)
+
+        async def receive_once_and_linger():
+            await two.recv()
+            await asyncio.sleep(1.5)
+
+        receiver = asyncio.create_task(receive_once_and_linger())
+        for record in "received", "read by the event loop", "unread":
+            await one.send_to(2, record)
+            await asyncio.sleep(0.1)
+        await one.flush(timeout=8)
+        await receiver
+
+    @story
     async def test_only_the_first_waiting_task_serves_another_handle(self):
         (one, _), (idle,) = await self.mesh(2), await self.mesh(1, ".idle")
         await asyncio.create_task(idle.drain())

@@ -102,6 +102,12 @@ bool siblings_has_owner_ended(const struct sibling *s)
     return s->has_owner_ended || clock_gettime(s->owner_clock, &used) != 0;
 }
 
+static bool is_long_flush(const struct peer_call *call)
+{
+    return call->kind == PEER_CALL_FLUSH && !call->is_hasty &&
+           (call->timeout_ms < 0 || call->timeout_ms > SHORT_FLUSH_MS);
+}
+
 /* True if the thread of `call` should serve `other` while it is blocked on `s`. A handle of the
  * same stage is a separate peer, whose back-pressure on `s` must remain. Only a flush serves it,
  * because that would otherwise wait for ever. A flush with a short timeout is a way to ask whether
@@ -111,10 +117,8 @@ static bool must_visit(
         const struct sibling *s, const struct sibling *other, const struct peer_call *call)
 {
     bool is_same_stage = strcmp(s->stage, other->stage) == 0;
-    bool is_long_flush = call->kind == PEER_CALL_FLUSH && !call->is_hasty &&
-                         (call->timeout_ms < 0 || call->timeout_ms > SHORT_FLUSH_MS);
 
-    if (other == s || (is_same_stage && !is_long_flush)) {
+    if (other == s || (is_same_stage && !is_long_flush(call))) {
         return false;
     }
     if (other->owner == call->thread) {
@@ -141,6 +145,10 @@ uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call, u
         return *due_ms;
     }
     *due_ms = client_now_ms() + PEER_VISIT_MS;
+    /* Nothing wakes a flush when the owner of another handle ends, so it has to look again. */
+    if (is_long_flush(call) && !(call->is_task && call->is_queued)) {
+        next_ms = *due_ms;
+    }
     (void)pthread_mutex_lock(&list_mutex);
     for (const struct sibling *other = list; other != NULL; other = other->next) {
         if (must_visit(s, other, call)) {
