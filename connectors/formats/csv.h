@@ -100,8 +100,8 @@ struct csv_end {
  * again when more has arrived. */
 bool csv_end_find(struct csv_end *e, struct bytes text, size_t *size);
 
-/* Returns true if the record's quoting is unlike that of any CSV writer, which suggests that the
- * file escapes quotes in another way. */
+/* Returns true if no CSV writer would quote the record in this way, which suggests that the file
+ * uses another way of escaping quotes. */
 bool csv_end_has_irregular_quotes(const struct csv_end *e);
 
 /* Reports that the caller has discarded the parsed text, which did not contain the record's end. */

@@ -57,7 +57,7 @@ static const char *program_of(const struct runner *r)
  * Once an output is complete its input is gone, so a line that the sender refuses can only make the
  * run fail before that. The sender takes the CSV columns from its first file, and requires them of
  * all later files. The runner's parser therefore keeps the columns of the first output that will be
- * sent, and forgets those of any other. */
+ * sent, and forgets the columns of any other output. */
 
 /* Returns the file's next row as rows_next does, but ROWS_MORE only at the end of the file.
  * `offset` is the number of bytes that have been read, or -1 after the end. */

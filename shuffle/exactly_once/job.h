@@ -192,7 +192,7 @@ void shuffle_job_close(struct shuffle_job *job);
 void shuffle_job_suspend_run(const struct shuffle_streams *st, const struct shuffle_worker *worker);
 
 /* Adds the run of a worker that has been granted its partition to the job. The worker's count of
- * ended sources becomes the one that it reports or the saved one, whichever is larger. */
+ * ended sources becomes the larger of the reported count and the saved count. */
 void shuffle_job_resume_run(const struct shuffle_streams *st, struct shuffle_worker *worker);
 
 /* --- events of the sources --- */

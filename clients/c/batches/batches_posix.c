@@ -282,7 +282,8 @@ int weft_batches_next_event(struct weft_batches *b, struct weft_event *event)
     return WEFT_OK;
 }
 
-/* The error is reported only if the directory is, or was last, that of this program. */
+/* Reports the error only if this program is the current or the most recent user of the
+ * directory. */
 void weft_batches_report_failure(struct weft_batches *b, const char *message)
 {
     if (has_own_sink(b) && b->sink->holds_lock) {

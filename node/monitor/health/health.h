@@ -7,9 +7,9 @@
  *
  * Disks and connections are judged by the clock, so a node that is throttled by a quota, or shares
  * an overloaded host, would seem to have a slow disk or a full connection. A node is *starved* if
- * its thread has waited for a processor for most of the last few seconds. It says so in gossip,
- * because it may be too slow to answer a query. Being starved is no fault, and only explains other
- * waits. */
+ * its thread has waited for a processor for most of the last few seconds. The node reports that by
+ * gossip, because it may be too slow to answer a query. Being starved is no fault, and only
+ * explains other waits. */
 #pragma once
 
 #include "node/core/state/state.h"

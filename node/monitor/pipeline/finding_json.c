@@ -15,7 +15,7 @@
 enum {
     /* Only this many faults are compared with a new one, which bounds the time for an answer. */
     FAULTS_MAX = 32,
-    NODES_MAX = 10, /* The number of nodes that one fault names. */
+    NODES_MAX = 10, /* A fault lists at most this many nodes. */
 };
 
 /* --- the list of faults --- */

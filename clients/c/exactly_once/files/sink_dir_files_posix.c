@@ -29,8 +29,8 @@ static const char *name_sources(const struct sink_dir *dir, char name[static SIN
 
 /* --- moving files into the subdirectory --- */
 
-/* Creates and locks a temporary file. Its name is that of a file whose records belong to no cut
- * yet, because recovery deletes such files after a crash. */
+/* Creates and locks a temporary file. It is named like a file whose records belong to no cut yet,
+ * so that recovery deletes it after a crash. */
 static int create_temporary(struct sink_dir *dir, struct sink_file *file, struct error *err)
 {
     struct commit_file unmarked = {.epoch = 0};
