@@ -13,7 +13,7 @@ import sys
 import sysconfig
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from unittest import mock
 
 import weft
@@ -25,6 +25,7 @@ from support.programs import FAST, Shared
 from weft._native import hash_key
 
 STRESS = pathlib.Path(__file__).with_name("engine_stress.py")
+RECORD = bytes(60_000)
 
 
 def owner_of(ids, key):
@@ -176,6 +177,31 @@ class Alike(Shared, Handles):
             one.send_to(node, "unread")
         one.flush()
         self.assertEqual(records(three, 1), [b"unread"])
+
+    def test_blocked_sends_serve_the_handles_whose_receiver_ends_while_they_wait(self):
+        one, two = self.open_all(self.nodes[:2])
+        back_one, back_two = (self.open_in(self.stage() + ".back", node) for node in self.nodes[:2])
+        back_two.list(2)
+        are_held = threading.Barrier(3, timeout=LIMIT_S)
+
+        def send_more_than_fits(peers, node):
+            send_until_held(peers, node, RECORD)
+            are_held.wait()
+            peers.send_to(node, RECORD, timeout=20)
+
+        with ThreadPoolExecutor(2) as senders:
+            with ThreadPoolExecutor(1) as receiver:
+                for peers in two, back_one:
+                    receiver.submit(peers.drain).result()
+                sends = [senders.submit(send_more_than_fits, one, 2),
+                         senders.submit(send_more_than_fits, back_two, 1)]
+                are_held.wait()
+                time.sleep(0.5)
+                self.assertFalse(any(send.done() for send in sends))
+            next(as_completed(sends, timeout=10)).result()
+            while not all(send.done() for send in sends):
+                two.drain()
+                back_one.drain()
 
 
 class DeadNode(ClusterTest, Handles):

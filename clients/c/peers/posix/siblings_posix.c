@@ -145,8 +145,9 @@ uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call, u
         return *due_ms;
     }
     *due_ms = client_now_ms() + PEER_VISIT_MS;
-    /* Nothing wakes a flush when the owner of another handle ends, so it has to look again. */
-    if (is_long_flush(call) && !(call->is_task && call->is_queued)) {
+    /* Nothing wakes a call when the owner of another handle ends, so it has to look again. A
+     * receive does not, because that is where an idle program waits. */
+    if (call->kind != PEER_CALL_RECEIVE && !(call->is_task && call->is_queued)) {
         next_ms = *due_ms;
     }
     (void)pthread_mutex_lock(&list_mutex);
