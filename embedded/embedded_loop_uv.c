@@ -94,7 +94,7 @@ static void clear_signal(struct embedded_port *port)
 /* Returns true if the handle's sleeping thread or event loop has been woken. */
 static bool announce(struct embedded_port *port)
 {
-    if (port->ready_sources > 0 && !port->is_sleeping) {
+    if (port->client->ready_sources > 0 && !port->is_sleeping) {
         port->client->on_source_ready(port->client->context);
     }
     if (ring_is_empty(&port->ready) || (!port->is_sleeping && port->loop_fd < 0)) {

@@ -47,11 +47,11 @@ static void set_ready(struct embedded_connection *c, bool is_ready)
     }
     if (!is_ready) {
         ring_remove(&c->ready_link);
-        port->ready_sources -= c->key != 0;
+        port->client->ready_sources -= c->key != 0;
         return;
     }
     ring_append(&port->ready, &c->ready_link);
-    port->ready_sources += c->key != 0;
+    port->client->ready_sources += c->key != 0;
     if (port->news_link.next == NULL) {
         ring_append(&port->node->news, &port->news_link);
     }

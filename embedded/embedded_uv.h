@@ -44,7 +44,6 @@ struct embedded_port {
     struct weft_embedded *node;
     struct peer_port *client;
     struct ring ready; /* The connections for which a poll has something to report. */
-    size_t ready_sources;
     struct ring news_link;
     int fd; /* An eventfd, which wakes the handle's sleeping thread or its event loop. */
     bool is_signalled; /* That descriptor is readable. */

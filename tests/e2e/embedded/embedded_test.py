@@ -9,6 +9,7 @@ import time
 import weft
 from support import BUILD
 from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
+from support.peers import records
 from support.ports import free_port
 
 EXACT_HEAP = {"GLIBC_TUNABLES": "glibc.malloc.tcache_count=0:glibc.malloc.arena_max=1"}
@@ -156,6 +157,17 @@ class BesideSeparateNode(ClusterTest):
         time.sleep(2)
         separate, embedded = (self.count_sleeps(n) - count for n, count in zip(nodes, before))
         self.assertLess(embedded, 2 * separate + 20)
+
+    def test_buffered_records_wait_quietly_and_leave_while_their_program_computes(self):
+        self.start_pair(**{"gossip.interval": "500ms"})
+        self.order(b"fill")
+        count = int(self.embedded.process.stdout.readline())
+        before = self.count_sleeps(self.embedded)
+        time.sleep(0.5)
+        self.assertLess(self.count_sleeps(self.embedded) - before, 100)
+        self.assertGreater(count, 10)
+        self.assertEqual(records(self.peers, count), [bytes(10000)] * count)
+        self.embedded.process.stdin.write(b"\n")
 
     def test_killed_program_is_reached_after_its_restart(self):
         self.start_pair()

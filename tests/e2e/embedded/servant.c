@@ -4,6 +4,7 @@
  * and returns any other to its sender:
  *
  *   compute   Stays away from Weft until a line arrives on standard input.
+ *   fill      Sends until it is held back, prints the number of records, and then computes.
  *   flood     Sends until its receiver is lost, and prints the number of the error.
  *   exit      Sends ten records, and exits with an open handle.
  *   die       Exits in the middle of the node's next write, as a signal handler might.
@@ -64,11 +65,27 @@ static void flood(struct weft_peers *peers, uint64_t node)
     assert(sigprocmask(SIG_BLOCK, NULL, &mask) == 0 && !sigismember(&mask, SIGPIPE));
 }
 
+static void fill(struct weft_peers *peers, uint64_t node)
+{
+    static const char record[10000];
+    int count = 0;
+
+    weft_peers_set_timeout(peers, 500);
+    while (weft_peers_send_to(peers, node, record, sizeof(record)) == WEFT_OK) {
+        count++;
+    }
+    weft_peers_set_timeout(peers, -1);
+    (void)printf("%d\n", count);
+    assert(getchar() == '\n');
+}
+
 static void obey(struct weft_peers *peers, const struct weft_message *m)
 {
     assert(weft_peers_send_to(peers, m->from, m->record.data, m->record.size) == WEFT_OK);
     if (is_order(m, "compute")) {
         assert(getchar() == '\n');
+    } else if (is_order(m, "fill")) {
+        fill(peers, m->from);
     } else if (is_order(m, "flood")) {
         flood(peers, m->from);
     } else if (is_order(m, "fork")) {

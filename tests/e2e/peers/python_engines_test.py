@@ -7,6 +7,7 @@ import copy
 import pathlib
 import pickle
 import random
+import resource
 import struct
 import subprocess
 import sys
@@ -202,6 +203,13 @@ class Alike(Shared, Handles):
             while not all(send.done() for send in sends):
                 two.drain()
                 back_one.drain()
+
+    def test_handle_that_is_held_back_lets_the_process_sleep(self):
+        one, _ = self.open_all(self.nodes[:2])
+        send_until_held(one, 2, RECORD)
+        before = resource.getrusage(resource.RUSAGE_SELF).ru_nvcsw
+        time.sleep(0.5)
+        self.assertLess(resource.getrusage(resource.RUSAGE_SELF).ru_nvcsw - before, 50)
 
 
 class DeadNode(ClusterTest, Handles):

@@ -152,7 +152,8 @@ void background_notify(struct background *b)
 
 /* --- the thread --- */
 
-/* Makes the next event of each source's socket end the rest. Returns false if that fails. */
+/* Makes the next event of each source end the rest. Returns false if that fails, or if a source
+ * without a socket is already ready, because such a source only announces that it becomes ready. */
 static bool watch_sockets(const struct background *b)
 {
     const struct peer_sources *sources = &b->core->sources;
@@ -171,26 +172,28 @@ static bool watch_sockets(const struct background *b)
             return false;
         }
     }
-    return true;
+    return b->port->ready_sources == 0;
 }
 
-/* A handle that is busy enough for the full wait does not rest, which saves system calls. The
- * caller holds the handle's lock. */
+/* A handle that is busy enough for the full wait does not rest, which saves system calls. One that
+ * only waits for room in a socket is not busy. The caller holds the handle's lock. */
 static void tend(struct background *b)
 {
     bool had_output = b->core->sources.has_unsent;
+    bool is_stuck;
     uint64_t next_ms;
     struct slot *s;
 
     b->port->is_tending = true;
     next_ms = peer_handle_tend(b->core);
+    is_stuck = b->core->sources.has_unsent && b->core->sources.accepted_bytes == b->earlier_bytes;
     (void)pthread_mutex_lock(&tender.mutex);
     s = &tender.slots[b->slot];
     s->is_bulk = has_sent_bulk(b);
     if (had_output || !s->is_busy) {
         s->tended_ms = client_now_ms();
     }
-    s->is_busy = had_output && s->linger_us == FULL_LINGER_US;
+    s->is_busy = had_output && !is_stuck && s->linger_us == FULL_LINGER_US;
     if (s->is_busy) {
         b->state = BACKGROUND_DUE;
         b->earlier_bytes = b->core->sources.accepted_bytes;

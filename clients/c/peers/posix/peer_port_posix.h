@@ -35,6 +35,7 @@ struct peer_port {
     /* The handle calls this before it releases its lock, if `is_unsettled` is set. */
     void (*settle)(struct peer_port *port);
     bool is_unsettled;
+    atomic_size_t ready_sources; /* Counts those without a socket. It changes without the lock. */
     /* Returns false if the other functions would block for ever, because a signal handler has
      * interrupted one of them and calls exit(). It may be NULL. */
     bool (*is_usable)(struct peer_port *port);
