@@ -26,13 +26,16 @@ JOB_LINES = 2_000_000
 ROUND_TRIP_S, SYNC_S, SLOW_SYNC_S = 0.06, 0.04, 0.1
 FAULT_S = 8  # This includes the moment at which a silent node is declared dead.
 
-# A record is the time at which it was sent. The sync stands for the worker's transaction.
+# A record is the time at which it was sent. The sync stands for the worker's transaction, which
+# also stores the batch's number. A worker without that number would wait for further syncs.
 WORKER = """
 import os, sys, time, weft
 socket, stage, directory = sys.argv[1:]
+stored = 0
 with open(directory + ".latencies", "a", buffering=1) as latencies:
-    for batch in weft.connect(socket).batches(stage, directory, 0, sources=0):
+    for batch in weft.connect(socket).batches(stage, directory, lambda: stored, sources=0):
         os.fsync(latencies.fileno())
+        stored = batch.number
         latencies.write("".join(f"{time.monotonic() - float(sent)}\\n" for sent in batch))
 """
 
