@@ -26,7 +26,8 @@ enum {
     ANSWER_MS = 1000, /* How long a standby waits for its node before it reports that. */
     FINAL_ANSWER_MS = 30000, /* The node of the final check has only just sent a frame. */
     DRAIN_MS = 20, /* The pause between two checks for output that is not committed yet. */
-    HANDOVER_MS = 250, /* The pause between two checks of the other pipes. */
+    HANDOVER_MIN_MS = 5, /* The first pause between two checks of the other pipes. */
+    HANDOVER_MAX_MS = 250, /* The longest pause between two checks of the other pipes. */
     NOTICE_MS = 3000, /* A wait for the other pipes is reported once it has taken this long. */
     /* The default commit interval. Each batch starts the program, so a pipe needs a longer pause
      * than a batch reader. With shorter pauses, batches only wait for the processor. */
@@ -199,23 +200,32 @@ static int next_batches(const struct pipe *p, uint64_t *epoch)
     return rc;
 }
 
-/* Waits until the first run cannot overtake another pipe. Returns false if the thread must exit. */
+/* Waits until the first run cannot overtake another pipe. Returns false if the thread must exit.
+ *
+ * Pipes that receive their first batches together all wait for each other's reports, so each of
+ * them reports more often for a while. */
 static bool await_handover(const struct pipe *p)
 {
     struct status_reporter *reporter = batches_reporter(p->dir.batches);
     struct pollfd stop = {p->stop_fd, POLLIN, 0};
     uint64_t notice_ms = client_now_ms() + NOTICE_MS;
+    int pause_ms = HANDOVER_MIN_MS;
     struct error why;
 
-    while (!has_partition(p) && !handover_is_complete(&p->handover, &why)) {
+    if (has_partition(p)) {
+        return true;
+    }
+    status_hurry(reporter);
+    while (!handover_is_complete(&p->handover, &why)) {
         status_set_text(reporter, why.text);
         if (client_now_ms() >= notice_ms && p->options->send.shows_progress) {
             cmd_notice("%s", why.text);
             notice_ms = UINT64_MAX;
         }
-        if (poll(&stop, 1, HANDOVER_MS) > 0 || !is_still_owner(p)) {
+        if (poll(&stop, 1, pause_ms) > 0 || !is_still_owner(p)) {
             return false;
         }
+        pause_ms = MIN(pause_ms + pause_ms / 4, HANDOVER_MAX_MS);
     }
     status_set_text(reporter, "");
     return true;
