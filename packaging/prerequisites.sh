@@ -301,23 +301,14 @@ need_for_bench() {
     need_postgresql
 }
 
-# Debian 12's rustc is older than the crates; its cargo-web is new enough.
+# Debian's packages of Rust are too old, so the user has to install it.
 need_cargo() {
     PATH=$PATH:$HOME/.cargo/bin
-    cargo_is_new || need cargo-web
-    cargo_is_new || fail "the programs in Rust need cargo 1.86 or newer" \
-        "(rustup, or Debian's package cargo-web)"
+    is_at_least 1.100 "$(cargo --version 2>/dev/null | cut -d' ' -f2)" ||
+        fail "the programs in Rust need Rust 1.100 or newer, which rustup installs"
 }
 
 need_cargo_tools() {
     cargo clippy --version >/dev/null 2>&1 && cargo fmt --version >/dev/null 2>&1 && return
-    if [[ -x $(dirname "$(command -v cargo)")/rustup ]]; then
-        quietly rustup component add clippy rustfmt
-    else
-        need rust-web-clippy rustfmt-web
-    fi
-}
-
-cargo_is_new() {
-    is_at_least 1.86 "$(cargo --version 2>/dev/null | cut -d' ' -f2)"
+    quietly rustup component add clippy rustfmt
 }

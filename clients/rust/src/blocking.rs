@@ -16,7 +16,7 @@
 use std::io;
 use std::sync::Arc;
 
-use crate::peers::{finished, Handle, Inbox};
+use crate::peers::{Handle, Inbox, finished};
 pub use crate::request::Node;
 use crate::{Barrier, Message, Options};
 

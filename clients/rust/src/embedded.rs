@@ -1,7 +1,7 @@
 //! A node inside the program.
 
 use std::cell::Cell;
-use std::ffi::{c_char, c_uint, c_void, CStr, CString, OsStr};
+use std::ffi::{CStr, CString, OsStr, c_char, c_uint, c_void};
 use std::fmt::{self, Display};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;

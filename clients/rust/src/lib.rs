@@ -51,7 +51,6 @@
 //! `weft stages` shows it. A successful flush after the panic prevents that.
 
 #![warn(missing_docs, missing_debug_implementations, clippy::undocumented_unsafe_blocks)]
-#![deny(unsafe_op_in_unsafe_fn)]
 
 use std::ffi::{c_int, c_uint};
 use std::time::Duration;

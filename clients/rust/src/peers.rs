@@ -1,14 +1,14 @@
 //! Safe wrappers for the calls of peers, which both interfaces share.
 
-use std::ffi::{c_int, CStr, CString};
+use std::ffi::{CStr, CString, c_int};
 use std::io::{self, ErrorKind};
 use std::mem::MaybeUninit;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::Poll;
-use std::{fmt, ptr, slice, str, thread};
+use std::{fmt, ptr, slice, thread};
 
-use crate::{sys, Barrier, Message, Options};
+use crate::{Barrier, Message, Options, sys};
 
 /// The most messages that one drain returns.
 const DRAIN_CAPACITY: usize = 256;
@@ -330,7 +330,7 @@ unsafe fn decode(message: &sys::weft_message) -> Message<'_> {
 
 /// A long reason may have been truncated in the middle of a character.
 fn valid_prefix(text: &[u8]) -> &str {
-    str::from_utf8(text).unwrap_or_else(|error| valid_prefix(&text[..error.valid_up_to()]))
+    text.utf8_chunks().next().map_or("", |chunk| chunk.valid())
 }
 
 /// Returns the result of a call that cannot be pending.

@@ -1,6 +1,6 @@
 //! The requests to a node.
 
-use std::ffi::{c_char, c_int, CStr, CString};
+use std::ffi::{CStr, CString, c_char, c_int};
 use std::io::{self, ErrorKind};
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use std::ptr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::{milliseconds, sys, Entry, ANSWER_TIMEOUT_MS};
+use crate::{ANSWER_TIMEOUT_MS, Entry, milliseconds, sys};
 
 /// The most connections that a node and its clones keep between requests.
 const IDLE_MAX: usize = 4;

@@ -88,7 +88,7 @@ pub type weft_wake_function = unsafe extern "C" fn(context: *mut c_void);
 pub type weft_log_function =
     unsafe extern "C" fn(context: *mut c_void, level: c_uint, message: *const c_char);
 
-extern "C" {
+unsafe extern "C" {
     pub fn weft_peers_open_with(
         path: *const c_char,
         stage: *const c_char,

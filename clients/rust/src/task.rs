@@ -5,7 +5,7 @@
 //! timers.
 
 use std::ffi::{c_int, c_void};
-use std::future::{poll_fn, Future};
+use std::future::poll_fn;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, ErrorKind};
 use std::mem;
@@ -13,14 +13,14 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::task::{ready, Poll, Waker};
+use std::task::{Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
-use tokio::io::{unix::AsyncFd, Interest};
+use tokio::io::{Interest, unix::AsyncFd};
 use tokio::sync::Semaphore;
-use tokio::task::{coop, AbortHandle, Id};
+use tokio::task::{AbortHandle, Id, coop};
 
-use crate::peers::{finished, Caller, Handle};
+use crate::peers::{Caller, Handle, finished};
 use crate::sys;
 
 /// The calls of a task are charged to tokio's budget in batches of this size.
@@ -78,8 +78,8 @@ impl Descriptor {
             finished(handle.caller().id())?;
             return Err(io::Error::new(ErrorKind::OutOfMemory, "cannot create a descriptor"));
         }
-        #[allow(deprecated)] // The replacement needs a recent tokio, and the descriptor stays open.
-        AsyncFd::with_interest(Descriptor(fd, handle), Interest::READABLE)
+        // SAFETY: The descriptor stays open as long as the handle, which the result keeps alive.
+        Ok(unsafe { AsyncFd::register_with_interest(Descriptor(fd, handle), Interest::READABLE) }?)
     }
 }
 

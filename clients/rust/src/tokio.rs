@@ -57,9 +57,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::peers::{finished, Handle, Inbox};
+use crate::peers::{Handle, Inbox, finished};
 use crate::task::{Shared, Task};
-use crate::{blocking, Barrier, Entry, Message, Options};
+use crate::{Barrier, Entry, Message, Options, blocking};
 
 /// The node beside which this program runs. It opens peers, and gives access to the KV store.
 ///

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use support::{eventually, options, start_either, Cluster, LIMIT};
+use support::{Cluster, LIMIT, eventually, options, start_either};
 use weft::blocking::{Node, Receiver, Sender};
 use weft::{Barrier, Message, Options};
 

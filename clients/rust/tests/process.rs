@@ -7,14 +7,15 @@ use std::io::ErrorKind;
 use std::process::Command;
 use std::{env, iter, process};
 
-use support::{options, Cluster};
+use support::{Cluster, options};
 use weft::tokio::Node;
 
 #[tokio::test]
 async fn node_keeps_its_path_and_explains_a_lack_of_descriptors() {
     let _cluster = Cluster::start_as_default();
     let node = Node::new();
-    env::set_var("WEFT_NODE_SOCKET", "/nonexistent");
+    // SAFETY: This is the only test of its process, and its runtime has one thread.
+    unsafe { env::set_var("WEFT_NODE_SOCKET", "/nonexistent") };
     let limit = ["--nofile=100:", "--pid", &process::id().to_string()];
     assert!(Command::new("prlimit").args(limit).status().unwrap().success());
 

@@ -2,18 +2,18 @@
 
 mod support;
 
-use std::future::{poll_fn, Future};
+use std::future::{Future, poll_fn};
 use std::io::{self, ErrorKind};
 use std::mem;
-use std::pin::{pin, Pin};
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use support::{eventually, options, start_either, Cluster};
+use support::{Cluster, eventually, options, start_either};
 use tokio::runtime::{Builder, Runtime};
-use tokio::task::{yield_now, JoinHandle, JoinSet};
+use tokio::task::{JoinHandle, JoinSet, yield_now};
 use tokio::time::timeout;
 use weft::tokio::{Node, Receiver, Sender};
 use weft::{Barrier, Message, Options};

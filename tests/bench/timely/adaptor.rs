@@ -26,13 +26,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{iter, mem, thread};
 
+use timely::WorkerConfig;
 use timely::communication::allocator::zero_copy::initialize::initialize_networking_from_sockets;
 use timely::communication::allocator::zero_copy::stream::Stream;
 use timely::communication::allocator::{AllocatorBuilder, ProcessBuilder};
 use timely::communication::networking::MessageHeader;
 use timely::communication::{Hooks, WorkerGuards};
 use timely::worker::Worker;
-use timely::WorkerConfig;
 use weft::blocking::{Node, Receiver, Sender};
 use weft::{Barrier, Message, Options};
 
@@ -67,7 +67,7 @@ pub fn execute<T: Send + 'static>(
         _ => {
             return Err(io::Error::other(format!(
                 "the job needs {processes} processes, but {stage} is open on the nodes {nodes:?}"
-            )))
+            )));
         }
     };
 

@@ -9,11 +9,11 @@ use std::iter::Sum;
 use std::rc::Rc;
 
 use timely::container::CapacityContainerBuilder;
+use timely::dataflow::InputHandle;
 use timely::dataflow::channels::pact;
 use timely::dataflow::operators::{
     ConnectLoop, Exchange, Feedback, Input, Inspect, Operator, Probe, ToStream,
 };
-use timely::dataflow::InputHandle;
 use timely::worker::Worker;
 
 const RECORDS_PER_STEP: usize = 16384;

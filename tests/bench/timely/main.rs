@@ -15,9 +15,9 @@ use std::error::Error;
 use std::sync::Once;
 use std::{env, fs, io};
 
-use timely::worker::Worker;
 use timely::Config;
-use weft::{blocking::Node, Settings};
+use timely::worker::Worker;
+use weft::{Settings, blocking::Node};
 
 use jobs::Tally;
 

@@ -28,7 +28,8 @@ impl Cluster {
     /// Starts one node, which `Node::new` then finds.
     pub fn start_as_default() -> Cluster {
         let cluster = Cluster::start(1);
-        std::env::set_var("WEFT_NODE_SOCKET", cluster.socket(1));
+        // SAFETY: Each caller is the only test of its process, and has not called libweft yet.
+        unsafe { std::env::set_var("WEFT_NODE_SOCKET", cluster.socket(1)) };
         cluster
     }
 
