@@ -14,7 +14,7 @@ use timely::container::CapacityContainerBuilder;
 use timely::dataflow::channels::pact::Exchange;
 use timely::dataflow::operators::{Operator, Probe};
 use timely::dataflow::{InputHandle, ProbeHandle};
-use timely::{worker::Worker, ExchangeData};
+use timely::{ExchangeData, worker::Worker};
 
 const WARM_UP_ROUNDS: u64 = 5;
 const ROWS_PER_STEP: u64 = 8192;

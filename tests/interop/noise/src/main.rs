@@ -51,10 +51,9 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn builder(words: &[Vec<u8>]) -> Builder<'_> {
-    Builder::new(PROTOCOL.parse().expect("a protocol of the specification"))
-        .psk(0, &words[0])
-        .prologue(&words[2])
+fn builder(words: &[Vec<u8>]) -> Result<Builder<'_>, Failure> {
+    let psk = words[0].as_array().ok_or("the key must have 32 bytes")?;
+    Ok(Builder::new(PROTOCOL.parse()?).psk(0, psk)?.prologue(&words[2])?)
 }
 
 fn write_message(stream: &mut impl Write, message: &[u8]) -> io::Result<()> {
@@ -90,7 +89,7 @@ fn connect(words: &[&str]) -> Result<Connection, Failure> {
     let keys = words[1..].iter().map(|word| bytes(word)).collect::<Result<Vec<_>, _>>()?;
     let mut stream = TcpStream::connect(words[0])?;
     stream.set_read_timeout(Some(PATIENCE))?;
-    let mut noise = builder(&keys).build_initiator()?;
+    let mut noise = builder(&keys)?.build_initiator()?;
     stream.write_all(&keys[1])?;
     write_handshake(&mut noise, &mut stream)?;
     let mut stream = BufReader::new(stream);
@@ -107,7 +106,7 @@ fn accept(acceptor: &Acceptor) -> Result<Connection, Failure> {
     if preamble != acceptor.words[1] {
         return Err(format!("another preamble: {}", hex(&preamble)).into());
     }
-    let mut noise = builder(&acceptor.words).build_responder()?;
+    let mut noise = builder(&acceptor.words)?.build_responder()?;
     noise.read_message(&read_message(&mut stream)?, &mut [])?;
     write_handshake(&mut noise, stream.get_mut())?;
     connected(stream, noise)
