@@ -83,7 +83,9 @@ class KeyReading(SharedPostgresTest):
         for _ in range(2):
             self.worker(options="key='user', max_records=99")
         self.expect_sinks(2)
-        lines = [json.dumps({"user": number % 20, "n": number}) for number in range(200)]
+        # A worker reads only the start of the other's batch, which then ends inside a record.
+        lines = [json.dumps({"user": number % 20, "n": number, "padding": "x" * 2000})
+                 for number in range(200)]
         self.send(lines, "--json", "user")
         self.wait_until("the results are stored", lambda: self.count("lines") == 200)
         self.assertEqual(self.logs().strip(), "")

@@ -14,7 +14,7 @@ import math
 import time
 from typing import Callable, Optional, Sequence, Union
 
-from .._native import split_records
+from .._native import skip_records, split_records
 from ._calls import Result
 from ._claim import Claim, Claims, Found
 from ._database import Session, fetch_all, is_temporary_in_call
@@ -69,6 +69,14 @@ def _try_reading(read_key: KeyReader, rules: Rules, header: bytes,
         if is_temporary_in_call(error, rules.temporary):
             raise Temporary(error) from error
         return error
+
+
+def _whole_records(start: bytes) -> list[bytes]:
+    """Decodes the start of a batch, which may end inside a record."""
+    end, count = skip_records(start, 0, len(start), len(start))
+    if end > len(start):
+        end, _ = skip_records(start, 0, count - 1, len(start))
+    return split_records(start[:end])
 
 
 def _array(values: Sequence[Optional[bytes]]) -> str:
@@ -180,7 +188,7 @@ class Moves:
         began, own = time.monotonic(), set(names)
         rows = fetch_all(self._session.connection, _OTHER_BATCHES,
                          (self._stage, *claim.place[:3]), True)
-        for header, record in ((row[0], each) for row in rows for each in split_records(row[1])):
+        for header, record in ((row[0], each) for row in rows for each in _whole_records(row[1])):
             name = _try_reading(self._read_key, self._rules, header, record)
             if isinstance(name, bytes) and name in own:
                 raise Misuse(
