@@ -13,7 +13,7 @@ test_packages=("${unit_packages[@]}" python3 python3-dev python3-pip iproute2 nf
     libsqlite3-dev mandoc)
 clang_packages=(clang libclang-rt-dev)
 lint_packages=("${clang_packages[@]}" python3 python3-dev python3-pip git clang-format clang-tidy
-    shellcheck libzmq3-dev libsqlite3-dev)
+    shellcheck libzmq3-dev libsqlite3-dev libhiredis-dev)
 
 # packages_of COMMAND: prints the packages that the command needs whatever its arguments are.
 packages_of() {
