@@ -1,4 +1,4 @@
-#define _GNU_SOURCE /* memrchr, pipe2, O_DIRECT, F_SETPIPE_SZ */
+#define _GNU_SOURCE /* memrchr, pipe2 */
 #include "cli/run/relay_posix.h"
 
 #include <errno.h>
@@ -258,41 +258,32 @@ static int merger_show_due(struct merger *m, uint64_t now_ms)
 
 /* --- the relay's process --- */
 
-/* With EPOLLET, epoll lists the pipes in the order in which they have been written to. */
-static bool watch(const struct merger *m, size_t index)
+/* With EPOLLONESHOT, epoll lists the pipes in the order in which they have become readable. */
+static bool watch(const struct merger *m, size_t index, int operation)
 {
-    struct epoll_event event = {.events = EPOLLIN | EPOLLET, .data.u64 = index};
+    struct epoll_event event = {.events = EPOLLIN | EPOLLONESHOT, .data.u64 = index};
 
-    return epoll_ctl(m->epoll_fd, EPOLL_CTL_ADD, m->feeds[index].fd, &event) == 0;
+    return epoll_ctl(m->epoll_fd, operation, m->feeds[index].fd, &event) == 0;
 }
 
-/* Reads only what the pipe contains now, because a later write must wait for its own turn. */
-static void receive(struct merger *m, size_t index)
+/* Reads once, and returns the number of bytes. */
+static int receive(struct merger *m, size_t index)
 {
     uint8_t data[READ_BYTES];
-    int unread = 0;
+    ssize_t size = read(m->feeds[index].fd, data, sizeof(data));
 
-    (void)ioctl(m->feeds[index].fd, FIONREAD, &unread);
-    while (unread > 0) {
-        ssize_t size = read(m->feeds[index].fd, data, sizeof(data));
-
-        if (size <= 0) {
-            _exit(cmd_fail(CMD_EXIT_FAILURE, "cannot relay the output: %s", strerror(errno)));
+    if (size <= 0) {
+        descriptor_close(&m->feeds[index].fd);
+        m->open_count--;
+        m->feeds[index].show_ms = DEADLINE_NEVER; /* An incomplete line waits for `flush`. */
+        if (m->owner == &m->feeds[index]) {
+            release_output(m);
         }
-        merger_add(m, index, bytes_of(data, (size_t)size), client_now_ms());
-        unread -= (int)size;
+        return 0;
     }
-}
-
-static void end_feed(struct merger *m, struct merger_feed *feed)
-{
-    (void)epoll_ctl(m->epoll_fd, EPOLL_CTL_DEL, feed->fd, NULL);
-    descriptor_close(&feed->fd);
-    m->open_count--;
-    feed->show_ms = DEADLINE_NEVER; /* An incomplete line waits for `flush`. */
-    if (m->owner == feed) {
-        release_output(m);
-    }
+    (void)watch(m, index, EPOLL_CTL_MOD);
+    merger_add(m, index, bytes_of(data, (size_t)size), client_now_ms());
+    return (int)size;
 }
 
 static void receive_ready(struct merger *m)
@@ -303,10 +294,7 @@ static void receive_ready(struct merger *m)
     m->polled_ms = client_now_ms();
     count = epoll_wait(m->epoll_fd, events, RELAY_PIPES_MAX, 0);
     for (int i = 0; i < count; i++) {
-        receive(m, (size_t)events[i].data.u64);
-        if (events[i].events & EPOLLHUP) {
-            end_feed(m, &m->feeds[events[i].data.u64]);
-        }
+        (void)receive(m, (size_t)events[i].data.u64);
     }
 }
 
@@ -325,7 +313,14 @@ static void take_turn(struct merger *m)
 /* Writes what the pipes contain now, even if a background process keeps filling them. */
 static void flush(struct merger *m)
 {
-    receive_ready(m);
+    for (size_t i = 0; i < m->feeds_count; i++) {
+        int unread = 0;
+
+        (void)ioctl(m->feeds[i].fd, FIONREAD, &unread);
+        while (unread > 0 && m->feeds[i].fd >= 0) {
+            unread -= receive(m, i);
+        }
+    }
     release_output(m);
     /* Incomplete lines come last, so that they spoil no complete line. */
     for (size_t i = 0; i < m->feeds_count; i++) {
@@ -348,7 +343,7 @@ static _Noreturn void run(struct merger *m)
     m->queue = xmalloc(MERGER_QUEUE_BYTES);
     m->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     for (; m->open_count < m->feeds_count; m->open_count++) {
-        if (m->epoll_fd < 0 || !watch(m, m->open_count)) {
+        if (m->epoll_fd < 0 || !watch(m, m->open_count, EPOLL_CTL_ADD)) {
             _exit(cmd_fail(CMD_EXIT_FAILURE, "cannot relay the output: %s", strerror(errno)));
         }
     }
@@ -356,6 +351,7 @@ static _Noreturn void run(struct merger *m)
         take_turn(m);
     }
     flush(m);
+    receive_ready(m);
     if (m->open_count > 0 && fork() > 0) {
         _exit(CMD_EXIT_DONE);
     }
@@ -368,13 +364,6 @@ static _Noreturn void run(struct merger *m)
 
 /* --- the command's side --- */
 
-/* In packet mode, each write takes a page of its own, and this pipe has only one page. */
-static void limit_to_one_write(int fd)
-{
-    (void)fcntl(fd, F_SETFL, O_DIRECT);
-    (void)fcntl(fd, F_SETPIPE_SZ, PIPE_BUF);
-}
-
 bool relay_open(struct relay *r, int out_fd, size_t programs_count)
 {
     struct merger merger = {.fd = out_fd};
@@ -383,9 +372,6 @@ bool relay_open(struct relay *r, int out_fd, size_t programs_count)
 
     *r = (struct relay){0};
     while (r->pipes_count <= programs_count && pipe2(ends, O_CLOEXEC) == 0) {
-        if (r->pipes_count < programs_count) {
-            limit_to_one_write(ends[1]);
-        }
         merger.feeds[merger.feeds_count++].fd = ends[0];
         r->pipes[r->pipes_count++] = ends[1];
     }

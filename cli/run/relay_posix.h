@@ -7,11 +7,7 @@
  * it reads until the command closes its pipe. The relay then writes all that it has received, and
  * exits with 0 unless a write has failed. If background processes still have a pipe open, a
  * successor serves them. If the reader of the output goes away, the relay exits with 0, and the
- * programs get SIGPIPE as they would without it.
- *
- * Programs that take turns keep their order, however late the relay runs. A program's pipe holds
- * only one write, and the relay reads the pipes in the order in which they were filled. A program
- * gives up this order if it enlarges or reopens its pipe, as `weft recv` does. */
+ * programs get SIGPIPE as they would without it. */
 #pragma once
 
 #include <sys/types.h>

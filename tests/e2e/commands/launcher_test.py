@@ -33,17 +33,14 @@ with weft.connect().group("job") as group:
     os.system("kill -9 $(cat weft-dev/1.pid); while [ -e weft-dev/1.pid ]; do sleep 0.05; done")
     group.allreduce(1)
 """
-# The blocks grow from a few bytes to several pages. The first turn waits for the file "go".
 TURNS = """
-import os, time, weft
+import fcntl, sys, termios, time, weft
 with weft.connect().group("turns") as group:
-    open(f"joined{group.rank}", "w").close()
-    while not os.path.exists("go"):
-        time.sleep(0.01)
     for turn in range(30):
         if group.rank == turn % 3:
-            open(f"turn{turn}", "w").close()
-            os.write(1, b"".join(b"%d\\n" % n for n in range(50 * turn**2, 50 * (turn + 1)**2)))
+            print(*range(turn * 1000, turn * 1000 + 1000), sep="\\n", flush=True)
+        while "wait" in sys.argv and any(fcntl.ioctl(1, termios.FIONREAD, bytes(4))):
+            time.sleep(0.001)
         group.barrier(turn)
     group.finish()
 open("done", "w").close()
@@ -180,29 +177,12 @@ class Copies(ProgramTest):
             self.assertCountEqual((self.dir / name).read_text().split("\n"), [*numbers, rest])
 
     def test_copies_that_take_turns_keep_their_order_for_a_late_reader(self):
+        """Each copy waits until its pipe is empty, which the relay must see to without a reader."""
         (self.dir / "turns.py").write_text(TURNS)
-        self.shell(f"touch go; weft dev -- {sys.executable} turns.py | "
+        self.shell(f"weft dev -- {sys.executable} turns.py wait | "
                    "{ until [ -e done ]; do sleep 0.05; done; cat; } >relayed")
         self.shell(f"weft dev --direct-output -- {sys.executable} turns.py | cat >direct")
-        self.shell("seq 0 44999 | cmp - relayed && cmp relayed direct")
-
-    def test_copies_that_take_turns_keep_their_order_while_the_relay_is_paused(self):
-        (self.dir / "turns.py").write_text(TURNS)
-        dev = self.spawn("sh", "-c", f"exec weft dev -- {sys.executable} turns.py >output")
-        wait_until("the group has formed", lambda: len(list(self.dir.glob("joined*"))) == 3)
-        output = str((self.dir / "output").resolve())
-        [relay] = [pid for pid in children(dev.pid) if "(weft)" in status(pid) and
-                   os.path.realpath(f"/proc/{pid}/fd/1") == output]
-        os.kill(relay, signal.SIGSTOP)
-        try:
-            (self.dir / "go").touch()
-            wait_until("the first copy has its second turn", (self.dir / "turn3").exists)
-            time.sleep(0.2)  # That turn's write must not overtake the two before it.
-            self.assertEqual(os.path.getsize(output), 0)
-        finally:
-            os.kill(relay, signal.SIGCONT)
-        self.finish(dev)
-        self.shell("seq 0 44999 | cmp - output")
+        self.shell("seq 0 29999 | cmp - relayed && cmp relayed direct")
 
     def test_prompt_is_shown_while_other_output_is_held_without_blocking(self):
         self.shell(f"weft dev --nodes 2 -- sh -c '{PROMPT}' >output")
