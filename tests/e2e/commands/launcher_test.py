@@ -184,6 +184,12 @@ class Copies(ProgramTest):
         self.shell(f"weft dev --direct-output -- {sys.executable} turns.py | cat >direct")
         self.shell("seq 0 29999 | cmp - relayed && cmp relayed direct")
 
+    def test_burst_of_lines_to_a_non_blocking_output_is_complete(self):
+        program = ("import os; os.set_blocking(1, False); "
+                   "[os.write(1, b'line\\n') for _ in range(1000)]")
+        self.shell(f'weft dev -- {sys.executable} -c "{program}" >output')
+        self.assertEqual((self.dir / "output").read_text(), "line\n" * 3000)
+
     def test_prompt_is_shown_while_other_output_is_held_without_blocking(self):
         self.shell(f"weft dev --nodes 2 -- sh -c '{PROMPT}' >output")
         self.shell("{ echo 'name? me'; seq 3000000; head -c 3000000 /dev/zero; echo; } "
