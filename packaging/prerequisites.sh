@@ -249,7 +249,7 @@ need_tool() {
     readers) need_from_pip readers --no-compile ;; # The tests import only a small part of them.
     postgresql) need_postgresql ;;
     aegis) need_aegis ;;
-    weft-0.15)
+    weft-0.16)
         need git
         quietly env -C tests/e2e python3 -B -m support.released
         ;;

@@ -27,10 +27,10 @@ def dotted(argument):
 
 
 class Result(unittest.TextTestResult):
-    """Permits release 0.15 only to a test that declares it, because that decides where it runs."""
+    """Permits release 0.16 only to a test that declares it, because that decides where it runs."""
 
     def startTest(self, test):
-        released.is_permitted = released.V0_15 in machine.needs_of(test)
+        released.is_permitted = released.V0_16 in machine.needs_of(test)
         super().startTest(test)
 
     def stopTest(self, test):

@@ -7,7 +7,7 @@ from support.files import lines_in
 from support.machine import needs
 from support.pipes import Piped
 from support.programs import FAST, NO, Program, Stories, joined
-from support.released import V0_15, released_weft
+from support.released import V0_16, released_weft
 
 KEYS = [b"key%02d" % n for n in range(40)]
 NO_KEYS = "gets no keys"
@@ -77,10 +77,10 @@ class Jobs(ClusterTest, Stories):
 
 
 class MixedReleases(ClusterTest, Stories):
-    @needs(V0_15)
+    @needs(V0_16)
     def test_all_sources_agree_on_the_owners_while_a_member_is_old(self):
         nodes = [self.start_node(1, **FAST),
-                 self.start_node(2, weft=released_weft(V0_15), **FAST),
+                 self.start_node(2, weft=released_weft(V0_16), **FAST),
                  self.start_node(3, **FAST)]
         agree(nodes, (1, 2, 3))
         first = self.recv(nodes[0], "--sources", "2")

@@ -6,7 +6,7 @@ import sys
 from support.c_programs import compile_sources
 from support.cluster import LIMIT_S, ClusterTest, wait_until
 from support.machine import needs
-from support.released import V0_15, released_libweft, released_python, released_weft
+from support.released import V0_16, released_libweft, released_python, released_weft
 
 # Each member prints the sum of all members' $VALUE.
 IN_PYTHON = """
@@ -98,11 +98,11 @@ class Launches(ClusterTest):
         self.assert_sum(members, 3)
         self.assertIsNone(other.poll())
 
-    @needs(V0_15)
+    @needs(V0_16)
     def test_nodes_and_libraries_of_0_15_match_any_launch(self):
-        old_python = released_python(V0_15, self.path("old-python"))
-        old_c = released_libweft(V0_15, self.path("old-c"))
-        nodes = [self.cluster.node(1, weft=released_weft(V0_15)).start()]
+        old_python = released_python(V0_16, self.path("old-python"))
+        old_c = released_libweft(V0_16, self.path("old-c"))
+        nodes = [self.cluster.node(1, weft=released_weft(V0_16)).start()]
         nodes += [self.cluster.node(number).start() for number in (2, 3, 4)]
         self.assert_sum([
             self.start(nodes[0], [*self.python, "new"], 1, size=4),
@@ -110,10 +110,10 @@ class Launches(ClusterTest):
             self.start(nodes[2], [*self.python, "old"], 4, size=4, PYTHONPATH=old_python),
             self.start(nodes[3], [*self.c, "old"], 8, size=4, LD_LIBRARY_PATH=old_c)], 15)
 
-    @needs(V0_15)
+    @needs(V0_16)
     def test_program_that_was_compiled_with_0_15_can_broadcast(self):
         code = self.path("broadcast.c", BROADCAST)
         program = compile_sources(self.path("broadcast"), code,
-                                  "-I", released_libweft(V0_15, self.path("old-c")))
+                                  "-I", released_libweft(V0_16, self.path("old-c")))
         member = self.start(self.start_node(1), [program], 0, size=1)
         self.assertEqual((member.wait(LIMIT_S), member.said()), (0, "received\n"))

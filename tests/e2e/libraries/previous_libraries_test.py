@@ -7,7 +7,7 @@ import sys
 from support import ROOT
 from support.cluster import LIMIT_S, ClusterTest, wait_until
 from support.programs import DONE, FAST, Stories, joined, words
-from support.released import V0_15, released_libweft, released_python, released_weft
+from support.released import V0_16, released_libweft, released_python, released_weft
 
 SOURCE = """
 with node.source(stage, name="import") as source:
@@ -33,7 +33,7 @@ print(node.kv.get("colour"), len(node.members()))
 
 
 class PreviousLibraries(ClusterTest, Stories):
-    release = V0_15
+    release = V0_16
     usual_seconds = 15
 
     def setUp(self):

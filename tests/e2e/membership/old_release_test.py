@@ -4,16 +4,16 @@ import pathlib
 
 from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.machine import needs
-from support.released import V0_15, released_weft
+from support.released import V0_16, released_weft
 
 
-@needs(V0_15)
+@needs(V0_16)
 class OldRelease(ClusterTest):
     version = "0.14.0"
 
     def old_weft(self):
         """Other nodes can tell release 0.14 from 0.15 only by the version that it publishes."""
-        program = pathlib.Path(released_weft(V0_15)).read_bytes()
+        program = pathlib.Path(released_weft(V0_16)).read_bytes()
         self.assertIn(b"0.15.0\0", program)
         return self.path("weft-old", program.replace(b"0.15.0\0", b"0.14.0\0"), mode=0o700)
 

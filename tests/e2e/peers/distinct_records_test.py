@@ -13,7 +13,7 @@ from support.ports import free_port
 from support.process import areas, mappings
 from support.programs import FAST
 from support.proxy import TcpProxy
-from support.released import V0_15, released_libweft, released_weft
+from support.released import V0_16, released_libweft, released_weft
 
 SOURCE = os.path.join(ROOT, "tests/e2e/peers/distinct_records.c")
 # With this budget, the areas fit but their extensions do not, and the windows stay small.
@@ -110,12 +110,12 @@ class Mixed(Peers):
         self.assertEqual(areas(programs[2].pid), 0)
         self.finish(programs)
 
-    @needs(V0_15)
+    @needs(V0_16)
     def test_every_mix_of_libraries_and_nodes_with_the_previous_release(self):
         key = {"security.key_file": self.key_file()}
-        older = {"LD_LIBRARY_PATH": released_libweft(V0_15, self.path("older"))}
+        older = {"LD_LIBRARY_PATH": released_libweft(V0_16, self.path("older"))}
         nodes = [self.start_node(n, **FAST, **key) for n in (1, 2)]
-        nodes += [self.start_node(n, weft=released_weft(V0_15), **FAST, **key) for n in (3, 4)]
+        nodes += [self.start_node(n, weft=released_weft(V0_16), **FAST, **key) for n in (3, 4)]
         agree(nodes, [1, 2, 3, 4])
         programs = self.await_warm([self.start(node, "check", "4", **library)
                                     for node, library in zip(nodes, [older, {}] * 2)])

@@ -12,7 +12,7 @@ from support.clicks import WrongResult
 from support.clicks_worker import CRASH_CODE
 from support.machine import needs
 from support.postgres_mutations import QUEUE_MUTATIONS, SWITCH_MUTATIONS
-from support.released import V0_15, released_python
+from support.released import V0_16, released_python
 
 THREADS = {"direct": 4, "pool": 3, "breaker": 2}
 STATEMENTS = {"move": b"weft_enqueue(", "pick": b"weft_pick(", "claim": b"weft_claim_key(",
@@ -122,8 +122,8 @@ class KeysAndLostConnections(WithKeys, postgres_exact_test.Exactness):
                         "DROP SEQUENCE delays")
 
 
-@needs(V0_15)
-class SwitchFromV0_15(WithKeys, postgres_exact_test.Exactness):
+@needs(V0_16)
+class SwitchFromV0_16(WithKeys, postgres_exact_test.Exactness):
     """Workers of 0.15 without a key create the tables, and are replaced one by one while the
     sources send."""
 
@@ -135,7 +135,7 @@ class SwitchFromV0_15(WithKeys, postgres_exact_test.Exactness):
 
     def setUp(self):
         super().setUp()
-        self.released = released_python(V0_15, self.path("released"))
+        self.released = released_python(V0_16, self.path("released"))
 
     def options(self, route):
         return super().options(route) if self.has_key else {"max_records": 2}
@@ -190,7 +190,7 @@ class SwitchFromV0_15(WithKeys, postgres_exact_test.Exactness):
 class QueueMutations(unittest.TestCase):
     def test_each_mutation_still_applies_to_the_library(self):
         for test, mutations in ((KeysAndLostConnections, QUEUE_MUTATIONS),
-                                (SwitchFromV0_15, SWITCH_MUTATIONS)):
+                                (SwitchFromV0_16, SWITCH_MUTATIONS)):
             for name, mutation in mutations.items():
                 with self.subTest(name):
                     self.assertLessEqual(set(mutation.faults), set(test.faults))

@@ -42,5 +42,5 @@ class QueueMutants(Mutated, postgres_exact_keys_test.KeysAndLostConnections):
     mutations = QUEUE_MUTATIONS
 
 
-class SwitchMutants(Mutated, postgres_exact_keys_test.SwitchFromV0_15):
+class SwitchMutants(Mutated, postgres_exact_keys_test.SwitchFromV0_16):
     mutations = SWITCH_MUTATIONS

@@ -6,7 +6,7 @@ import threading
 from support.machine import needs
 from support.postgres import PYTHONPATH
 from support.postgres_workers import GRANT, SharedPostgresTest, python
-from support.released import V0_15, released_python
+from support.released import V0_16, released_python
 
 PICKY = """
 weft.postgres._inbox.PART_BYTES = 1
@@ -31,13 +31,13 @@ def function(batch, db):
 """
 
 
-@needs(V0_15)
-class FromV0_15(SharedPostgresTest):
+@needs(V0_16)
+class FromV0_16(SharedPostgresTest):
     """Begins with the tables of that release."""
 
     def setUp(self):
         super().setUp()
-        self.library = released_python(V0_15, self.path("released"))
+        self.library = released_python(V0_16, self.path("released"))
         self.assertTrue(self.run_script(self.library))
 
     def keep_sending(self, sent, stop):

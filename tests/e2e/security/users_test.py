@@ -14,7 +14,7 @@ from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.machine import needs
 from support.ports import free_port
 from support.process import freeze
-from support.released import V0_15, released_weft
+from support.released import V0_16, released_weft
 from support.users import as_user, public_weft
 
 ROOT, OWNER, FRIEND, STRANGER = 0, 45671, 45672, 45673
@@ -177,10 +177,10 @@ class Nodes(UsersTest):
         self.assertIn("add --token-file", listener.stderr)
 
 
-@needs(V0_15)
+@needs(V0_16)
 class ReleasedNodes(UsersTest):
     def test_own_node_of_the_last_release_is_trusted(self):
-        released = shutil.copy(released_weft(V0_15), os.path.join(self.cluster.dir, "released"))
+        released = shutil.copy(released_weft(V0_16), os.path.join(self.cluster.dir, "released"))
         old, new = self.start(1, OWNER, weft=released), self.start(2, OWNER)
         agree([old, new], [1, 2])
         self.assert_carries(old, new)

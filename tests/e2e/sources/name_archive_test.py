@@ -10,7 +10,7 @@ from support.cluster import agree, wait_until
 from support.files import Files, lines_in
 from support.machine import needs
 from support.programs import DONE, NO
-from support.released import V0_15, released_weft
+from support.released import V0_16, released_weft
 
 TABLE_NAMES = 1024
 USAGE = 2
@@ -85,10 +85,10 @@ class Reruns(Archive):
         self.fails_with(self.sink(2, None, "--sources", "a,"), "had already finished")
 
 
-@needs(V0_15)
+@needs(V0_16)
 class EarlierRelease(Archive):
     def old_node(self, number):
-        return self.cluster.node(number, weft=released_weft(V0_15), **{
+        return self.cluster.node(number, weft=released_weft(V0_16), **{
             **self.settings, "node.data_dir": self.data_dir(number), "admin.bind": ""})
 
     def check_refused_by_old_node(self, number):

@@ -12,7 +12,7 @@ import sys
 import weft
 from support.cluster import LIMIT_S, ClusterTest
 from support.files import FAST
-from support.released import V0_15, released_python
+from support.released import V0_16, released_python
 
 RECORDS = ["one", "two"]  # Each is committed by itself.
 STEPS_MAX = 300
@@ -45,7 +45,7 @@ for batch in weft.connect(path).batches(stage, directory, lambda: number, **json
 
 
 class KilledWorker(ClusterTest):
-    release = V0_15
+    release = V0_16
     usual_seconds = 40
 
     def setUp(self):

@@ -21,10 +21,10 @@ import unittest
 from unittest import mock
 
 from support import machine
-from support.released import V0_15
+from support.released import V0_16
 
 FOLDER = pathlib.Path(__file__).resolve().parents[1]
-TOO_COSTLY_FOR_BASIC = {"browser", "prometheus", "readers", V0_15}
+TOO_COSTLY_FOR_BASIC = {"browser", "prometheus", "readers", V0_16}
 
 
 class StandIns:

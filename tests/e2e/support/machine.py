@@ -17,7 +17,7 @@ import subprocess
 import sys
 
 from support import ROOT
-from support.released import V0_15
+from support.released import V0_16
 
 CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWNET = 0x20000, 0x10000000, 0x40000000
 PYTHON = shlex.quote(sys.executable)
@@ -57,7 +57,7 @@ NEEDS = {
     "leases": Need("temporary files on a local file system, whose leases reveal all writers",
                    "stat -f -c %T \"${TMPDIR:-/tmp}\" | "
                    "grep -qE '^(ext|xfs|btrfs|zfs|f2fs|tmpfs|overlay)'"),
-    V0_15: Need("the git history, to build release 0.15", f"git cat-file -e {V0_15}", "weft-0.15"),
+    V0_16: Need("the git history, to build release 0.16", f"git cat-file -e {V0_16}", "weft-0.16"),
     "aegis": Need("a libsodium with AEGIS, and a processor with AES instructions",
                   "test -e build/aegis/libsodium.so && grep -qw aes /proc/cpuinfo", "aegis"),
     "strace": Need("strace, and permission to use it", "strace -o /dev/null true", "strace"),
@@ -96,7 +96,7 @@ def needs_of(test):
     method = getattr(test, test.id().rpartition(".")[2])
     declared = {name for owner in (method, *type(test).__mro__)
                 for name in getattr(owner, "declared_needs", ())}
-    return declared | ({getattr(test, "release", None)} & {V0_15})
+    return declared | ({getattr(test, "release", None)} & {V0_16})
 
 
 def search_path():
