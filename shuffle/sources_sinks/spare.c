@@ -11,16 +11,14 @@ static bool is_spare(const struct shuffle_sink *sink)
     return (sink->number & SHUFFLE_SINK_SPARE) != 0;
 }
 
-uint64_t shuffle_spare_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_wire_attach *attach)
+uint64_t shuffle_spare_begin(struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
 {
     uint64_t bits = attach->options.has_sources ? 0 : SHUFFLE_SINK_COUNTS_SOURCES;
 
     sink->stage->had_records &= shuffle_spare_is_resumed_by(attach);
 
     sink->keys.are_kept = attach->want > 0 && !shuffle_sink_is_handle(sink) &&
-                          sink->format != SHUFFLE_FORMAT_LAMINAR &&
-                          shuffle_members_have_level(&st->members, SHUFFLE_LEVEL_JOBS);
+                          sink->format != SHUFFLE_FORMAT_LAMINAR;
     if (!sink->keys.are_kept || !sink->mode->is_exactly_once) {
         return 0;
     }

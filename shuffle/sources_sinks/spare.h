@@ -15,8 +15,7 @@
  *                 fails each cut that would add it.
  *
  * A sink that resumes its part in a job is not new, and gets its keys back. The workers that share
- * one sink follow the same rule (shares.h). Spare sinks exist only if all members have
- * SHUFFLE_LEVEL_JOBS, because all sources must compute the same owners. */
+ * one sink follow the same rule (shares.h). */
 #pragma once
 
 #include "shuffle/data_path/sink_state.h"
@@ -28,8 +27,7 @@ static inline bool shuffle_spare_is_resumed_by(const struct shuffle_wire_attach 
 }
 
 /* Returns the bits that the number of a new sink gets. */
-uint64_t shuffle_spare_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
-        const struct shuffle_wire_attach *attach);
+uint64_t shuffle_spare_begin(struct shuffle_sink *sink, const struct shuffle_wire_attach *attach);
 
 /* Notes how a sink that leaves has used its keys, in case its successor resumes it. */
 void shuffle_spare_end(const struct shuffle_sink *sink);

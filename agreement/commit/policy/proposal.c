@@ -132,9 +132,7 @@ static struct shuffle_names plan_names(struct commit *c)
 {
     struct shuffle_names changes = commit_name_plan_make(c);
 
-    if (changes.count > 0 && shuffle_members_have_level(c->members, SHUFFLE_LEVEL_JOBS)) {
-        note_grants(c, &changes);
-    }
+    note_grants(c, &changes);
     return changes;
 }
 

@@ -2,12 +2,10 @@
 
 import os
 
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import ClusterTest, wait_until
 from support.files import lines_in
-from support.machine import needs
 from support.pipes import Piped
 from support.programs import FAST, NO, Program, Stories, joined
-from support.released import V0_16, released_weft
 
 KEYS = [b"key%02d" % n for n in range(40)]
 NO_KEYS = "gets no keys"
@@ -74,29 +72,6 @@ class Jobs(ClusterTest, Stories):
 
         wait_until("the resumed sink has keys", has_new_record)
         self.end_input(source, *sinks)
-
-
-class MixedReleases(ClusterTest, Stories):
-    @needs(V0_16)
-    def test_all_sources_agree_on_the_owners_while_a_member_is_old(self):
-        nodes = [self.start_node(1, **FAST),
-                 self.start_node(2, weft=released_weft(V0_16), **FAST),
-                 self.start_node(3, **FAST)]
-        agree(nodes, (1, 2, 3))
-        first = self.recv(nodes[0], "--sources", "2")
-        sources = [self.source(node) for node in nodes[:2]]
-        for source in sources:
-            source.write([b"begun"])
-        wait_until("the job has begun", lambda: len(first.lines()) == 2)
-        late = self.recv(nodes[2], "--sources", "2")
-        wait_until("the late sink is placed",
-                   lambda: '["3",' in (nodes[2].get(f"weft:place:{self.stage()}", 2) or ""))
-        for source in sources:
-            source.write(KEYS)
-            self.end_input(source)
-        self.end_well(first, late)
-        self.assertTrue(late.lines())
-        self.assertEqual(set(first.lines()) & set(late.lines()), set())
 
 
 class Pipes(Piped):
