@@ -33,8 +33,6 @@
 /* Stages, checkpoints, commits and groups. */
 #define NODE_SINKS_KEY "weft:sinks" /* The node's sinks, continued in `weft:sinks:2` and so on. */
 #define NODE_PLACE_PREFIX "weft:place:"
-/* Release 0.15 agrees on the sinks of at-most-once stages only if all members have this entry. */
-#define NODE_PLACING_KEY "weft:placing"
 #define NODE_EPOCH_FLOOR_KEY "weft:epoch"
 /* Present if the node takes part in commits. The value lists its exactly-once sinks. */
 #define NODE_COMMITS_KEY "weft:commits"

@@ -360,7 +360,7 @@ static bool refuse_if_old(struct shuffle_pool *pool, struct shuffle_link *link)
         return false;
     }
     shuffle_link_reject(pool, link, SHUFFLE_CLOSE_VERSION, SHUFFLE_DROP_GREET,
-            "this cluster needs Weft 0.15 or later; upgrade the older node");
+            "this cluster needs Weft 0.16 or later; upgrade the older node");
     return true;
 }
 

@@ -5,9 +5,9 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), os.pardir, "e2e"))
 
-from support.released import V0_16, released_libweft, released_python, released_weft
+from support.released import V0_15, V0_16, released_libweft, released_python, released_weft
 
-__all__ = ["RELEASES", "released_libweft", "released_python", "released_weft"]
+__all__ = ["RELEASES", "V0_16", "released_libweft", "released_python", "released_weft"]
 
 V0_1 = "46fdcfd"
 V0_2 = "1c6a257"
@@ -23,7 +23,6 @@ V0_11 = "22a3e360"
 V0_12 = "143abd84"
 V0_13 = "f2cdf011"
 V0_14 = "bdfcb418"
-V0_15 = "6ce46b14"
 RELEASES = {
     "0.1": V0_1, "0.2": V0_2, "0.3": V0_3, "0.4": V0_4, "0.5": V0_5, "0.6": V0_6, "0.7": V0_7,
     "0.8": V0_8, "0.9": V0_9, "0.10": V0_10, "0.11": V0_11, "0.12": V0_12, "0.13": V0_13,

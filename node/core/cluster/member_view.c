@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 enum {
-    OLDEST_MINOR_VERSION = 15,
+    OLDEST_MINOR_VERSION = 16,
     VERSION_BYTES = 32,
 };
 
@@ -108,14 +108,21 @@ const char *node_peer_text(const struct node *n, uint64_t id, char text[static N
     return text;
 }
 
-bool node_member_is_too_old(const struct gossip_member *m)
+uint64_t node_member_release(const struct gossip_member *m)
 {
     struct bytes version = node_member_value(m, NODE_VERSION_KEY);
     uint64_t minor;
 
-    return bytes_equal_text(bytes_cut(&version, '.'), "0") &&
-           bytes_to_u64(bytes_cut(&version, '.'), &minor) && minor < OLDEST_MINOR_VERSION &&
-           node_member_value(m, NODE_PROTOCOL_KEY).size > 0;
+    if (node_member_speaks_weft(m) && bytes_equal_text(bytes_cut(&version, '.'), "0") &&
+            bytes_to_u64(bytes_cut(&version, '.'), &minor)) {
+        return minor;
+    }
+    return UINT64_MAX;
+}
+
+bool node_member_is_too_old(const struct gossip_member *m)
+{
+    return node_member_release(m) < OLDEST_MINOR_VERSION;
 }
 
 bool node_find_old_member(const struct node *n, struct error *reason)
@@ -129,7 +136,7 @@ bool node_find_old_member(const struct node *n, struct error *reason)
         if (node_member_is_in_state(m, NODE_STATE_REFUSED) && gossip_member_node_id(m, &id) &&
                 node_member(n, id) == m) {
             (void)error_set(reason, ERR_INVALID,
-                    "%s runs Weft %s, which cannot work with Weft %s; upgrade it to 0.15 or later, "
+                    "%s runs Weft %s, which cannot work with Weft %s; upgrade it to 0.16 or later, "
                     "or stop it",
                     node_peer_text(n, id, name),
                     format_printable(

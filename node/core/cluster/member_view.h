@@ -31,9 +31,13 @@ const char *node_stage_key(
 /* Returns the value of a KV entry of the node's newest generation, or an empty value. */
 struct bytes node_value_of(const struct node *n, uint64_t id, const char *key);
 
-/* Returns true for a Weft node of a release before 0.15. LaminarDB publishes a version too, but
- * never `weft:protocol`. Such a member still gossips, because gossip is open to any chitchat node.
- * The other cores never learn of it (node_update_member), and the pool closes its connections. */
+/* Returns the minor version of a member that runs Weft 0.x, and UINT64_MAX for any other member.
+ * LaminarDB publishes a version too, but never `weft:protocol`. */
+uint64_t node_member_release(const struct gossip_member *m);
+
+/* Returns true for a Weft node of a release before 0.16. Such a member still gossips, because
+ * gossip is open to any chitchat node. The other cores never learn of it (node_update_member), and
+ * the pool closes its connections. */
 bool node_member_is_too_old(const struct gossip_member *m);
 
 /* Returns true if a running member is too old, and describes the first such member. */

@@ -19,7 +19,7 @@ function health(member) {
       `${who} ${isRecent ? "has stopped or is still starting" : "is dead"}${silent}`];
   }
   if (member.state === "refused") {
-    return ["bad", "refused", `${who} runs Weft ${member.version}; upgrade it to 0.15 or later`];
+    return ["bad", "refused", `${who} runs Weft ${member.version}; upgrade it to 0.16 or later`];
   }
   if (member.suspended) {
     return ["bad", "suspended", `${who} is suspended, because it made checkpoints fail`];

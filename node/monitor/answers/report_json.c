@@ -46,17 +46,6 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
         json_add_digits(object, "stored_checkpoint", last->cut);
         json_add_text(object, "stored_in", last->database);
     }
-    /* This tells the client that the node supports SHUFFLE_ROLE_WORKER. */
-    json_add_text(object, "sinks", "shared");
-    /* This tells the client that the node supports SHUFFLE_ROLE_PARTITION. */
-    json_add_flag(object, "partitions", true);
-    /* This tells the client that the request `status` accepts reports. */
-    json_add_flag(object, "reports", true);
-    /* This tells the client that ATTACH accepts a destination, and its location. */
-    json_add_flag(object, "destinations", true);
-    json_add_flag(object, "locations", true);
-    /* The level tells the client of all later abilities. */
-    json_add_digits(object, "level", SHUFFLE_LEVEL);
     return json_finish(object);
 }
 

@@ -1,4 +1,4 @@
-"""The libraries of release 0.15 against new nodes. mixed_releases_test.py covers C's peers."""
+"""The libraries of release 0.16 against new nodes. mixed_releases_test.py covers C's peers."""
 
 import pathlib
 import subprocess

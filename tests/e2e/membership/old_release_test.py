@@ -1,4 +1,4 @@
-"""A node of a release before 0.15 never becomes a member, whichever side starts first."""
+"""A node of a release before 0.16 never becomes a member, whichever side starts first."""
 
 import pathlib
 
@@ -9,13 +9,14 @@ from support.released import V0_16, released_weft
 
 @needs(V0_16)
 class OldRelease(ClusterTest):
-    version = "0.14.0"
+    version = "0.15.0"
 
     def old_weft(self):
-        """Other nodes can tell release 0.14 from 0.15 only by the version that it publishes."""
+        """Nodes refuse a member by the version that it publishes, so no older build is needed."""
         program = pathlib.Path(released_weft(V0_16)).read_bytes()
-        self.assertIn(b"0.15.0\0", program)
-        return self.path("weft-old", program.replace(b"0.15.0\0", b"0.14.0\0"), mode=0o700)
+        self.assertIn(b"0.16.0\0", program)
+        return self.path("weft-old", program.replace(b"0.16.0\0", f"{self.version}\0".encode()),
+                         mode=0o700)
 
     def sentence(self, number):
         return f"node {number} (n{number}) runs Weft {self.version}, which cannot work with Weft 0."
@@ -34,13 +35,26 @@ class OldRelease(ClusterTest):
         self.assertEqual(new.log().count(self.sentence(1)), 1, new.log())
         self.assertNotEqual(old.members().get("2", {}).get("state"), "active")
 
+    def test_upgrade_proceeds_only_if_the_previous_release_refuses_the_old_node_too(self):
+        previous = self.start_node(1, weft=released_weft(V0_16))
+        old = self.start_node(2, weft=self.old_weft())
+        agree([previous, old], [1, 2])
+        new = self.cluster.node(3).start(wait=False)
+        self.assertEqual(new.process.wait(LIMIT_S), 1, new.log())
+
+        old.kill()
+        self.version = "0.14.0"
+        self.start_node(2, weft=self.old_weft())
+        wait_until("the old node is refused", lambda: self.sentence(2) in previous.log())
+        self.assertEqual(self.start_node(3).members()["2"]["state"], "refused")
+
     def test_old_node_gets_no_records_and_is_told_why(self):
         nodes, old = self.start_refused()
         self.assertEqual(nodes[0].members()["3"]["state"], "refused")
         health = nodes[0].run("health")
         self.assertEqual(health.returncode, 0)
         self.assertIn("with 2 live members; " + self.sentence(3), health.stdout.decode())
-        wait_until("the old node is told", lambda: "needs Weft 0.15 or later" in old.log())
+        wait_until("the old node is told", lambda: "needs Weft 0.16 or later" in old.log())
 
         self.spawn(old, "recv", "words")
         wait_until("the old sink is published", lambda: nodes[0].get("weft:sinks", node=3))

@@ -124,7 +124,7 @@ class KeysAndLostConnections(WithKeys, postgres_exact_test.Exactness):
 
 @needs(V0_16)
 class SwitchFromV0_16(WithKeys, postgres_exact_test.Exactness):
-    """Workers of 0.15 without a key create the tables, and are replaced one by one while the
+    """Workers of 0.16 without a key create the tables, and are replaced one by one while the
     sources send."""
 
     usual_seconds = 40

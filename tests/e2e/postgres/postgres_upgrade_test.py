@@ -1,4 +1,4 @@
-"""The tables and the workers of release 0.15 beside today's workers."""
+"""The workers of release 0.16 beside today's workers."""
 
 import signal
 import threading
@@ -6,7 +6,7 @@ import threading
 from support.machine import needs
 from support.postgres import PYTHONPATH
 from support.postgres_workers import GRANT, SharedPostgresTest, python
-from support.released import V0_16, released_python
+from support.released import V0_15, V0_16, released_python
 
 PICKY = """
 weft.postgres._inbox.PART_BYTES = 1
@@ -33,12 +33,13 @@ def function(batch, db):
 
 @needs(V0_16)
 class FromV0_16(SharedPostgresTest):
-    """Begins with the tables of that release."""
+    """Begins with the tables of 0.15, with which workers that may not upgrade them still work."""
 
     def setUp(self):
         super().setUp()
         self.library = released_python(V0_16, self.path("released"))
-        self.assertTrue(self.run_script(self.library))
+        self.former_script = released_python(V0_15, self.path("former"))
+        self.assertTrue(self.run_script(self.former_script))
 
     def keep_sending(self, sent, stop):
         import weft
@@ -97,14 +98,14 @@ class FromV0_16(SharedPostgresTest):
         return finish
 
     def upgrade_under_load(self, **options):
-        """Follows docs/operate/upgrading.md, but also runs the released script after the new one.
+        """Follows docs/operate/upgrading.md, but also runs the former script after the new one.
         Workers of both releases keep running while the functions are replaced."""
         from weft.postgres._database import REVISION
         url, finish = self.user_who_may_not_alter(), self.start_load()
-        old = self.working(self.worker(**options, library=self.library))
+        old = self.working(self.worker(**options, library=self.library, database=url))
         new = self.working(self.worker(**options, database=url))
         self.expect_log(new, "cannot upgrade Weft's tables")
-        for library, revision in (((), REVISION), ((self.library,), 2)):
+        for library, revision in (((), REVISION), ((self.former_script,), 2)):
             self.wait_until("the script gets its locks", lambda x=library: self.run_script(*x))
             self.assertEqual(self.revision(), revision)
             self.working(old)
@@ -145,7 +146,6 @@ class FromV0_16(SharedPostgresTest):
         self.stop(old)
 
     def test_workers_resume_the_batches_of_the_other_release(self):
-        """The released worker also survives that it cannot call weft_make_whole when it stops."""
         options = "max_records=1, commit_interval=60"
         killed = self.worker(SIGNALLING.format("SIGKILL"), options)
         self.send("abcd")

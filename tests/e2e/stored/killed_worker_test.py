@@ -1,5 +1,6 @@
 """The Python library of release 0.15 wrote its batch directory itself. A worker with that library
-is killed before each of its changes to the directory in turn, and today's library resumes."""
+is killed before each of its changes to the directory in turn, and today's library resumes. Both
+libraries work with a node of 0.16."""
 
 import concurrent.futures
 import itertools
@@ -12,7 +13,7 @@ import sys
 import weft
 from support.cluster import LIMIT_S, ClusterTest
 from support.files import FAST
-from support.released import V0_16, released_python
+from support.released import V0_15, V0_16, released_python, released_weft
 
 RECORDS = ["one", "two"]  # Each is committed by itself.
 STEPS_MAX = 300
@@ -50,9 +51,9 @@ class KilledWorker(ClusterTest):
 
     def setUp(self):
         super().setUp()
-        (self.node,) = self.start_nodes(1, **FAST)
+        (self.node,) = self.start_nodes(1, weft=released_weft(V0_16), **FAST)
         self.client = weft.connect(self.node.socket)
-        self.library = released_python(self.release, self.path("older"))
+        self.library = released_python(V0_15, self.path("older"))
         self.senders = concurrent.futures.ThreadPoolExecutor(1)
         self.addCleanup(self.senders.shutdown)
 
