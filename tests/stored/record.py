@@ -20,33 +20,33 @@ import scenarios
 from support import machine
 from support.recordings import ATTRIBUTE, FACTS, FOLDER, MODIFIED_NS
 
-CLUSTERS = "0.1 0.2 0.3 0.4 0.5 0.6 0.7 0.8 0.9 0.15"
+CLUSTERS = "0.1 0.2 0.3 0.4 0.5 0.6 0.7 0.8 0.9 0.15 0.16"
 # Each row has a name, a scenario with its arguments, and the releases that changed such data.
 TABLE = [
     ("nodes/killed", scenarios.cluster, {}, CLUSTERS),
     ("nodes/stopped", scenarios.cluster, {"is_stopped": True}, CLUSTERS),
-    ("nodes/expect", scenarios.cluster, {"expect": 3}, "0.1 0.2 0.3 0.4 0.15"),
-    ("nodes/keys", scenarios.rotated_key, {}, "0.2 0.15"),
+    ("nodes/expect", scenarios.cluster, {"expect": 3}, "0.1 0.2 0.3 0.4 0.15 0.16"),
+    ("nodes/keys", scenarios.rotated_key, {}, "0.2 0.15 0.16"),
     ("nodes/destination", scenarios.destination, {}, "0.6 0.7 0.15"),
-    ("output/finished", scenarios.finished_output, {}, "0.2 0.3 0.4 0.15"),
-    ("output/committed", scenarios.unsettled_output, {"commits": True}, "0.2 0.3 0.4 0.15"),
-    ("output/undecided", scenarios.unsettled_output, {"commits": False}, "0.2 0.3 0.4 0.15"),
-    ("output/partitions", scenarios.partitions, {}, "0.4 0.15"),
-    ("output/listed", scenarios.listed_job, {}, "0.8 0.15"),
-    ("batches/c", scenarios.batches, {"language": "c"}, "0.3 0.4 0.15"),
-    ("batches/python", scenarios.batches, {"language": "python"}, "0.3 0.4 0.15"),
+    ("output/finished", scenarios.finished_output, {}, "0.2 0.3 0.4 0.15 0.16"),
+    ("output/committed", scenarios.unsettled_output, {"commits": True}, "0.2 0.3 0.4 0.15 0.16"),
+    ("output/undecided", scenarios.unsettled_output, {"commits": False}, "0.2 0.3 0.4 0.15 0.16"),
+    ("output/partitions", scenarios.partitions, {}, "0.4 0.15 0.16"),
+    ("output/listed", scenarios.listed_job, {}, "0.8 0.15 0.16"),
+    ("batches/c", scenarios.batches, {"language": "c"}, "0.3 0.4 0.15 0.16"),
+    ("batches/python", scenarios.batches, {"language": "python"}, "0.3 0.4 0.15 0.16"),
     ("batches/partition", scenarios.batches, {"language": "python", "partition": [0, 1]},
-     "0.4 0.15"),
-    ("pipes/blocked", scenarios.blocked_pipe, {}, "0.3 0.4 0.15"),
-    ("pipes/begun", scenarios.failing_pipe, {"is_finished": False}, "0.8 0.9 0.15"),
-    ("pipes/failed", scenarios.failing_pipe, {"is_finished": True}, "0.9 0.15"),
-    ("spools/taken", scenarios.taken_spool, {}, "0.3 0.4 0.15"),
-    ("spools/malformed", scenarios.malformed_spool, {}, "0.4 0.15"),
-    ("followers/reading", scenarios.follower, {"is_rotated": False}, "0.5 0.6 0.11 0.15"),
-    ("followers/rotated", scenarios.follower, {"is_rotated": True}, "0.5 0.6 0.11 0.15"),
-    ("auctions/killed", scenarios.auctions, {}, "0.12 0.13 0.15"),
+     "0.4 0.15 0.16"),
+    ("pipes/blocked", scenarios.blocked_pipe, {}, "0.3 0.4 0.15 0.16"),
+    ("pipes/begun", scenarios.failing_pipe, {"is_finished": False}, "0.8 0.9 0.15 0.16"),
+    ("pipes/failed", scenarios.failing_pipe, {"is_finished": True}, "0.9 0.15 0.16"),
+    ("spools/taken", scenarios.taken_spool, {}, "0.3 0.4 0.15 0.16"),
+    ("spools/malformed", scenarios.malformed_spool, {}, "0.4 0.15 0.16"),
+    ("followers/reading", scenarios.follower, {"is_rotated": False}, "0.5 0.6 0.11 0.15 0.16"),
+    ("followers/rotated", scenarios.follower, {"is_rotated": True}, "0.5 0.6 0.11 0.15 0.16"),
+    ("auctions/killed", scenarios.auctions, {}, "0.12 0.13 0.15 0.16"),
     ("auctions/converting", scenarios.converting_auctions, {}, "0.13"),
-    ("pickles/public", scenarios.pickles, {}, "0.10 0.15"),
+    ("pickles/public", scenarios.pickles, {}, "0.10 0.15 0.16"),
 ]
 # The archives contain these entries of the cluster's directory, and none of its logs or sockets.
 KEPT = ["data[0-9]", "out", "other", "batches", "pipe", "spool", "logs", "auctions/store",

@@ -29,8 +29,8 @@ from support.postgres import Postgres
 from support.postgres_workers import PROLOGUE, Worker
 
 FOLDER = pathlib.Path(__file__).with_name("postgres")
-# Each of these releases but the last has changed the tables or the node's entries about them.
-RECORDED = ("0.5", "0.6", "0.7", "0.8", "0.15")
+# Each of these releases but 0.15 has changed the tables or the node's entries about them.
+RECORDED = ("0.5", "0.6", "0.7", "0.8", "0.15", "0.16")
 HEADER = "stage,n,user"
 HOLDING = """
 def function(batch, db):

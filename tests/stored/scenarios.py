@@ -13,7 +13,7 @@ import subprocess
 import sys
 import time
 
-from releases import V0_12, V0_15, released_libweft, released_python, released_weft
+from releases import V0_12, V0_16, released_libweft, released_python, released_weft
 from support import ROOT
 from support.auctions import TRAPS, generate_input
 from support.cluster import LIMIT_S, wait_until
@@ -28,13 +28,14 @@ PICKY = ("awk", "/record-2[0-9]/ { exit 2 } { print }")
 PYTHON_WORKER = """
 import sys, time, weft
 path, stage, directory, *partition = sys.argv[1:]
-options = {"after": 0}
+number, options = 0, {"after": 0}
 if partition:
-    options = {"after": lambda: 0, "partition": tuple(map(int, partition))}
+    options = {"after": lambda: number, "partition": tuple(map(int, partition))}
 with weft.connect(path).batches(stage, directory, **options) as batches:
     for count, batch in enumerate(batches):
         print(batch.number, len(list(batch)), flush=True)
         time.sleep(600 * count)
+        number = batch.number
 """
 C_WORKER = r"""
 #include <stdio.h>
@@ -155,7 +156,7 @@ def cluster(run, is_stopped=False, expect=None):
         run.assertEqual([each.process.wait(LIMIT_S) for each in run.nodes], [DONE] * 3)
     if run.has(5):
         state = pathlib.Path(run.data_dir(2), "commits").read_bytes()
-        run.assertEqual(state.startswith(b"weft commits 5"), not is_stopped)
+        run.assertEqual(state.startswith(b"weft commits 5"), run.has(16) or not is_stopped)
     return facts
 
 
@@ -372,7 +373,7 @@ def follower(run, is_rotated):
 
 
 def start_auctions(run, commit, *options):
-    """Starts a release's example, with the node and the library of 0.15, which store nothing."""
+    """Starts a release's example, with the node and the library of 0.16, which store nothing."""
     folder, sources = pathlib.Path(run.path("auctions")), pathlib.Path(run.path(commit))
     if not folder.exists():
         (folder / "store").mkdir(parents=True)
@@ -382,8 +383,8 @@ def start_auctions(run, commit, *options):
         ["git", "-C", ROOT, "archive", f"{commit}:docs/examples/auctions"])
     subprocess.run(["tar", "x", "-C", sources], input=archive, check=True)
     (sources / "traps.c").write_text(TRAPS)
-    program = run.compile(V0_15, sources / "auctions", "-Wl,--wrap=renameat", *sources.glob("*.c"))
-    node = run.cluster.node(1, seeds=[], weft=released_weft(V0_15)).start()
+    program = run.compile(V0_16, sources / "auctions", "-Wl,--wrap=renameat", *sources.glob("*.c"))
+    node = run.cluster.node(1, seeds=[], weft=released_weft(V0_16)).start()
     return run.start_process([program, "--rate", "1000", *options, "input", "store"],
                              {"WEFT_NODE_SOCKET": node.socket}, cwd=folder)
 

@@ -138,6 +138,12 @@ class Recorded(StoredTest):
     def test_stopped_0_15(self):
         self.finish("0.15", "stopped")
 
+    def test_killed_0_16(self):
+        self.finish("0.16", "killed")
+
+    def test_stopped_0_16(self):
+        self.finish("0.16", "stopped")
+
 
 class Migration(StoredTest):
     usual_seconds = 45

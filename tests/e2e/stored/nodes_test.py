@@ -71,7 +71,7 @@ class Sources(StoredTest):
         self.await_lines(20)
         self.assertEqual(lines_in(self.out), records(0, 20))
 
-    @recorded("nodes/*ed-0.4", "nodes/*ed-0.15")
+    @recorded("nodes/*ed-0.4", "nodes/*ed-0.1[56]")
     def check_other_input_is_refused(self, _):
         node = self.start_nodes(3)[1]
         self.recv(node, "--commit-to", self.out, "--follow")
@@ -80,7 +80,7 @@ class Sources(StoredTest):
         self.assertIn(f"weft forget source {STAGE} import", refused.stderr.decode())
         self.assertEqual(lines_in(self.out), records(0, 10))
 
-    @recorded("nodes/*ed-0.7", "nodes/*ed-0.15")
+    @recorded("nodes/*ed-0.7", "nodes/*ed-0.1[56]")
     def check_job_waits_for_its_unfinished_source(self, _):
         node = self.start_nodes(3)[1]
         sink = self.recv(node, "--commit-to", self.out)
