@@ -216,6 +216,7 @@ static void check_refusals(const char *path, struct weft_source *named)
     assert(weft_source_set_position(named, "", 0) == WEFT_ERROR);
     assert(weft_source_set_position(named, too_long, sizeof(too_long)) == WEFT_ERROR);
     assert(weft_source_send_with_key(named, "a", 1, "b", 1) == WEFT_ERROR);
+    assert(strstr(weft_source_error(named), "weft_source_open_hashed") != NULL);
 }
 
 /* A position is the next number, padded to the longest size. The program also sets positions while

@@ -6,6 +6,7 @@
 
 #include "clients/c/packer.h"
 #include "clients/c/sharing_posix.h"
+#include "clients/c/sources_sinks/rejections.h"
 #include "clients/c/sources_sinks/source_posix.h"
 #include "clients/c/sources_sinks/source_state.h"
 #include "clients/c/stream_posix.h"
@@ -47,6 +48,7 @@ struct weft_source {
     uint64_t abandoned_records;
     bool has_lingered; /* WEFT_SOURCE_BACKGROUND: the thread has sent since source_advance. */
     bool wants_own_marks; /* The event function ignores epochs that commit nothing of the source. */
+    struct rejections rejections;
 };
 
 static inline void source_lock(const struct weft_source *s)

@@ -183,6 +183,21 @@ static void await_unconfirmed(struct weft_source *s)
     }
 }
 
+/* Notes a loss if the program leaves its source unfinished, after it has overlooked a rejection. A
+ * program whose last call has failed, or has timed out, may be stopping because of that result. */
+static void check_rejections(const struct weft_source *s)
+{
+    uint64_t noticed = s->latest_result == WEFT_ERROR ? 1 : 0;
+    struct error err;
+
+    if (s->is_listed && stream_result(&s->stream) == WEFT_OK &&
+            s->state.input == SOURCE_INPUT_OPEN && s->latest_result != WEFT_AGAIN &&
+            rejections_count_unreported(&s->rejections) > noticed &&
+            rejections_check(&s->rejections, &err) != 0) {
+        note_loss(s->status.stage, err.text);
+    }
+}
+
 /* Takes the lock at exit, unless a call may be in progress. A source without a thread has no lock,
  * so only the thread that has opened it can tell. */
 static bool lock_at_exit(struct weft_source *s)
@@ -202,7 +217,11 @@ static bool lock_at_exit(struct weft_source *s)
 
 static void await_at_exit(struct weft_source *s)
 {
-    if (s->stream.process != getpid() || !is_unconfirmed(s)) {
+    if (s->stream.process != getpid()) {
+        return;
+    }
+    check_rejections(s);
+    if (!is_unconfirmed(s)) {
         return;
     }
     if (!lock_at_exit(s)) {
@@ -355,6 +374,7 @@ static void end_in_own_process(struct weft_source *s)
         (void)pthread_mutex_unlock(&list_mutex);
     }
     source_lock(s);
+    check_rejections(s);
     if ((awaits || s->is_abandoned) && is_unconfirmed(s)) {
         await_unconfirmed(s);
     }
