@@ -3,7 +3,11 @@
 import ast
 import importlib.util
 import pathlib
+import subprocess
+import sys
+import tempfile
 import unittest
+import zipfile
 
 SOURCE = pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"
 # A part is a package or a module directly in `weft`. The lowest comes first.
@@ -35,6 +39,16 @@ class Packages(unittest.TestCase):
 
     def test_every_part_has_a_place_in_the_order(self):
         self.assertEqual({module.split(".")[1] for module in self.paths}, set(ORDER[1:]))
+
+    def test_import_from_a_zip_file_names_that_file(self):
+        with tempfile.NamedTemporaryFile(suffix=".pyz") as file:
+            with zipfile.ZipFile(file.name, "w") as archive:
+                for path in self.paths.values():
+                    archive.write(path, path.relative_to(SOURCE))
+            code = f"import sys; sys.path.insert(0, {file.name!r}); import weft"
+            errors = subprocess.run([sys.executable, "-I", "-c", code], capture_output=True,
+                                    text=True, check=False).stderr
+        self.assertRegex(errors, f"\nImportError: .* inside the zip file {file.name}, .* Unpack")
 
     def test_no_module_imports_a_higher_part(self):
         for module, path in self.paths.items():
