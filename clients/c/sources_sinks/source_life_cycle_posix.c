@@ -1,8 +1,8 @@
 /* Opens and closes a source, runs its thread, and awaits its records if it was never finished.
  *
  * At exit, each open source awaits its records, as a file would be flushed. If records may have
- * been lost without the program's knowledge, then or earlier, the process prints the reason and
- * exits with 1. */
+ * been lost without the program's knowledge, then or earlier, the process prints the reason, and
+ * its exit code 0 becomes 1. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -20,6 +20,7 @@ enum {
 static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct weft_source *list;
 static atomic_bool has_loss;
+static atomic_bool has_printed_loss;
 static struct error loss;
 /* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
 
@@ -29,6 +30,7 @@ static void clear_in_child(void)
     (void)pthread_mutex_init(&list_mutex, NULL);
     list = NULL;
     has_loss = false;
+    has_printed_loss = false;
 }
 
 static void watch_forks(void)
@@ -243,17 +245,37 @@ int weft_sources_await(void)
     if (!has_loss) {
         return WEFT_OK;
     }
-    (void)fprintf(stderr, "weft: %s; call weft_source_finish, or close() in Python\n", loss.text);
+    if (!atomic_exchange(&has_printed_loss, true)) {
+        (void)fprintf(
+                stderr, "weft: %s; call weft_source_finish, or close() in Python\n", loss.text);
+    }
     return WEFT_ERROR;
 }
 
-/* A destructor runs after the program's own exit functions, which may still finish a source. */
-__attribute__((destructor)) static void await_all_at_exit(void)
+/* Only the lowest byte of the status reaches the parent process. */
+static void replace_success(int status, void *context)
 {
-    if (weft_sources_await() != WEFT_OK) {
+    (void)context;
+    if ((status & UINT8_MAX) == 0) {
         (void)fflush(NULL);
         _exit(1);
     }
+}
+
+/* A destructor runs after the program's own exit functions, which may still finish a source. It is
+ * not told the exit status, but glibc passes that to a function that is registered during the exit.
+ * musl has no way to learn the status. */
+__attribute__((destructor)) static void await_all_at_exit(void)
+{
+    if (weft_sources_await() == WEFT_OK) {
+        return;
+    }
+#ifdef __GLIBC__
+    if (on_exit(replace_success, NULL) == 0) {
+        return;
+    }
+#endif
+    replace_success(0, NULL);
 }
 
 static struct weft_source *open_source(const char *path, int fd, const char *stage, uint32_t sinks,

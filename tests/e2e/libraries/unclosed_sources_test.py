@@ -1,4 +1,4 @@
-"""The records of a source that is never closed are committed, or its program exits with 1."""
+"""The records of a source that is never closed are committed, or its program fails."""
 
 import pathlib
 import signal
@@ -83,7 +83,7 @@ int main(int count, char **arguments)
         weft_source_close(source);
     }
     fputs("written", fopen("unflushed", "w"));
-    return rc == WEFT_OK ? 0 : 2;
+    return rc != WEFT_OK ? 2 : strcmp(end, "fail") == 0 ? 3 : 0;
 }
 """
 
@@ -95,6 +95,7 @@ class UnclosedSources(ClusterTest):
         self.folder = pathlib.Path(self.path("output")).parent
         program = compile_sources(self.path("sender"), self.path("sender.c", C),
                                   f"-DRECORDS={RECORDS}")
+        self.failing_command = [program, "fail"]
         self.commands = [self.python(code) for code in IN_PYTHON]
         self.commands += [[program, end] for end in ("exit", "loop", "close")]
 
@@ -171,6 +172,16 @@ os.write(2, b"%d\\n" % source.sent)
                 self.assert_exit(self.start(command), 1, "its last records may be lost")
                 if "daemon=True" not in command[-1]:  # Python itself then flushes no file.
                     self.assertEqual((self.folder / "unflushed").read_text(), "written")
+
+    def test_loss_replaces_only_the_exit_code_0(self):
+        self.start_sink()
+        for command, code in (
+                (self.failing_command, 3),
+                (self.python("source = opened(); sys.exit(3)"), 3),
+                (self.python("source = opened(); sys.exit(256)"), 1),
+                (self.python("in_child(lambda: (opened(), sys.exit(3)))"), 3)):
+            with self.subTest(command[-1][-80:]):
+                self.assert_exit(self.start(command), code, "its last records may be lost")
 
     def test_program_that_closes_late_or_fails_by_itself_keeps_its_exit_code(self):
         self.start_sink()

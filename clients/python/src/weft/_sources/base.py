@@ -78,7 +78,7 @@ class BaseSource(BoundToProcess):
 
     def _await_records(self, deadline: float) -> bool:
         """Awaits the records of a source that the program drops, or leaves open at exit. Returns
-        False if further records may be lost. The C library then makes the process exit with 1 after
+        False if further records may be lost. The C library then turns the exit code 0 into 1 after
         Python has finished. It polls, because another thread or an event loop may be reading.
 
         The source is not finished, because nothing tells `sys.exit(1)` from success. It also stays
@@ -144,8 +144,5 @@ def _end_child_process() -> None:
     if not isinstance(sys.exc_info()[1], Exception) and all(other.daemon for other in others):
         _await_all()
         if _native.await_sources() != _native.OK:
-            try:
-                sys.stdout.flush()
-                sys.stderr.flush()
-            finally:
-                os._exit(1)
+            # The child is about to call this function, and only that call reveals its exit code.
+            vars(os)["_exit"] = lambda code, end=os._exit: end(code & 0xFF or 1)

@@ -28,7 +28,7 @@ class Source(BaseSource):
 
     A `with` block or `close()` ends the input. If the block raises an exception, the sinks are told
     that the source failed. So are the sinks of a source that is dropped or left open, but its
-    records first get ten seconds to be committed. Unless they are, the program exits with 1.
+    records first get ten seconds to be committed. Unless they are, the exit code 0 becomes 1.
     """
 
     def _open(self, timeout: Optional[float]) -> None:
