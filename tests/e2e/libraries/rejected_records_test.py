@@ -60,7 +60,7 @@ int main(int count, char **arguments)
     return 0;
 }
 """
-REASON = "rejected, and the program did not read the error; the latest reason: the key is not inside"
+REASON = "the program did not read the error; the latest reason: the key is not inside"
 
 
 class RejectedRecords(ClusterTest):
