@@ -1,4 +1,4 @@
-"""Only the members of one launch form a group, in C and Python, and together with release 0.15."""
+"""Only the members of one launch form a group, in C and Python, and together with release 0.16."""
 
 import pathlib
 import sys
@@ -33,27 +33,10 @@ int main(void)
     return rc;
 }
 """
-BROADCAST = r"""
-#include <stdio.h>
-#include <weft.h>
 
-_Static_assert(WEFT_ALL == UINT32_MAX, "this is the header of release 0.15");
 
-static int print(void *context, uint32_t from, const struct weft_record *record)
-{
-    (void)context, (void)from, (void)record;
-    return puts("received") < 0;
-}
-
-int main(void)
-{
-    struct weft_group *group = weft_group_open(NULL, "all", 0, print, NULL);
-    int rc = weft_group_send_to(group, WEFT_ALL, "x", 1) || weft_group_finish(group);
-
-    weft_group_close(group);
-    return rc;
-}
-"""
+def slurm_step(job, tasks):
+    return {"SLURM_JOB_ID": str(job), "SLURM_STEP_ID": "0", "SLURM_STEP_NUM_TASKS": str(tasks)}
 
 
 class Launches(ClusterTest):
@@ -83,6 +66,7 @@ class Launches(ClusterTest):
         ones = [self.start(nodes[0], self.python + first, 1)]
         twos = [self.start(nodes[1], self.c + second, 10)]
         wait_until("the member explains its wait", lambda: "same WEFT_JOB" in ones[0].said())
+        wait_until("C explains it too", lambda: "same WEFT_JOB" in twos[0].said())
         wait_until("the node explains the wait", lambda: "same WEFT_JOB" in nodes[1].log())
         ones.append(self.start(nodes[2], self.c + first, 2))
         twos.append(self.start(nodes[3], self.python + second, 20))
@@ -98,22 +82,28 @@ class Launches(ClusterTest):
         self.assert_sum(members, 3)
         self.assertIsNone(other.poll())
 
-    @needs(V0_16)
-    def test_nodes_and_libraries_of_0_15_match_any_launch(self):
-        old_python = released_python(V0_16, self.path("old-python"))
-        old_c = released_libweft(V0_16, self.path("old-c"))
-        nodes = [self.cluster.node(1, weft=released_weft(V0_16)).start()]
-        nodes += [self.cluster.node(number).start() for number in (2, 3, 4)]
-        self.assert_sum([
-            self.start(nodes[0], [*self.python, "new"], 1, size=4),
-            self.start(nodes[1], [*self.c, "new"], 2, size=4),
-            self.start(nodes[2], [*self.python, "old"], 4, size=4, PYTHONPATH=old_python),
-            self.start(nodes[3], [*self.c, "old"], 8, size=4, LD_LIBRARY_PATH=old_c)], 15)
+    def test_jobs_of_a_scheduler_stay_apart_whatever_their_arguments(self):
+        nodes = self.start_nodes(4)
+        ones = [self.start(nodes[0], [*self.python, "a"], 1, **slurm_step(7, tasks=2))]
+        twos = [self.start(nodes[1], [*self.c, "a"], 10, **slurm_step(8, tasks=2))]
+        wait_until("the jobs overlap", lambda: "same WEFT_JOB" in twos[0].said())
+        ones.append(self.start(nodes[2], [*self.c, "b"], 2, **slurm_step(7, tasks=2)))
+        twos.append(self.start(nodes[3], [*self.python, "b"], 20, **slurm_step(8, tasks=2)))
+        self.assert_sum(ones, 3)
+        self.assert_sum(twos, 30)
+
+    def test_tasks_of_a_job_array_form_one_group(self):
+        self.assert_sum([self.start(node, self.c, job, **slurm_step(job, tasks=1))
+                         for job, node in enumerate(self.start_nodes(2), 1)], 3)
 
     @needs(V0_16)
-    def test_program_that_was_compiled_with_0_15_can_broadcast(self):
-        code = self.path("broadcast.c", BROADCAST)
-        program = compile_sources(self.path("broadcast"), code,
-                                  "-I", released_libweft(V0_16, self.path("old-c")))
-        member = self.start(self.start_node(1), [program], 0, size=1)
-        self.assertEqual((member.wait(LIMIT_S), member.said()), (0, "received\n"))
+    def test_nodes_and_libraries_of_0_16_compute_the_same_launch(self):
+        old_python = {"PYTHONPATH": released_python(V0_16, self.path("old-python"))}
+        old_c = {"LD_LIBRARY_PATH": released_libweft(V0_16, self.path("old-c"))}
+        nodes = [self.cluster.node(1, weft=released_weft(V0_16)).start()]
+        nodes += [self.cluster.node(number).start() for number in (2, 3, 4)]
+        programs = [(self.python, {}), (self.c, {}), (self.python, old_python), (self.c, old_c)]
+        for launch in ({}, {"WEFT_JOB": "monday", **slurm_step(7, tasks=4)}):
+            self.assert_sum([
+                self.start(nodes[i], [*program, "input"], 2 ** i, size=4, **library, **launch)
+                for i, (program, library) in enumerate(programs)], 15)
