@@ -28,5 +28,6 @@ void settings_await_node(const struct cli *cli);
 
 /* Stores the settings that a client of a node needs in `cli`. The path of the node's local socket
  * comes from --socket, $WEFT_NODE_SOCKET or the settings. Returns 0, or the exit code after an
- * error message. It is an error if the variable contradicts the file of --config. */
+ * error message. It is an error if the variable contradicts the file of --config or
+ * $WEFT_CONFIG. */
 int settings_apply(struct cli *cli);

@@ -151,6 +151,7 @@ static void export_socket(const char *socket)
         socket = absolute;
     }
     (void)setenv("WEFT_NODE_SOCKET", socket, 1);
+    (void)unsetenv("WEFT_CONFIG"); /* That file may name another socket, which is a conflict. */
 }
 
 /* Runs in the child process. */

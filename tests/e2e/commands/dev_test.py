@@ -128,6 +128,16 @@ class DevCluster(DevTest):
                      f"weft-dev/3.ini -s node.socket={second}"):
             self.assertIn('"id":"2"', self.shell(ask + rest))
 
+    def test_socket_variable_must_not_contradict_the_file_variable(self):
+        self.dev()
+        second = self.shell("sed -n 's/^socket *= *//p' weft-dev/2.ini").strip()
+        python = f"PYTHONPATH={PYTHON_LIBRARY} {sys.executable} -Bc 'import weft; weft.connect()'"
+        for command, code in (("weft info", 2), (python, 1)):
+            ask = f"WEFT_NODE_SOCKET={second} WEFT_CONFIG=weft-dev/%s.ini {command}"
+            self.assertIn(f"but WEFT_NODE_SOCKET names {second}", self.shell(ask % 3, code))
+            self.assertIn("mistyped.ini, which does not exist", self.shell(ask % "mistyped", code))
+            self.shell(ask % 2)
+
     def test_a_killed_node_can_be_restarted_and_stops_with_the_others(self):
         dev = self.dev()
         self.assertIn("http://127.0.0.1:7743/", dev.said())

@@ -41,6 +41,11 @@ class ProgramTest(dev_test.DevTest):
 
 
 class Run(ProgramTest):
+    def test_program_finds_its_node_although_the_file_names_another_socket(self):
+        (self.dir / "other.ini").write_text("[node]\nsocket = other.sock\n")
+        for launcher in ("run -S here.sock", "dev --nodes 1"):
+            self.shell(f"WEFT_CONFIG=other.ini weft {launcher} -- weft health")
+
     def test_program_finds_its_active_node_which_then_leaves(self):
         said = self.shell("weft run -S here.sock -- sh -c 'cd / && weft health && exit 9'", 9)
         self.assertIn("draining", said)

@@ -1,4 +1,5 @@
 #include "cli/common/settings_posix.h"
+#include "clients/c/find_socket_posix.h"
 
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -57,8 +58,7 @@ TEST(the_socket_flag_overrides_the_variable_and_the_settings)
     assert_int_equal(settings_apply(parse(&p, "weft info")), 0);
     assert_string_equal(p.cli.socket, "/of/file");
     assert_int_equal(setenv("WEFT_NODE_SOCKET", "/of/env", 1), 0);
-    assert_int_equal(settings_apply(parse(&p, "weft info")), 0);
-    assert_string_equal(p.cli.socket, "/of/env");
+    assert_int_equal(settings_apply(parse(&p, "weft info")), CMD_EXIT_USAGE);
     assert_int_equal(settings_apply(parse(&p, "weft info -s node.socket=/of/set")), 0);
     assert_string_equal(p.cli.socket, "/of/set");
     (void)snprintf(line, sizeof(line), "weft info -s node.socket=/of/set -S /of/flag -c %s", file);
@@ -68,6 +68,43 @@ TEST(the_socket_flag_overrides_the_variable_and_the_settings)
     assert_int_equal(unsetenv("WEFT_NODE_SOCKET"), 0);
     assert_int_equal(unsetenv("WEFT_CONFIG"), 0);
     (void)unlink(file);
+}
+
+/* Checks that the commands and the libraries both accept the variables, or both refuse them. */
+static void expect_variables(const char *settings, const char *socket, bool are_accepted)
+{
+    char file[] = "/tmp/weft-ini-XXXXXX";
+    char found[SOCKET_PATH_BYTES];
+    struct parsed p;
+
+    if (settings != NULL) {
+        make_file(file, settings);
+    }
+    assert_int_equal(setenv("WEFT_CONFIG", file, 1) | setenv("WEFT_NODE_SOCKET", socket, 1), 0);
+    assert_int_equal(settings_apply(parse(&p, "weft info")), are_accepted ? 0 : CMD_EXIT_USAGE);
+    assert_int_equal(find_socket(found, NULL), are_accepted ? 0 : ERR_INVALID);
+    if (are_accepted) {
+        assert_string_equal(p.cli.socket, socket);
+        assert_string_equal(found, socket);
+    }
+    assert_int_equal(unsetenv("WEFT_CONFIG") | unsetenv("WEFT_NODE_SOCKET"), 0);
+    (void)unlink(file);
+}
+
+TEST(variables_that_may_select_different_nodes_are_refused)
+{
+    expect_variables("[node]\nsocket = /tmp/test.sock\n", "/tmp/live.sock", false);
+    expect_variables("[node]\nsocket = /tmp/weft.sock\n", "/dev/weft.sock", false);
+    expect_variables("[gossip]\nphi = x\n[node]\nsocket = /test.sock\n", "/live.sock", false);
+    expect_variables(NULL, "/tmp/live.sock", false);
+}
+
+TEST(file_that_names_the_same_socket_or_none_is_no_conflict)
+{
+    expect_variables("[node]\nsocket = /no/such.sock\n", "/no/such.sock", true);
+    expect_variables("[node]\nsocket = /tmp/not-yet.sock\n", "/tmp/.//not-yet.sock", true);
+    expect_variables("[node]\nname = alpha\n", "/tmp/live.sock", true);
+    expect_variables("[gossip]\nphi = x\n", "/tmp/live.sock", true);
 }
 
 TEST(quotes_around_paths_in_variables_are_removed)
@@ -81,9 +118,9 @@ TEST(quotes_around_paths_in_variables_are_removed)
     assert_int_equal(setenv("WEFT_CONFIG", quoted, 1), 0);
     assert_int_equal(settings_apply(parse(&p, "weft info")), 0);
     assert_string_equal(p.cli.socket, "/of/file");
-    assert_int_equal(setenv("WEFT_NODE_SOCKET", "'/of/env'", 1), 0);
+    assert_int_equal(setenv("WEFT_NODE_SOCKET", "'/of/file'", 1), 0);
     assert_int_equal(settings_apply(parse(&p, "weft info")), 0);
-    assert_string_equal(p.cli.socket, "/of/env");
+    assert_string_equal(p.cli.socket, "/of/file");
     assert_int_equal(setenv("WEFT_NODE_SOCKET", "~/env", 1), 0);
     assert_int_equal(settings_apply(parse(&p, "weft info")), CMD_EXIT_USAGE);
 
