@@ -28,7 +28,7 @@ x-worker: &worker
 services:
   secrets:
     extends: {file: docker/nodes.yaml, service: secrets}
-    volumes: ["postgres-password:/run/database"]
+    volumes: ["postgres-password:/run/database", "metrics-token:/run/metrics"]
   a:
     <<: *node
     extends: {file: docker/nodes.yaml, service: a}
@@ -98,6 +98,7 @@ services:
 
 volumes:
   secrets:
+  metrics-token:
   a-data:
   a-socket:
   b-data:

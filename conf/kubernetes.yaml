@@ -201,7 +201,7 @@ spec:
       ports:
         - {port: 7741, protocol: UDP}
         - {port: 7742, protocol: TCP}
-    - from: # Prometheus, in any namespace.
+    - from: # Prometheus, in any namespace. It needs the metrics token (docs/operate/kubernetes.md).
         - namespaceSelector: {}
           podSelector:
             matchLabels: {app.kubernetes.io/name: prometheus}

@@ -14,6 +14,7 @@ services:
     extends: {file: nodes.yaml, service: secrets}
     environment:
       COMPOSE_COMMAND: docker compose -f docker/compose.yaml # The log's advice begins with this.
+    volumes: ["metrics-token:/run/metrics"]
   a:
     <<: *node
     extends: {file: nodes.yaml, service: a}
@@ -31,6 +32,7 @@ services:
     volumes:
       - ./metrics/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../conf/alerts.yml:/etc/prometheus/alerts.yml:ro
+      - metrics-token:/run/metrics:ro
   grafana:
     profiles: [metrics]
     restart: unless-stopped
@@ -45,6 +47,7 @@ services:
 
 volumes:
   secrets:
+  metrics-token:
   a-data:
   a-socket:
   b-data:

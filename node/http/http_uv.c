@@ -14,9 +14,11 @@
 #include "base/addr_posix.h"
 #include "base/clock_posix.h"
 #include "base/http/access_posix.h"
+#include "base/keyring.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/http/answer.h"
+#include "node/http/metrics_token.h"
 
 enum {
     FLUSH_TURNS = 8,
@@ -184,6 +186,17 @@ static enum MHD_Result respond_answer(struct admin_call *call)
 
 /* --- access --- */
 
+static bool has_metrics_token(const struct admin_call *call)
+{
+    char token[METRICS_TOKEN_BYTES];
+    bool has_token;
+
+    metrics_token_derive(call->self->token, token);
+    has_token = access_has_token(&call->http, token);
+    keyring_wipe(token, sizeof(token));
+    return has_token;
+}
+
 static bool is_allowed(const struct admin_call *call, enum admin_access access)
 {
     const struct admin_http *self = call->self;
@@ -191,10 +204,13 @@ static bool is_allowed(const struct admin_call *call, enum admin_access access)
     if (access == ADMIN_PROBE || access_has_token(&call->http, self->token)) {
         return true;
     }
+    if (self->token[0] != '\0') {
+        return access == ADMIN_METRICS && has_metrics_token(call);
+    }
     if (access == ADMIN_METRICS) {
         return !addr_is_loopback(&self->bound) || access_is_direct(&call->http);
     }
-    return access == ADMIN_READ && self->token[0] == '\0' && access_is_direct(&call->http) &&
+    return access == ADMIN_READ && access_is_direct(&call->http) &&
            trust_check_connection(self->trust, call->http.fd, false, NULL) == 0;
 }
 
@@ -203,7 +219,7 @@ static enum MHD_Result respond_denied(struct admin_call *call)
     if (call->self->token[0] != '\0') {
         return respond_error(call, MHD_HTTP_UNAUTHORIZED,
                 "this request needs the header \"Authorization: Bearer TOKEN\", with the token "
-                "from admin.token_file");
+                "from admin.token_file; /metrics also accepts the SHA-256 of \"metrics:TOKEN\"");
     }
     if (!call->self->trust->knows_tcp) {
         return respond_error(call, MHD_HTTP_FORBIDDEN,

@@ -2,7 +2,8 @@
  * level that a client needs. The resources of requests are in api/request_table.h.
  *
  *   ADMIN_PROBE     always
- *   ADMIN_METRICS   with the token; for a direct request; or if the server is not on loopback
+ *   ADMIN_METRICS   with the token or the metrics token; or if the node has none, for a direct
+ *                   request or if the server is not on loopback
  *   ADMIN_READ      with the token; or if the node has none, for a direct request of a user who
  *                   may open the node's socket (base/trust_posix.h)
  *   ADMIN_WRITE     with the token
@@ -12,9 +13,9 @@
  * loopback, but can read the responses only if its own name resolves to 127.0.0.1 (DNS
  * rebinding), and then that name appears in `Host`. A proxy on this host also forwards remote
  * requests over loopback. Because many proxies do not identify themselves, a node that has a
- * token always requires it for its data.
+ * token always requires one, except for the probes.
  *
- * The metrics contain no record or value. They need no token, because a collector would otherwise
+ * The metrics have a token of their own (metrics_token.h), because a collector would otherwise
  * hold, and send over plain HTTP, the secret that can stop the node. */
 #pragma once
 

@@ -7,6 +7,7 @@ its own copy of the source tree without docker/secret, as a user with a fresh cl
 
 import collections
 import concurrent.futures
+import hashlib
 import http.client
 import json
 import os
@@ -328,6 +329,9 @@ class Stack(Project):
         self.assertEqual(self.token(*flags), token)
         self.assertEqual(self.compose(*flags, "run", "--rm", "-T", "--entrypoint", "cat", "secrets",
                                       "/run/secrets/weft.key").strip(), key)
+        self.assertEqual(self.compose(*flags, "run", "--rm", "-T", "--entrypoint", "cat", "secrets",
+                                      "/run/metrics/metrics.token").strip(),
+                         hashlib.sha256(f"metrics:{token}".encode()).hexdigest())
 
 
 class PageRank(Project):

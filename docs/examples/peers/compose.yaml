@@ -2,8 +2,8 @@
 #   docker compose up --build -d --scale peer=6
 
 services:
-  # Generates the cluster key and the access token on the first start, and exits. The nodes run
-  # as user 999.
+  # Generates the cluster key, the access token and the token for the metrics on the first start,
+  # and exits. The nodes run as user 999.
   key:
     image: weft-sdk
     pull_policy: never
@@ -16,6 +16,7 @@ services:
         umask 077
         test -s weft.key || weft keys gen >weft.key
         test -s admin.token || weft keys gen >admin.token
+        (printf metrics: && tr -d '\n' <admin.token) | sha256sum | cut -c 1-64 >metrics.token
         chown 999:999 weft.key admin.token
     volumes:
       - secrets:/run/secrets

@@ -39,7 +39,7 @@ int main(int count, char **arguments)
 
 
 def metrics(node):
-    return ask(node, "GET", "/metrics", token=None).text
+    return ask(node, "GET", "/metrics").text
 
 
 def start_stuck_pair(test, nodes):

@@ -12,7 +12,7 @@ import time
 import urllib.parse
 
 from support import ROOT
-from support.admin import STREAMS, TOKEN, ask, ask_at, port_of, served, token_file
+from support.admin import METRICS_TOKEN, STREAMS, TOKEN, ask, ask_at, port_of, served, token_file
 from support.cluster import (
     CALL,
     LIMIT_S,
@@ -188,10 +188,23 @@ class HttpAnswers(SharedClusterTest):
             self.assertEqual(ask(self.node, "GET", path, token=None).status, 401)
         self.assertEqual(ask(self.node, "GET", "/v1/info", Host="evil.example").status, 200)
 
-    def test_metrics_on_loopback_need_the_token_only_through_a_proxy(self):
-        self.assertIn("weft_node_info", ask(self.node, "GET", "/metrics", token=None).text)
-        self.assertEqual(ask(self.node, "GET", "/metrics", token=None, Via="1.1 a").status, 401)
-        self.assertEqual(ask(self.node, "GET", "/metrics", Via="1.1 a").status, 200)
+    def test_metrics_need_one_of_the_two_tokens(self):
+        for headers in ({}, {"Via": "1.1 a"}):
+            for token, status in ((None, 401), ("", 401), (METRICS_TOKEN[:-1], 401),
+                                  (METRICS_TOKEN, 200), (TOKEN, 200)):
+                answer = ask(self.node, "GET", "/metrics", token=token, **headers)
+                self.assertEqual(answer.status, status)
+                self.assertEqual("weft_node_info" in answer.text, status == 200)
+
+    def test_metrics_token_of_the_manual_can_read_only_the_metrics(self):
+        with open(os.path.join(ROOT, "docs/reference/http.md"), encoding="utf-8") as f:
+            command = re.search(r"^    (printf .*) > metrics.token$", f.read(), re.M)[1]
+        token = subprocess.check_output(command.replace("admin.token", ""), shell=True, text=True,
+                                        input=TOKEN + "\n").strip()
+        self.assertEqual(ask(self.node, "GET", "/metrics", token=token).status, 200)
+        for method, path in (("GET", "/v1/info"), ("GET", "/v1/events"), ("GET", "/v1/kv"),
+                             ("PUT", "/v1/kv/x"), ("POST", "/v1/leave")):
+            self.assertEqual(ask(self.node, method, path, token=token).status, 401)
 
     def test_checkpoint_is_requested_and_reported(self):
         events = Events(self, port_of(self.node))
@@ -288,6 +301,11 @@ class HttpBehindNginx(ClusterTest):
             answer = ask_at(port, "PUT", "/weft/v1/kv/x", b"x" * size, token=None)
             self.assertEqual(answer.status, 401)
             self.assertIn("admin.token_file", answer.text)
+
+    def test_metrics_need_a_token_although_nginx_looks_like_a_direct_client(self):
+        _, port = self.serve(**{"admin.token_file": token_file(self.cluster.dir)})
+        self.assertEqual(ask_at(port, "GET", "/weft/metrics", token=None).status, 401)
+        self.assertEqual(ask_at(port, "GET", "/weft/metrics", token=METRICS_TOKEN).status, 200)
 
 
 @needs("prometheus")

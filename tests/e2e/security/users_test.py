@@ -201,10 +201,12 @@ class Http(UsersTest):
             for path in ("/livez", "/metrics"):
                 self.assertEqual(self.request(STRANGER, address, "GET", path)[0], 200)
 
-    def test_published_metrics_need_no_token(self):
-        node = self.cluster.node(1, **served(self.cluster, **{"admin.bind": "0.0.0.0:0"})).start()
-        for path, status in (("/metrics", 200), ("/v1/kv", 401)):
-            self.assertEqual(ask(node, "GET", path, token=None, Host="a:7743").status, status)
+    def test_published_metrics_need_a_token_only_if_the_node_has_one(self):
+        for number, settings, statuses in ((1, {}, [200, 403]),
+                                           (2, served(self.cluster), [401, 401])):
+            node = self.cluster.node(number, **{**settings, "admin.bind": "0.0.0.0:0"}).start()
+            self.assertEqual([ask(node, "GET", path, token=None, Host="a:7743").status
+                              for path in ("/metrics", "/v1/kv")], statuses)
 
     def listen(self, node, user):
         """Starts a listener and its sink. Returns the listener's process and its address."""

@@ -2,12 +2,14 @@
 
 import contextlib
 import gzip
+import hashlib
 import http.client
 import json
 import os
 import re
 
 TOKEN = "0123456789abcdef"
+METRICS_TOKEN = hashlib.sha256(f"metrics:{TOKEN}".encode()).hexdigest()
 STREAMS, CONNECTIONS = 16, 48  # node/http/http_uv.h
 READ_SECONDS = 10
 

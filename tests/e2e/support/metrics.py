@@ -8,6 +8,7 @@ import urllib.parse
 import urllib.request
 
 from support import ROOT
+from support.admin import METRICS_TOKEN
 from support.machine import program
 from support.ports import free_port
 from support.process import Process
@@ -32,6 +33,7 @@ class Prometheus:
                 "rule_files": [os.path.join(ROOT, "conf", "alerts.yml")],
                 "scrape_configs": [{
                     "job_name": "weft",
+                    "authorization": {"credentials": METRICS_TOKEN},
                     "static_configs": [{"targets": targets}],
                 }]}, f)
         self.port = free_port()
