@@ -108,7 +108,7 @@ size_t format_control_size(struct bytes text, unsigned *code)
         *code = b[0];
         return 1;
     }
-    if (b[0] == 0xC2 && text.size > 1 && b[1] < 0xA0) {
+    if (b[0] == 0xC2 && text.size > 1 && b[1] >= 0x80 && b[1] < 0xA0) {
         *code = b[1];
         return 2;
     }

@@ -1,7 +1,10 @@
 #include "base/text/write_json.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
+
+#include "base/text/format.h"
 
 void json_write(struct writer *w, const char *text)
 {
@@ -117,13 +120,30 @@ int json_write_end(struct writer *w)
     return w->failed ? ERR_FULL : 0;
 }
 
+/* Writes the first character, escaped if a terminal could act on it, and returns its size. */
+static size_t write_printable_character(struct writer *w, struct bytes text)
+{
+    char escape[sizeof("\\u202e")];
+    unsigned code;
+    size_t size = format_control_size(text, &code);
+
+    if (size == 0 || code < 0x7F) {
+        return write_first_character(w, text);
+    }
+    (void)snprintf(escape, sizeof(escape), "\\u%04x", code & 0xFFFFU);
+    json_write(w, escape);
+    return size;
+}
+
 const char *json_quote(struct bytes text, char *out, size_t capacity)
 {
     struct writer w = writer_of(out, capacity - 2);
 
     assert(capacity >= 3);
     json_write(&w, "\"");
-    write_characters(&w, text);
+    while (text.size > 0 && !w.failed) {
+        text = bytes_skip(text, write_printable_character(&w, text));
+    }
     memcpy(out + w.size, "\"", 2);
     return out;
 }

@@ -18,5 +18,6 @@ void json_write_text(struct writer *w, struct bytes text);
 int json_write_end(struct writer *w);
 
 /* Like json_write_text, but writes a NUL-terminated string to `out`, truncates it if necessary, and
- * returns `out`. `capacity` must be at least 3. */
+ * returns `out`. `capacity` must be at least 3. It is meant for messages, and so also escapes the
+ * other control characters that format_control_size knows. */
 const char *json_quote(struct bytes text, char *out, size_t capacity);

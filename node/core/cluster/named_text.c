@@ -4,6 +4,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+enum {
+    /* A name that is truncated to this size is too long to be inserted. */
+    ESCAPED_BYTES = 2 * NODE_PEER_BYTES,
+};
+
 static bool is_unique(const struct node *n, uint64_t id, struct bytes name)
 {
     for (size_t i = 0; i < n->gossip.members.count; i++) {
@@ -17,23 +22,26 @@ static bool is_unique(const struct node *n, uint64_t id, struct bytes name)
     return true;
 }
 
-/* Returns the name to insert, or an empty text. Only a single word is inserted, because older
- * clients search messages for certain phrases. */
-static struct bytes find_name(const struct node *n, uint64_t id)
+/* Returns the name to insert, or an empty text. The name is written to `out`, with its control
+ * characters escaped. Only a single word is inserted, because older clients search messages for
+ * certain phrases. */
+static struct bytes find_name(const struct node *n, uint64_t id, char out[static ESCAPED_BYTES])
 {
     struct bytes name = node_value_of(n, id, NODE_NAME_KEY);
+    struct bytes escaped = bytes_text(format_printable(name, out, ESCAPED_BYTES));
     bool is_word =
-            name.size > 0 && name.size + sizeof(" ()") <= NODE_PEER_BYTES && bytes_is_utf8(name);
+            name.size > 0 && escaped.size + sizeof(" ()") <= NODE_PEER_BYTES && bytes_is_utf8(name);
 
     for (size_t i = 0; i < name.size; i++) {
         is_word = is_word && name.data[i] > ' ';
     }
-    return is_word && is_unique(n, id, name) ? name : bytes_text("");
+    return is_word && is_unique(n, id, name) ? escaped : bytes_text("");
 }
 
 const char *node_name_suffix(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
 {
-    struct bytes name = find_name(n, id);
+    char escaped[ESCAPED_BYTES];
+    struct bytes name = find_name(n, id, escaped);
 
     text[0] = '\0';
     if (name.size > 0) {
@@ -87,6 +95,7 @@ static struct bytes append_name(const struct node *n, struct bytes text, struct 
     const struct bytes prefix = bytes_text("node ");
     struct bytes rest = text;
     char plain[NODE_PEER_BYTES];
+    char escaped[ESCAPED_BYTES];
     struct bytes mention;
     struct bytes name;
     uint64_t id;
@@ -97,7 +106,7 @@ static struct bytes append_name(const struct node *n, struct bytes text, struct 
             !bytes_to_u64(bytes_skip(mention, prefix.size), &id)) {
         return text;
     }
-    name = find_name(n, id);
+    name = find_name(n, id, escaped);
     (void)snprintf(plain, sizeof(plain), "node%" PRIu64, id);
     if (name.size == 0 || bytes_equal_text(name, plain)) {
         return text;

@@ -3,8 +3,9 @@ the commands. What reads them differs between the versions of json-c and inih.""
 
 import json
 import subprocess
+import sys
 
-from support.cluster import WEFT, ClusterTest, wait_until
+from support.cluster import LIMIT_S, WEFT, ClusterTest, wait_until
 
 NAME = "Zürich"
 KEYS = {
@@ -16,6 +17,14 @@ KEYS = {
     "emoji 🏔️": "𝄞 😀",
     "escaped": 'a "quoted" \\ back/slash, a\ttab and a\nline',
 }
+ABORT = """
+import weft
+with weft.connect().group("g", 2) as group:
+    group.barrier(1)
+    if group.rank == 1:
+        raise RuntimeError("on purpose")
+    group.finish()
+"""
 
 
 class Text(ClusterTest):
@@ -61,6 +70,17 @@ class Text(ClusterTest):
             result = node.run(*args, self.path(text), text=True)
             self.assertIn(r"a\u202eb", result.stdout + result.stderr, args)
             self.assertTrue((result.stdout + result.stderr).isascii(), args)
+
+    def test_control_characters_of_a_name_reach_neither_the_json_log_nor_an_exception(self):
+        node = self.cluster.node(1, **{"log.format": "json"}).start()
+        odd = self.cluster.node(2, **{"node.name": "a\u009bb"}).start()
+        command = [sys.executable, "-Bc", ABORT]
+        members = [self.start_process(command, {"WEFT_NODE_SOCKET": n.socket},
+                                      stderr=subprocess.PIPE, text=True) for n in (node, odd)]
+        said = [member.communicate(timeout=LIMIT_S)[1] for member in members]
+        self.assertIn(r"node 2 is named a\x9bb", said[0])
+        self.assertRegex(node.log(), r"a\\(u009b|\\x9b)b")
+        self.assertNotIn("\u009b", said[0] + node.log())
 
     def test_the_longest_line_is_read(self):
         path = self.path("weft.ini")

@@ -18,7 +18,7 @@ TEST(every_text_becomes_one_json_string)
             {"short escapes", "\b\t\n\f\r", 5, "\"\\b\\t\\n\\f\\r\""},
             {"other controls", "\x01\x1f", 2, "\"\\u0001\\u001f\""},
             {"a NUL inside", "a\0b", 3, "\"a\\u0000b\""},
-            {"delete is no control", "\x7f", 1, "\"\x7f\""},
+            {"delete and C1", "\x7f\xc2\x9b", 3, "\"\\u007f\\u009b\""},
             {"two to four bytes", "\xc3\xa9\xe2\x82\xac\xf0\x9f\xa7\xb5", 9,
                     "\"\xc3\xa9\xe2\x82\xac\xf0\x9f\xa7\xb5\""},
             {"not UTF-8",
@@ -56,4 +56,14 @@ TEST(a_long_text_is_cut_between_characters)
         assert_string_equal(out, ROWS[i].json);
         assert_int_equal(out[ROWS[i].capacity], 'x');
     }
+}
+
+TEST(stored_text_keeps_delete_and_c1_as_serde_json_does)
+{
+    char out[16];
+    struct writer w = writer_of(out, sizeof(out));
+
+    json_write_text(&w, bytes_text("\x7f\xc2\x9b"));
+    assert_int_equal(json_write_end(&w), 0);
+    assert_string_equal(out, "\"\x7f\xc2\x9b\"");
 }

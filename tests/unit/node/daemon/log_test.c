@@ -100,6 +100,8 @@ FIXTURE_TEST(text_of_a_remote_peer_adds_no_line_and_no_colour)
     log_line(&f->log, LOG_INFO, "%s", "a\nb\"\xff");
     assert_contains(said(f), "\"dropped\":0,\"message\":"
                              "\"a\\nb\\\"\xef\xbf\xbd\"}\n");
+    log_line(&f->log, LOG_INFO, "%s", "\x7f \xc2\x9b \xe2\x80\xa8 \xc2\xa0 \xc2\x7f");
+    assert_contains(said(f), "\"\\u007f \\u009b \\u2028 \xc2\xa0 \xef\xbf\xbd\\u007f\"}\n");
 }
 
 /* The longest sentence, at its worst, is still one line with its end. */
