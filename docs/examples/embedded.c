@@ -19,6 +19,10 @@ static int greet(struct weft_peers *peers, uint64_t self)
         (void)fprintf(stderr, "%s\n", weft_peers_error(peers));
         return 1;
     }
+    if (message.kind != WEFT_MESSAGE_RECORD || message.from != nodes[nodes[0] == self]) {
+        (void)fprintf(stderr, "unexpected message from node %" PRIu64 "\n", message.from);
+        return 1;
+    }
     (void)printf("%.*s from node %" PRIu64 "\n", (int)message.record.size, message.record.data,
             message.from);
     return 0;

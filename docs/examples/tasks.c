@@ -5,6 +5,7 @@
  *     weft dev -- ./tasks
  */
 #include <inttypes.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <uv.h>
@@ -34,6 +35,8 @@ struct job {
     uint64_t received;
     int barriers;
 };
+
+static void schedule(void *context);
 
 /* --- the steps, each of which advances only if its call has succeeded --- */
 
@@ -77,8 +80,19 @@ static int await_peers(struct task *task)
 
     if (rc == WEFT_OK) {
         task->step = send_number;
+        schedule(&task->job->receiver);
     }
     return rc;
+}
+
+static bool is_listed(const struct job *job, uint64_t node)
+{
+    for (size_t i = 0; i < PEERS; i++) {
+        if (job->nodes[i] == node) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static int receive(struct task *task)
@@ -88,6 +102,10 @@ static int receive(struct task *task)
 
     if (rc != WEFT_OK) {
         return rc;
+    }
+    if (!is_listed(task->job, message.from)) {
+        fprintf(stderr, "node %" PRIu64 " is not part of this job\n", message.from);
+        exit(1);
     }
     if (message.kind == WEFT_MESSAGE_RECORD) {
         task->job->received++;
@@ -140,13 +158,12 @@ static void serve(uv_poll_t *poll, int status, int events)
     weft_peers_serve(job->peers);
 }
 
-static void start_task(struct job *job, struct task *task, int (*step)(struct task *task))
+static void open_task(struct job *job, struct task *task, int (*step)(struct task *task))
 {
     *task = (struct task){.step = step, .job = job};
     task->peers = weft_peers_open_task(job->peers, schedule, task);
     uv_idle_init(uv_default_loop(), &task->idle);
     task->idle.data = task;
-    schedule(task);
 }
 
 int main(void)
@@ -159,8 +176,9 @@ int main(void)
     }
     job.poll.data = &job;
     uv_poll_start(&job.poll, UV_READABLE, serve);
-    start_task(&job, &job.sender, await_peers);
-    start_task(&job, &job.receiver, receive);
+    open_task(&job, &job.sender, await_peers);
+    open_task(&job, &job.receiver, receive);
+    schedule(&job.sender); /* It starts the receiver once it knows the nodes. */
     uv_run(uv_default_loop(), UV_RUN_DEFAULT);
 
     printf("received %" PRIu64 " numbers\n", job.received);
