@@ -203,6 +203,11 @@ void gossip_close(struct gossip *g);
 void gossip_receive(
         struct gossip *g, uint64_t now_ms, const struct addr *from, struct bytes datagram);
 
+/* Tells the reachability check (gossip/reachability.h) of a fresh datagram that has arrived but
+ * must not be applied. A peer of release 0.16 never learns the token (gossip/sealing.h) for an
+ * address from which this node does not answer, so only such datagrams arrive there from it. */
+void gossip_note_arrival(struct gossip *g, uint64_t now_ms, struct bytes datagram);
+
 /* Does the work that is due at `now_ms`: gossip rounds, failure detection, and probes of suspected
  * members (gossip/suspects.h). */
 void gossip_tick(struct gossip *g, uint64_t now_ms);

@@ -333,6 +333,13 @@ static void repeat_in_full(struct gossip *g, const struct addr *peer)
     }
 }
 
+static void check_addressing(struct gossip *g, const struct gossip_message *syn)
+{
+    if (!syn->has_trailer || !syn->trailer.is_misaddressed) {
+        gossip_reach_start(&g->reach, g->members.now_ms);
+    }
+}
+
 static void apply_message(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     switch (m->type) {
@@ -343,9 +350,7 @@ static void apply_message(struct gossip *g, const struct gossip_message *m, cons
             gossip_send_reply(g, m, GOSSIP_BAD_CLUSTER, from);
             return;
         }
-        if (!m->has_trailer || !m->trailer.is_misaddressed) {
-            gossip_reach_start(&g->reach, g->members.now_ms);
-        }
+        check_addressing(g, m);
         apply_digest(g, m, from);
         gossip_suspects_message(g, m, from);
         gossip_suspects_asked(g, m->trailer.wanted, from);
@@ -472,4 +477,15 @@ void gossip_receive(
         receive_message(g, from, message);
     }
     apply_deferred(g);
+}
+
+void gossip_note_arrival(struct gossip *g, uint64_t now_ms, struct bytes datagram)
+{
+    struct gossip_message message;
+
+    gossip_update_clock(g, now_ms);
+    gossip_send_discard(g);
+    if (decode_message(g, &datagram, &message) == GOSSIP_DROP_NONE && message.type == GOSSIP_SYN) {
+        check_addressing(g, &message);
+    }
 }

@@ -11,16 +11,29 @@ enum {
     SECOND_MS = 1000,
     SLOT_BYTES = sizeof(struct gossip_sealing_slot),
     FULL = GOSSIP_SEALING_SLOTS / 4 * 3, /* This load factor keeps probe sequences short. */
+    TAG_MASK = (1 << GOSSIP_SEALING_TAG_BITS) - 1,
 };
+
+_Static_assert((int)GOSSIP_SEALING_SLOTS <= (int)TAG_MASK, "each slot needs a tag");
+
+static uint64_t with_tag(uint64_t token, uint64_t tag)
+{
+    return token << GOSSIP_SEALING_TAG_BITS | tag;
+}
+
+static uint64_t without_tag(uint64_t token)
+{
+    return token >> GOSSIP_SEALING_TAG_BITS;
+}
 
 static uint64_t generate_token(void)
 {
     uint64_t token = 0;
 
-    while (token == 0) {
+    while (without_tag(token) == 0) {
         keyring_random(&token, sizeof(token));
     }
-    return token;
+    return without_tag(token);
 }
 
 void gossip_sealing_init(struct gossip_sealing *s, const struct keyring *ring)
@@ -78,16 +91,16 @@ static uint64_t key_of(const struct addr *addr)
 }
 
 /* Marks a counter as seen. Returns false if it was already seen, or is too old for the window. */
-static bool mark_seen(struct gossip_sealing_slot *window, uint64_t counter)
+static bool mark_seen(struct gossip_sealing_window *window, uint64_t counter)
 {
-    uint64_t age = window->value - counter;
+    uint64_t age = window->highest - counter;
 
-    if (counter > window->value) {
-        uint64_t ahead = counter - window->value;
+    if (counter > window->highest) {
+        uint64_t ahead = counter - window->highest;
 
         window->seen = ahead < GOSSIP_SEALING_WINDOW ? window->seen << ahead : 0;
         window->seen |= 1;
-        window->value = counter;
+        window->highest = counter;
         return true;
     }
     if (age >= GOSSIP_SEALING_WINDOW || (window->seen >> age & 1) != 0) {
@@ -99,56 +112,131 @@ static bool mark_seen(struct gossip_sealing_slot *window, uint64_t counter)
 
 static bool is_new(struct gossip_sealing *s, const struct gossip_envelope *envelope)
 {
-    struct gossip_sealing_slot *window = find_or_add(&s->windows, envelope->from_token);
+    struct gossip_sealing_slot *slot;
 
-    if (window == NULL) {
+    if (without_tag(envelope->from_token) == 0) {
+        return false;
+    }
+    slot = find_or_add(&s->windows, without_tag(envelope->from_token));
+    if (slot == NULL) {
         s->token = generate_token();
         return false;
     }
-    return mark_seen(window, envelope->counter);
+    return mark_seen(&slot->window, envelope->counter);
+}
+
+/* Like is_new, but only for a sender from which a datagram has been accepted. */
+static bool is_new_from_known_sender(
+        struct gossip_sealing *s, const struct gossip_envelope *envelope)
+{
+    struct gossip_sealing_slot *slot = find_slot(&s->windows, without_tag(envelope->from_token));
+
+    return slot->key != 0 && mark_seen(&slot->window, envelope->counter);
+}
+
+/* --- receivers and challenges --- */
+
+static struct gossip_sealing_slot *add_receiver(struct gossip_sealing *s, const struct addr *addr)
+{
+    struct gossip_sealing_slot *slot = find_or_add(&s->receivers, key_of(addr));
+
+    if (slot == NULL) {
+        slot = find_or_add(&s->receivers, key_of(addr)); /* The table is empty now. */
+    }
+    slot->receiver.addr = *addr;
+    return slot;
+}
+
+/* Returns the receiver that the tag of one of this node's tokens or challenges names, or NULL. */
+static struct gossip_sealing_receiver *find_tagged(const struct gossip_sealing *s, uint64_t token)
+{
+    size_t tag = token & TAG_MASK;
+
+    if (tag == 0 || tag > GOSSIP_SEALING_SLOTS || s->receivers.slots[tag - 1].key == 0) {
+        return NULL;
+    }
+    return &s->receivers.slots[tag - 1].receiver;
+}
+
+/* A challenge depends on this node's token, so that it expires together with the windows. */
+static uint64_t challenge_of(
+        const struct gossip_sealing *s, const struct gossip_sealing_receiver *receiver)
+{
+    return s->token ^ receiver->nonce;
+}
+
+static bool is_challenge(const struct gossip_sealing *s, uint64_t token)
+{
+    const struct gossip_sealing_receiver *receiver = find_tagged(s, token);
+
+    return receiver != NULL && receiver->nonce != 0 &&
+           without_tag(token) == challenge_of(s, receiver);
+}
+
+static bool answers_challenge(
+        const struct gossip_sealing *s, const struct gossip_envelope *envelope)
+{
+    return envelope->message.size == 0 && is_challenge(s, envelope->to_token);
 }
 
 /* True if this node itself sent the datagram. A datagram may carry this node's token with a
- * counter that this node has not used yet. It must then come from a clone, such as a copied virtual
- * machine, so this node chooses a new token to distinguish itself. */
+ * counter that this node has not used yet, or answer this node's challenge. It must then come from
+ * a clone, such as a copied virtual machine, so this node chooses a new token to distinguish
+ * itself. */
 static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope *envelope)
 {
-    if (envelope->from_token != s->token) {
-        return false;
+    if (without_tag(envelope->from_token) != s->token) {
+        return is_challenge(s, envelope->from_token);
     }
-    if (envelope->counter > s->counter) {
+    if (envelope->counter > s->counter || answers_challenge(s, envelope)) {
         s->token = generate_token();
         return false;
     }
     return true;
 }
 
-/* Stores the token of the peer at `from`. Returns false if the same token was already stored less
- * than a second ago. */
-static bool learn_token(
-        struct gossip_sealing *s, uint64_t now_ms, const struct addr *from, uint64_t token)
+/* Stores a peer's token. Returns false if the same token was already stored less than a second
+ * ago. */
+static bool learn_token(struct gossip_sealing_receiver *receiver, uint64_t now_ms, uint64_t token)
 {
-    struct gossip_sealing_slot *receiver = find_or_add(&s->receivers, key_of(from));
+    if (without_tag(receiver->token) == without_tag(token)) {
+        return now_ms >= receiver->stored_ms + SECOND_MS;
+    }
+    receiver->token = token;
+    receiver->stored_ms = now_ms;
+    return true;
+}
+
+/* Handles a token reply, with which a peer has rejected a datagram of this node. The caller must
+ * then repeat the exchange. The peer sends one reply per rejected datagram, so replies with the
+ * same token are ignored for a second. Ignoring them forever would be wrong: if this node lacks the
+ * peer's primary key, the peer has no other way to trigger an exchange. */
+static void handle_rejection(struct gossip_sealing *s, uint64_t now_ms, const struct addr *from,
+        const struct gossip_envelope *envelope, struct gossip_opened *opened)
+{
+    struct gossip_sealing_receiver *receiver = find_tagged(s, envelope->to_token);
 
     if (receiver == NULL) {
-        return true;
+        receiver = &add_receiver(s, from)->receiver;
     }
-    if (receiver->value == token) {
-        return now_ms >= receiver->seen + SECOND_MS;
+    opened->repeat_to = receiver->addr;
+    if (addr_equal(&receiver->addr, from) || answers_challenge(s, envelope)) {
+        opened->must_repeat = learn_token(receiver, now_ms, envelope->from_token);
+    } else if (receiver->token != 0 &&
+               without_tag(receiver->token) != without_tag(envelope->from_token)) {
+        *receiver = (struct gossip_sealing_receiver){.addr = opened->repeat_to};
+        opened->must_repeat = true;
     }
-    receiver->value = token;
-    receiver->seen = now_ms;
-    return true;
 }
 
 /* --- datagrams --- */
 
 static struct bytes seal(struct gossip_sealing *s, const struct keyring_key *key, uint64_t to_token,
-        struct bytes message)
+        uint64_t from_token, struct bytes message)
 {
     const struct gossip_envelope envelope = {
             .to_token = to_token,
-            .from_token = s->token,
+            .from_token = from_token,
             .counter = ++s->counter,
             .message = message,
     };
@@ -159,8 +247,19 @@ static struct bytes seal(struct gossip_sealing *s, const struct keyring_key *key
 struct bytes gossip_seal(struct gossip_sealing *s, const struct keyring_key *key,
         const struct addr *to, struct bytes message)
 {
-    struct bytes datagram = seal(s, key, find_slot(&s->receivers, key_of(to))->value, message);
+    struct gossip_sealing_slot *slot = add_receiver(s, to);
+    struct gossip_sealing_receiver *receiver = &slot->receiver;
+    uint64_t tag = (uint64_t)(slot - s->receivers.slots) + 1;
+    uint64_t own = s->token;
+    struct bytes datagram;
 
+    if (receiver->token == 0) {
+        if (receiver->nonce == 0) {
+            receiver->nonce = generate_token();
+        }
+        own = challenge_of(s, receiver);
+    }
+    datagram = seal(s, key, receiver->token, with_tag(own, tag), message);
     s->drops[GOSSIP_ENVELOPE_TOO_LARGE] += datagram.size == 0 ? 1 : 0;
     return datagram;
 }
@@ -179,7 +278,10 @@ static bool may_reply(struct gossip_sealing *s, uint64_t now_ms)
 static struct bytes token_reply(
         struct gossip_sealing *s, uint64_t now_ms, const struct keyring_key *key, uint64_t to_token)
 {
-    return may_reply(s, now_ms) ? seal(s, key, to_token, bytes_of(NULL, 0)) : bytes_of(NULL, 0);
+    if (!may_reply(s, now_ms)) {
+        return bytes_of(NULL, 0);
+    }
+    return seal(s, key, to_token, with_tag(s->token, 0), bytes_of(NULL, 0));
 }
 
 /* True if a datagram that could not be decrypted should be answered with this node's token. Two
@@ -215,11 +317,14 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, cons
     }
     if (why == GOSSIP_ENVELOPE_OPENED && is_reflected(s, &envelope)) {
         why = GOSSIP_ENVELOPE_REFLECTED;
-    } else if (why == GOSSIP_ENVELOPE_OPENED && envelope.to_token != s->token) {
+    } else if (why == GOSSIP_ENVELOPE_OPENED && without_tag(envelope.to_token) != s->token &&
+               !answers_challenge(s, &envelope)) {
         why = GOSSIP_ENVELOPE_TOKEN;
         opened.answer = token_reply(s, now_ms, opened.key, envelope.from_token);
-    } else if (why == GOSSIP_ENVELOPE_OPENED &&
-               (envelope.from_token == 0 || !is_new(s, &envelope))) {
+        if (envelope.to_token == 0 && is_new_from_known_sender(s, &envelope)) {
+            opened.tokenless = envelope.message;
+        }
+    } else if (why == GOSSIP_ENVELOPE_OPENED && !is_new(s, &envelope)) {
         why = GOSSIP_ENVELOPE_REPLAYED;
     } else if (deserves_reply(why, datagram)) {
         opened.answer = token_reply(s, now_ms, &s->ring->keys[0], 0);
@@ -233,12 +338,11 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, cons
         s->drops[why]++;
         return opened;
     }
-    /* An empty message is a token reply: the peer has rejected a datagram, so the caller must
-     * repeat the exchange. The peer sends one reply per rejected datagram, so replies with the same
-     * token are ignored for a second. Ignoring them forever would be wrong: if this node lacks the
-     * peer's primary key, the peer has no other way to trigger an exchange. */
-    opened.must_repeat =
-            learn_token(s, now_ms, from, envelope.from_token) && envelope.message.size == 0;
+    if (envelope.message.size == 0) {
+        handle_rejection(s, now_ms, from, &envelope, &opened);
+    } else {
+        (void)learn_token(&add_receiver(s, from)->receiver, now_ms, envelope.from_token);
+    }
     opened.message = envelope.message;
     return opened;
 }

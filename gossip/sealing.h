@@ -13,6 +13,18 @@
  * When the table of windows is full, the receiver clears it and chooses a new token, so that no
  * earlier datagram can be replayed.
  *
+ * Second addresses. A reply may come from another address than the one to which the request went,
+ * if the peer has a floating address or runs behind a port forwarder. A rejection is therefore
+ * matched to its request by the sender's token, which it echoes:
+ *
+ * - The low bits of the token in a datagram are a *tag*, which identifies the destination address.
+ *   Comparisons of tokens ignore the tag.
+ * - While the token at an address is unknown, datagrams to it carry a random *challenge* instead of
+ *   this node's token. A rejection that echoes the challenge proves that its sender receives at
+ *   that address, so its token is stored for the address.
+ * - A tag proves nothing. A rejection that echoes only a tag, and comes from another address, makes
+ *   this node forget the rejected token and send a new challenge.
+ *
  * A datagram that is reflected back to its sender is dropped without a reply.
  *
  * A datagram with the wrong token is not applied. The receiver replies with its current token, like
@@ -31,15 +43,29 @@ enum {
     GOSSIP_SEALING_SLOTS = 8192,
     GOSSIP_SEALING_REPLIES_MAX = 100, /* The limit on token replies per second. */
     GOSSIP_SEALING_WINDOW = 64, /* The size of the replay window, in counters. */
+    /* A tag is the index of a slot in `receivers` plus 1, or 0 in a rejection. */
+    GOSSIP_SEALING_TAG_BITS = 14,
+};
+
+struct gossip_sealing_window {
+    uint64_t highest; /* The highest counter that has been received. */
+    uint64_t seen; /* A bitmap of the counters received. Bit i stands for `highest` - i. */
+};
+
+struct gossip_sealing_receiver {
+    struct addr addr;
+    uint64_t token; /* The token of the peer at this address, or 0 if it is unknown. */
+    uint64_t stored_ms; /* When the token was stored. */
+    uint64_t nonce; /* The random part of the challenge, or 0 if none has been sent yet. */
 };
 
 /* A slot of an open-addressing hash table, which is cleared when three quarters full. */
 struct gossip_sealing_slot {
     uint64_t key; /* 0 if the slot is free. */
-    uint64_t value; /* In `windows`, the highest counter. In `receivers`, the peer's token. */
-    /* In `windows`, a bitmap of the counters received, in which bit i stands for `value` - i. In
-     * `receivers`, the time at which the token was stored. */
-    uint64_t seen;
+    union {
+        struct gossip_sealing_window window;
+        struct gossip_sealing_receiver receiver;
+    };
 };
 
 struct gossip_sealing_table {
@@ -49,7 +75,7 @@ struct gossip_sealing_table {
 
 struct gossip_sealing {
     const struct keyring *ring;
-    uint64_t token; /* This node's current token. Never 0. */
+    uint64_t token; /* This node's current token, without the bits of a tag. Never 0. */
     uint64_t counter; /* The counter of the last datagram sent. */
     /* Maps each sender's token to the highest counter received from it. */
     struct gossip_sealing_table windows;
@@ -85,9 +111,14 @@ struct gossip_opened {
     uint64_t key_id;
     /* Why the datagram was dropped, or GOSSIP_ENVELOPE_OPENED if it was not. */
     enum gossip_envelope_drop why;
-    /* This node's last message was rejected for lacking the peer's current token. That token is now
-     * known, so the caller should send the message again. */
+    /* This node's last message to `repeat_to` was rejected for lacking the peer's current token, so
+     * the caller should begin the exchange again. */
     bool must_repeat;
+    struct addr repeat_to;
+    /* A message that was dropped because it had no token, although it is no replay and its sender
+     * knows the token at another address of this node. It must not be applied, but shows that the
+     * sender's datagrams arrive. Otherwise empty. Valid until the next call. */
+    struct bytes tokenless;
 };
 
 /* Decrypts a datagram and checks that it is not a replay. If `accepts_unencrypted` is set, an

@@ -155,7 +155,10 @@ bool node_decrypt(struct node *n, const struct addr *from, struct bytes *datagra
                 n, &(struct node_action){.type = NODE_SEND, .to = *from, .datagram = answer});
     }
     if (opened.must_repeat) {
-        (void)gossip_send_syn(&n->gossip, &(struct gossip_pending_syn){.to = *from});
+        (void)gossip_send_syn(&n->gossip, &(struct gossip_pending_syn){.to = opened.repeat_to});
+    }
+    if (opened.tokenless.size > 0) {
+        gossip_note_arrival(&n->gossip, n->now_ms, opened.tokenless);
     }
     if (opened.message.size == 0) {
         return false;

@@ -117,6 +117,97 @@ PAIR_TEST(several_rejected_spans_cause_only_one_repetition)
     assert_false(deliver(&a, &b, &second).must_repeat);
 }
 
+/* --- a peer that answers from another address --- */
+
+static struct addr second_address(void)
+{
+    return addr_ipv4(10, 0, 0, 102, 7741);
+}
+
+static struct datagram seal_for_second_address(void)
+{
+    const struct addr to = second_address();
+
+    return copy_of(gossip_seal(&a.s, &a.ring.keys[0], &to, bytes_text("syn")));
+}
+
+/* Sends a Syn to the second address of b, which rejects it from its first address. */
+static void expect_repetition_at_second_address(void)
+{
+    const struct addr second = second_address();
+    struct datagram syn = seal_for_second_address();
+    struct datagram rejection = copy_of(deliver(&b, &a, &syn).answer);
+    struct gossip_opened opened = deliver(&a, &b, &rejection);
+
+    assert_true(opened.must_repeat);
+    assert_true(addr_equal(&opened.repeat_to, &second));
+}
+
+static bool is_accepted_at_second_address(void)
+{
+    struct datagram syn = seal_for_second_address();
+
+    return deliver(&b, &a, &syn).message.size > 0;
+}
+
+PAIR_TEST(token_is_stored_for_the_address_to_which_the_request_went)
+{
+    expect_repetition_at_second_address();
+    assert_true(is_accepted_at_second_address());
+}
+
+PAIR_TEST(restart_behind_a_second_address_takes_a_new_challenge)
+{
+    expect_repetition_at_second_address();
+    gossip_sealing_close(&b.s);
+    gossip_sealing_init(&b.s, &b.ring);
+    b.addr = addr_ipv4(10, 0, 0, 3, 40000);
+    expect_repetition_at_second_address();
+    assert_false(is_accepted_at_second_address());
+    expect_repetition_at_second_address();
+    assert_true(is_accepted_at_second_address());
+}
+
+/* The peer knows the token of a, and tries every tag, but has not received the challenge. */
+PAIR_TEST(reply_without_the_challenge_stores_no_token_for_another_address)
+{
+    static uint8_t buffer[GOSSIP_DATAGRAM_BYTES];
+
+    meet();
+    (void)seal_for_second_address();
+    for (uint64_t tag = 0; tag < 1 << GOSSIP_SEALING_TAG_BITS; tag++) {
+        const struct gossip_envelope envelope = {
+                .to_token = a.s.token << GOSSIP_SEALING_TAG_BITS | tag,
+                .from_token = b.s.token << GOSSIP_SEALING_TAG_BITS,
+                .counter = ++b.s.counter};
+        struct bytes reply = gossip_envelope_seal(&b.ring, &b.ring.keys[0], &envelope, buffer);
+
+        assert_int_equal(
+                gossip_open(&a.s, 5000, &b.addr, reply, false).why, GOSSIP_ENVELOPE_OPENED);
+    }
+    assert_false(is_accepted_at_second_address());
+}
+
+/* Release 0.16 sends such datagrams to an address from which it gets no answer. */
+PAIR_TEST(tokenless_message_is_shown_once_and_only_from_a_known_sender)
+{
+    static uint8_t buffer[GOSSIP_DATAGRAM_BYTES];
+    const struct gossip_envelope envelope = {.from_token = a.s.token << GOSSIP_SEALING_TAG_BITS,
+            .counter = 10,
+            .message = bytes_text("syn")};
+    struct datagram d = copy_of(gossip_envelope_seal(&a.ring, &a.ring.keys[0], &envelope, buffer));
+    struct gossip_opened opened;
+
+    assert_int_equal(deliver(&b, &a, &d).tokenless.size, 0);
+    meet();
+    opened = deliver(&b, &a, &d);
+    assert_int_equal(opened.message.size, 0);
+    assert_true(bytes_equal_text(opened.tokenless, "syn"));
+    assert_int_equal(deliver(&b, &a, &d).tokenless.size, 0);
+}
+
+/* --- replays --- */
+
 PAIR_TEST(a_datagram_counts_once_and_in_any_order)
 {
     struct datagram sent[70];
@@ -184,12 +275,26 @@ PAIR_TEST(copies_of_a_node_take_different_tokens)
 {
     struct datagram d;
 
+    meet();
     b.s.token = a.s.token;
     (void)seal(&a, &b, "x");
     d = seal(&a, &b, "syn");
     d = copy_of(deliver(&b, &a, &d).answer);
     assert_true(b.s.token != a.s.token);
     assert_true(deliver(&a, &b, &d).must_repeat);
+}
+
+PAIR_TEST(copies_of_a_node_take_different_tokens_at_first_contact)
+{
+    struct datagram d;
+
+    b.s.token = a.s.token;
+    (void)seal(&a, &b, "x");
+    d = seal(&a, &b, "syn");
+    d = copy_of(deliver(&b, &a, &d).answer);
+    (void)deliver(&a, &b, &d);
+    assert_true(b.s.token != a.s.token);
+    meet();
 }
 
 PAIR_TEST(answers_are_limited_per_second)
