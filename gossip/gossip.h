@@ -41,7 +41,8 @@
  *
  * Removal. A member is removed once it has been dead for `dead_grace_ms`. Every
  * GOSSIP_REMOVED_RETRY_MS, this node sends a Syn to the address of a recently removed member. This
- * lets a cluster reunite without seeds after a long partition.
+ * lets a cluster reunite without seeds after a long partition. A seed's address is contacted only
+ * while it is in the list of seeds, because it may pass to another cluster once its name is gone.
  *
  * Passive mode. Until gossip_announce is called, outgoing Syns do not mention this node. Instead
  * they ask the peer for all members that have the same name as this node. A joining node can thus

@@ -42,6 +42,13 @@ bool gossip_versions_is_seed(const struct gossip_versions *v, const struct addr 
     return record != NULL && record->is_seed;
 }
 
+bool gossip_versions_has_been_seed(const struct gossip_versions *v, const struct addr *addr)
+{
+    const struct gossip_version_record *record = find_address(v, addr);
+
+    return record != NULL && record->has_been_seed;
+}
+
 const struct gossip_member *gossip_versions_member(
         const struct gossip_versions *v, const struct addr *addr)
 {
@@ -100,7 +107,10 @@ void gossip_versions_seeds(struct gossip_versions *v, const struct addr *addrs, 
         }
     }
     for (size_t i = 0; i < count; i++) {
-        find_or_add(v, &addrs[i])->is_seed = true;
+        struct gossip_version_record *record = find_or_add(v, &addrs[i]);
+
+        record->is_seed = true;
+        record->has_been_seed = true;
     }
 }
 

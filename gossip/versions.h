@@ -74,6 +74,7 @@ struct gossip_version_record {
     struct kv_tree_node node; /* In the tree `by_addr`. */
     struct addr addr;
     bool is_seed;
+    bool has_been_seed; /* The address is or was a seed while this record has existed. */
     bool is_foreign; /* The seed has reported that it belongs to another cluster. */
     size_t member_count; /* The number of known members that have this address. */
     /* The identity hash of the current or most recent member at this address, or 0. */
@@ -173,6 +174,9 @@ enum gossip_reader gossip_versions_reader(
 bool gossip_versions_foreign_seed(struct gossip_versions *v, const struct addr *from);
 
 bool gossip_versions_is_seed(const struct gossip_versions *v, const struct addr *addr);
+
+/* True if the address is a seed, or has been one while a member was known there. */
+bool gossip_versions_has_been_seed(const struct gossip_versions *v, const struct addr *addr);
 
 /* Returns the member that currently uses this address, or NULL if none is known. */
 const struct gossip_member *gossip_versions_member(

@@ -51,6 +51,14 @@ void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id, ui
     r->next = (r->next + 1) % r->capacity;
 }
 
+void gossip_removed_forget_address(struct gossip_removed *r, const struct gossip_id *id)
+{
+    struct gossip_removed_entry *entry = gossip_removed_find(r, id);
+
+    assert(entry != NULL);
+    entry->addr = (struct addr){.family = ADDR_NONE};
+}
+
 const struct gossip_removed_entry *gossip_removed_latest(const struct gossip_removed *r, size_t age)
 {
     return &r->entries[(r->next + r->capacity - 1 - age) % r->capacity];

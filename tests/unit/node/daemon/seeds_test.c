@@ -1,5 +1,7 @@
 /* Seeds: numeric addresses are known at once, names after a lookup. A failed lookup
- * is reported, with advice only if the failures last, and has no other effect. */
+ * is reported, with advice only if the failures last. */
+#include "base/macros.h"
+#include "node/core/cluster/lookups.h"
 #include "node/daemon/seeds_uv.h"
 #include "tests/cmocka.h"
 
@@ -16,6 +18,8 @@ struct fixture {
     unsigned failed;
     char sentence[CONF_HOST_BYTES + 300];
     bool is_late;
+    uv_getaddrinfo_cb callback; /* The callback that replace_answer stands in for. */
+    int status; /* The result that replace_answer reports. */
 };
 
 static void on_resolved(void *owner, const char *failure)
@@ -89,10 +93,15 @@ static void run_until_settled(struct fixture *f)
 }
 
 /* A node that loses its cluster looks up its seeds at once. */
+static void begin_lookup(struct fixture *f)
+{
+    seeds_uv_set_period(&f->seeds, NODE_LOOKUP_SETTLED_MS);
+    seeds_uv_set_period(&f->seeds, NODE_LOOKUP_SEARCHING_MS);
+}
+
 static void look_up_again(struct fixture *f)
 {
-    seeds_uv_joined(&f->seeds, true);
-    seeds_uv_joined(&f->seeds, false);
+    begin_lookup(f);
     while (f->seeds.names[0].pending_count > 0) {
         assert_false(f->is_late);
         (void)uv_run(&f->loop, UV_RUN_ONCE);
@@ -192,6 +201,47 @@ FIXTURE_TEST(name_that_has_resolved_before_gets_no_advice)
     look_up_again(f);
     assert_int_equal(f->failed, 1);
     assert_null(strstr(f->sentence, "cluster.seed"));
+}
+
+static void replace_answer(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
+{
+    const struct seeds_uv_name *name = request->data;
+    const struct fixture *f = name->owner->owner;
+
+    uv_freeaddrinfo(found);
+    f->callback(request, f->status, NULL);
+}
+
+/* Completes the pending lookup of the first name, as if the resolver had returned this error. */
+static void fail_lookup(struct fixture *f, int status)
+{
+    uv_getaddrinfo_t *request = &f->seeds.names[0].requests[0];
+
+    f->callback = request->cb;
+    f->status = status;
+    request->cb = replace_answer;
+    while (f->seeds.names[0].pending_count > 0) {
+        assert_false(f->is_late);
+        (void)uv_run(&f->loop, UV_RUN_ONCE);
+    }
+}
+
+FIXTURE_TEST(addresses_are_dropped_only_if_the_name_does_not_exist)
+{
+    const int statuses[] = {UV_EAI_AGAIN, UV_EAI_FAIL, UV_EMFILE, UV_EAI_NONAME, UV_EAI_NODATA};
+    struct fixture *f = *state;
+    struct addr addrs[SEEDS_ADDRS_MAX];
+
+    add(f, "localhost", 7741);
+    init(f);
+    for (size_t i = 0; i < COUNT_OF(statuses); i++) {
+        look_up_again(f);
+        assert_true(seeds_uv_addrs(&f->seeds, addrs) > 0);
+        begin_lookup(f);
+        fail_lookup(f, statuses[i]);
+        assert_int_equal(f->failed, i + 1);
+        assert_int_equal(seeds_uv_addrs(&f->seeds, addrs) > 0, i < 3);
+    }
 }
 
 static void on_hold(uv_work_t *work)
