@@ -168,6 +168,7 @@ struct world_node {
     uint64_t number;
     struct node_options settings; /* The options of its latest process. */
     uint64_t address; /* The number of the node's address, or 0 if it has none. */
+    uint64_t source_address; /* The source of its datagrams, or 0 if that is `address`. */
     bool was_at_address; /* The node was at its advertised address when it was last reached. */
     uint64_t first_seed; /* Its seeds are the nodes from this number on. */
     size_t seeds_count;

@@ -185,7 +185,7 @@ static void schedule_arrival(struct world *w, const struct world_node *from, uin
     struct world_packet *packet = xmalloc(sizeof(*packet) + datagram.size);
 
     packet->from = from->number;
-    packet->from_address = from->address;
+    packet->from_address = from->source_address != 0 ? from->source_address : from->address;
     packet->to_address = to_address;
     packet->size = datagram.size;
     memcpy(packet->bytes, datagram.data, datagram.size);
