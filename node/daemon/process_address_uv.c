@@ -30,6 +30,30 @@ struct advertise_choice process_gossip_address(const struct process *p)
     return choice;
 }
 
+/* Returns true if the address belongs to this machine, but has a family that the socket does not
+ * serve. Another machine's address may lead to a port forwarder, which can change the family. */
+static bool is_unserved(const struct addr *bound, const struct addr *addr)
+{
+    bool serves_both = bound->family == ADDR_IPV6 && addr_is_wildcard(bound);
+
+    return !serves_both && addr_unmap(bound).family != addr_unmap(addr).family &&
+           advertise_is_local_address(addr);
+}
+
+/* Returns the host to advertise for a shuffle socket that is bound to a wildcard. */
+static struct addr choose_shuffle_host(const struct process *p, const struct addr *gossip_addr)
+{
+    struct addr seeds[SEEDS_ADDRS_MAX];
+
+    if (!is_unserved(&p->shuffle_bound, gossip_addr)) {
+        return *gossip_addr;
+    }
+    if (addr_is_loopback(gossip_addr)) {
+        return addr_ipv4(127, 0, 0, 1, 0);
+    }
+    return advertise_auto(&p->shuffle_bound, seeds, seeds_uv_addrs(&p->seeds, seeds)).host;
+}
+
 struct addr process_shuffle_address(const struct process *p, const struct addr *gossip_addr)
 {
     struct addr addr = p->conf->shuffle.advertise;
@@ -38,7 +62,7 @@ struct addr process_shuffle_address(const struct process *p, const struct addr *
         addr = p->shuffle_bound;
     }
     if (addr_is_wildcard(&addr)) {
-        addr = *gossip_addr;
+        addr = choose_shuffle_host(p, gossip_addr);
         addr.port = 0;
     }
     if (addr.port == 0) {
@@ -68,6 +92,20 @@ static bool warn_of_ipv4_bind(struct process *p, const char *setting, const stru
     return true;
 }
 
+static void warn_of_unserved(
+        struct process *p, const char *section, const struct addr *bound, const struct addr *addr)
+{
+    char texts[2][ADDR_TEXT_BYTES];
+
+    if (is_unserved(bound, addr)) {
+        log_line(&p->log, LOG_WARN,
+                "%s.advertise is %s, but %s.bind is %s, which does not accept that address family; "
+                "bind to [::]:%u",
+                section, addr_format(addr, texts[0]), section, addr_format(bound, texts[1]),
+                bound->port);
+    }
+}
+
 void process_log_address(struct process *p)
 {
     const struct advertise_choice *choice = &p->advertised;
@@ -76,6 +114,8 @@ void process_log_address(struct process *p)
     char shuffle[ADDR_TEXT_BYTES];
     char pending[ADDR_TEXT_BYTES];
 
+    warn_of_unserved(p, "gossip", &p->udp.bound, &p->node.options.gossip_addr);
+    warn_of_unserved(p, "shuffle", &p->shuffle_bound, &p->node.shuffle_addr);
     (void)warn_of_ipv4_bind(p, "shuffle.bind", &p->shuffle_bound);
     if (warn_of_ipv4_bind(p, "gossip.bind", &p->udp.bound)) {
         return;
@@ -104,7 +144,8 @@ static void change_address(struct process *p, const struct advertise_choice *cho
 
     p->advertised = *choice;
     p->address_lost_ms = 0;
-    if (addr_equal(&choice->host, &p->node.options.gossip_addr)) {
+    if (addr_equal(&choice->host, &p->node.options.gossip_addr) &&
+            addr_equal(&shuffle_addr, &p->node.shuffle_addr)) {
         return;
     }
     process_drain(p);
@@ -159,16 +200,10 @@ static void learn_address(struct process *p)
     }
 }
 
-/* Checks the advertised address periodically, at the cost of a few system calls for each of up
- * to GOSSIP_REACH_PEERS peers. */
-static void on_check_address(uv_timer_t *timer)
+static void check_gossip_address(struct process *p)
 {
-    struct process *p = timer->data;
     struct advertise_choice choice;
 
-    if (p->phase != RUNNING || p->is_stopping) {
-        return;
-    }
     if (!advertise_is_local_address(&p->node.options.gossip_addr)) {
         on_address_lost(p);
         return;
@@ -186,9 +221,55 @@ static void on_check_address(uv_timer_t *timer)
     }
 }
 
+static bool selects_gossip_host(const struct process *p)
+{
+    return p->conf->gossip.advertise.family == ADDR_NONE && addr_is_wildcard(&p->udp.bound);
+}
+
+/* Returns true if the node has selected an IPv4 host for the shuffle alone. */
+static bool selects_shuffle_host(const struct process *p)
+{
+    return p->conf->shuffle.advertise.family == ADDR_NONE && addr_is_wildcard(&p->shuffle_bound) &&
+           !addr_same_host(&p->node.shuffle_addr, &p->node.options.gossip_addr);
+}
+
+/* Replaces a shuffle address that is lost or local, as soon as there is a usable address. */
+static void check_shuffle_address(struct process *p)
+{
+    const struct addr *current = &p->node.shuffle_addr;
+    struct advertise_choice unchanged = p->advertised;
+    struct addr host;
+
+    if (advertise_rank(current, ADVERTISE_SEED) == ADVERTISE_SEED &&
+            advertise_is_local_address(current)) {
+        return;
+    }
+    host = choose_shuffle_host(p, &unchanged.host);
+    if (advertise_rank(&host, ADVERTISE_SEED) == ADVERTISE_SEED) {
+        change_address(p, &unchanged);
+    }
+}
+
+/* Checks the advertised addresses periodically, at the cost of a few system calls for each of up
+ * to GOSSIP_REACH_PEERS peers. */
+static void on_check_address(uv_timer_t *timer)
+{
+    struct process *p = timer->data;
+
+    if (p->phase != RUNNING || p->is_stopping) {
+        return;
+    }
+    if (selects_gossip_host(p)) {
+        check_gossip_address(p);
+    }
+    if (selects_shuffle_host(p) && p->address_lost_ms == 0) {
+        check_shuffle_address(p);
+    }
+}
+
 void process_watch_address(struct process *p)
 {
-    if (p->conf->gossip.advertise.family == ADDR_NONE && addr_is_wildcard(&p->udp.bound)) {
+    if (selects_gossip_host(p) || selects_shuffle_host(p)) {
         uv_timer_start(&p->retry, on_check_address, ADDRESS_CHECK_MS, ADDRESS_CHECK_MS);
     }
 }
