@@ -483,6 +483,27 @@ void shuffle_connect_up(
     report_barriers(pool, remote, 0, "");
 }
 
+/* Fails an attempt for which gossip has supplied no valid target, and reports why. */
+static void give_up_without_address(struct shuffle_pool *pool, struct shuffle_remote *remote)
+{
+    const struct addr *address = &remote->facts.address;
+    char text[ADDR_TEXT_BYTES];
+
+    if (address->family == ADDR_NONE || is_valid_target(pool, address)) {
+        give_up(pool, remote, ERR_NOT_FOUND,
+                "node %" PRIu64 " is known, but has not published its shuffle:addr", remote->id);
+    } else if (addr_is_target(address)) {
+        give_up(pool, remote, ERR_NOT_FOUND,
+                "node %" PRIu64
+                " has the same shuffle.advertise as this node, %s; change one of them",
+                remote->id, addr_format(address, text));
+    } else {
+        give_up(pool, remote, ERR_NOT_FOUND,
+                "node %" PRIu64 " has the shuffle.advertise %s, to which nobody can connect",
+                remote->id, addr_format(address, text));
+    }
+}
+
 void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
     if (remote->state != SHUFFLE_REMOTE_RESOLVING && remote->state != SHUFFLE_REMOTE_BACKOFF) {
@@ -497,8 +518,7 @@ void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *remo
     } else if (remote->failed.family != ADDR_NONE || remote->registered_failed) {
         attempt_failed(pool, remote, ERR_IO);
     } else {
-        give_up(pool, remote, ERR_NOT_FOUND,
-                "node %" PRIu64 " is known, but has not published its shuffle:addr", remote->id);
+        give_up_without_address(pool, remote);
     }
 }
 

@@ -20,6 +20,31 @@ static void connect_and_lose_link(struct net *net, uint64_t lifetime_ms)
     net_expect_log(net, 0, "up:2>weft down:2>ended");
 }
 
+/* --- unusable addresses --- */
+
+static void expect_reason_for_address(struct net *net, struct addr address, const char *reason)
+{
+    net->kv[2].address = address;
+    net_report(net, 0, 2);
+    net_want(net, 0, 2);
+    net_advance(net, pool_of(net, 0)->options.connect_timeout_ms);
+    assert_contains(shuffle_remotes_find(&pool_of(net, 0)->remotes, 2)->why, reason);
+}
+
+POOL_TEST(member_with_the_address_of_this_node_is_not_called_unpublished)
+{
+    struct net *net = begin(2, true);
+
+    expect_reason_for_address(net, pool_of(net, 0)->listening,
+            "has the same shuffle.advertise as this node, 10.0.0.1:7742");
+}
+
+POOL_TEST(member_with_a_wildcard_address_is_not_called_unpublished)
+{
+    expect_reason_for_address(begin(2, true), addr_ipv4(0, 0, 0, 0, 7742),
+            "0.0.0.0:7742, to which nobody can connect");
+}
+
 /* --- removed members --- */
 
 POOL_TEST(a_removed_member_is_tried_only_at_its_registered_address)
