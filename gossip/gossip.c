@@ -364,7 +364,7 @@ bool gossip_change_identity(struct gossip *g, uint64_t generation, const struct 
     g->self->state.last_gc_version = 0;
     g->options.self = g->self->id;
     g->counters.exchanges = 0;
-    g->early.count = 0; /* The replies so far were about the former identity. */
+    gossip_early_forget_identity(g);
     g->started_ms = g->members.now_ms;
     gossip_reach_start(&g->reach, g->members.now_ms);
     g->next_round_ms = g->members.now_ms;

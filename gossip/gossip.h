@@ -137,6 +137,8 @@ struct gossip_options {
     /* A grace period after startup, during which this node does not tell any peer that the two are
      * in sync (gossip/early_rounds.h). */
     uint64_t confirm_after_ms;
+    /* The system has chosen this node's port, so no member of an earlier run is looking for it. */
+    bool has_new_address;
     bool is_passive; /* Start in passive mode: digests omit this node until gossip_announce. */
     /* Disables Weft's extensions, so that the node behaves like chitchat. It then does not divide
      * messages, append trailers or run early rounds. It declares members live only during a round,

@@ -9,6 +9,7 @@
 #include "base/macros.h"
 #include "base/sort.h"
 #include "base/xmalloc.h"
+#include "kv/node_keys.h"
 
 enum {
     /* How long digests keep listing a dead member that was never seen alive, in multiples of
@@ -47,6 +48,13 @@ bool gossip_member_is_advertised(const struct gossip_members *t, const struct go
 bool gossip_member_is_unconfirmed(const struct gossip_member *m)
 {
     return !m->is_self && !m->phi.has_heartbeat && m->state.max_version == 0;
+}
+
+bool gossip_member_has_left(const struct gossip_member *m)
+{
+    const struct kv_entry *entry = kv_state_get(&m->state, bytes_text(NODE_STATE_KEY));
+
+    return entry != NULL && bytes_equal_text(entry->value, "left");
 }
 
 bool gossip_member_silence_ms(const struct gossip_member *m, uint64_t now_ms, uint64_t *silence_ms)

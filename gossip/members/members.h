@@ -130,6 +130,9 @@ bool gossip_member_is_advertised(const struct gossip_members *t, const struct go
  * never risen. Such a member may not exist at all, because any datagram can list an identity. */
 bool gossip_member_is_unconfirmed(const struct gossip_member *m);
 
+/* True if the member has published the state `left`, which is the last state of a generation. */
+bool gossip_member_has_left(const struct gossip_member *m);
+
 /* Sets `*silence_ms` to the time since the member's heartbeat last rose. Returns false if the
  * heartbeat has never risen. */
 bool gossip_member_silence_ms(const struct gossip_member *m, uint64_t now_ms, uint64_t *silence_ms);

@@ -14,6 +14,7 @@ static struct gossip_options gossip_of(const struct conf *conf)
 {
     struct gossip_options o = gossip_options_default(conf->gossip.interval_ms);
 
+    o.has_new_address = conf->gossip.bind.port == 0 && conf->gossip.advertise.port == 0;
     o.protocol = protocols[conf->gossip.protocol];
     o.fanout = conf->gossip.fanout;
     o.phi.threshold = conf->gossip.phi;

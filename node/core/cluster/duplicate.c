@@ -45,7 +45,7 @@ static bool has_ended(const struct node *n, const struct gossip_member *m)
 /* Classifies a member that has this node's id. Shortly after the node starts, delayed messages may
  * still raise the heartbeat of its previous generation, so early heartbeats do not prove a
  * duplicate. An active node ignores unconfirmed members, because any datagram can mention a
- * member.
+ * member. A member that has left never becomes active again, so only its generation matters.
  *
  * An earlier generation at our own address never makes a joining node exit, because its last
  * heartbeats can arrive at any time. If it is a duplicate after all, the active node reports it. */
@@ -63,7 +63,7 @@ static enum node_claim claim_of(const struct node *n, const struct gossip_member
     if (m->is_live && m->phi.last_heartbeat_ms >= judged_ms) {
         return is_predecessor && n->state == NODE_JOINING ? NODE_CLAIM_NONE : NODE_CLAIM_LIVE;
     }
-    if (is_predecessor || has_ended(n, m)) {
+    if (is_predecessor || has_ended(n, m) || (!is_above && gossip_member_has_left(m))) {
         return NODE_CLAIM_NONE;
     }
     if (n->now_ms < decided_ms) {

@@ -16,7 +16,9 @@
  *
  * Seeds that have just restarted may know nobody but each other, although other members are still
  * running. Only `checkpoint.expect` can reveal that. Without it, a node therefore confirms nothing
- * until it has itself listened for NODE_LISTEN_INTERVALS.
+ * until it has itself listened for NODE_LISTEN_INTERVALS. That wait lets the members of an earlier
+ * run find the node's address again, so it is skipped if the system has chosen the port. Such a
+ * node belongs to no other cluster than that of its seeds, and confirms as soon as they have.
  *
  * None of this proves that a cluster is new. An empty node may be a replacement for the only seed,
  * or `checkpoint.expect` may be too low, and the nodes that hold the commit history need a few
@@ -36,6 +38,9 @@ enum {
  * member has answered in time. Otherwise no other member may claim its id, and either a member must
  * have answered, or all seeds must have answered that they know no member yet. */
 bool node_may_announce(const struct node *n);
+
+/* Returns true if the node may confirm other nodes without having listened. */
+bool node_may_confirm_at_once(const struct node *n);
 
 /* Returns true if the node has met the cluster, as defined above. */
 bool node_has_met_cluster(const struct node *n);
