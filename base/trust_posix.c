@@ -190,6 +190,19 @@ void trust_init(struct trust *t, const char *socket_path)
     t->knows_udp = finds_own_socket(t, SOCK_DGRAM, IPPROTO_UDP);
 }
 
+const char *trust_obstacle(const struct trust *t)
+{
+    if (is_unmapped(t, geteuid())) {
+        return "this process runs as user 65534 (nobody), whom its user namespace cannot tell from "
+               "the users outside it";
+    }
+    if (t->fd < 0) {
+        return "this process cannot open the netlink socket (sock_diag) that tells which user owns "
+               "a socket";
+    }
+    return "this system does not tell which user owns a socket (sock_diag)";
+}
+
 void trust_close(struct trust *t)
 {
     if (t->socket_path != NULL && t->fd >= 0) {

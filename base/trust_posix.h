@@ -47,6 +47,9 @@ struct trust {
 /* Finds out what the kernel can tell. `socket_path` must outlive `t`, and need not exist yet. */
 void trust_init(struct trust *t, const char *socket_path);
 
+/* Returns a clause that says why `knows_tcp` or `knows_udp` is false. */
+const char *trust_obstacle(const struct trust *t);
+
 /* It is safe to call this on a zeroed struct. */
 void trust_close(struct trust *t);
 
