@@ -98,12 +98,13 @@ const char *node_peer_text(const struct node *n, uint64_t id, char text[static N
 {
     struct bytes name = node_value_of(n, id, NODE_NAME_KEY);
     size_t max = NODE_PEER_BYTES - sizeof("node 18446744073709551615 ()");
+    char escaped[NODE_PEER_BYTES];
 
-    if (name.size == 0 || name.size > max || !bytes_is_utf8(name)) {
+    (void)format_printable(name, escaped, sizeof(escaped));
+    if (name.size == 0 || strlen(escaped) > max || !bytes_is_utf8(name)) {
         (void)snprintf(text, NODE_PEER_BYTES, "node %" PRIu64, id);
     } else {
-        (void)snprintf(text, NODE_PEER_BYTES, "node %" PRIu64 " (%.*s)", id, (int)name.size,
-                (const char *)name.data);
+        (void)snprintf(text, NODE_PEER_BYTES, "node %" PRIu64 " (%.*s)", id, (int)max, escaped);
     }
     return text;
 }
