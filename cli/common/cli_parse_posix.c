@@ -219,6 +219,9 @@ static int repeat_flag(struct parse *p, enum cli_flag_id id, const struct cli_va
     static const char *const remedies[CLI_FLAGS] = {
             [CLI_CONFIG] = "put all settings into one file, or change some with --set",
             [CLI_TO] = "to reach several nodes, run one command for each",
+            [CLI_FROM] = "to send several directories, run one command for each",
+            [CLI_LISTEN] = "to listen on several addresses, run one command for each",
+            [CLI_COMMIT_TO] = "to write to several directories, run one command for each",
             [CLI_KEY_FIELD] = "for a key of several fields, separate them with commas",
             [CLI_JSON] = "for a key of several fields, separate them with commas",
             [CLI_INCLUDE] = "give one pattern that matches all files",
