@@ -665,22 +665,22 @@ static bool adopt_columns(struct follow *f, struct row *row)
 }
 
 /* An earlier command has already dealt with the bad lines among its committed records. */
-static int handle_bad_line(struct follow *f, int rc, struct error *err)
+static int handle_bad_line(struct follow *f, int rc, const struct error *bad, struct error *err)
 {
     bool is_new = f->state != FOLLOW_PRIMING && f->skip == 0;
-    const struct error bad = *err;
 
     if (f->rows->error == ROWS_BAD_HEADER) {
-        return rc;
+        return error_set_text(err, rc, bad->text);
     }
     if (is_new && !f->options.skips_bad) {
-        return error_set(err, rc, "%.450s; add --skip-bad to skip and report such lines", bad.text);
+        return error_set(
+                err, rc, "%.450s; add --skip-bad to skip and report such lines", bad->text);
     }
     rows_skip_error(f->rows);
     f->reading.has_passed_head = true;
     if (is_new) {
         f->bad_lines++;
-        f->latest_bad = bad;
+        f->latest_bad = *bad;
     }
     return FOLLOW_AGAIN;
 }
@@ -735,13 +735,14 @@ int follow_next(
         struct follow *f, uint64_t now_ms, bool is_committed, struct row *row, struct error *err)
 {
     int rc = follow_is_streaming(f) ? FOLLOW_RECORD : prepare(f, now_ms, err);
+    struct error bad;
 
     if (rc != FOLLOW_RECORD) {
         return rc;
     }
-    rc = rows_next(f->rows, row, err);
+    rc = rows_next(f->rows, row, &bad);
     if (rc < 0) {
-        return adopt_columns(f, row) ? handle_record(f, err) : handle_bad_line(f, rc, err);
+        return adopt_columns(f, row) ? handle_record(f, err) : handle_bad_line(f, rc, &bad, err);
     }
     if (rc != ROWS_MORE) {
         return rc == ROWS_HEADER ? FOLLOW_HEADER : handle_record(f, err);

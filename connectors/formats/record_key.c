@@ -76,7 +76,7 @@ static int find_columns(struct record_key_finder *k, struct error *err)
     struct bytes list = bytes_text(k->options.name);
     uint64_t number;
 
-    if (csv_header_find(&k->header, list, &number, err) == 0) {
+    if (csv_header_find(&k->header, list, &number, NULL) == 0) {
         add_field(k, number);
         return 0;
     }

@@ -510,11 +510,14 @@ static bool awaits_initial_file(const struct spool_listing *l)
 /* Taken files cannot be resumed without the source's name, which someone may have deleted. */
 static int restore_source(struct spool *s, struct error *err)
 {
-    int rc = s->has_own_name && faccessat(s->fd, SPOOL_SOURCE_FILE, F_OK, 0) != 0
-                     ? spool_format_store_source(&s->directory, s->source, err)
-                     : 0;
+    struct error reason;
+    int rc;
 
-    return rc == 0 || rc == ERR_NOT_FOUND ? 0 : ERR_IO;
+    if (!s->has_own_name || faccessat(s->fd, SPOOL_SOURCE_FILE, F_OK, 0) == 0) {
+        return 0;
+    }
+    rc = spool_format_store_source(&s->directory, s->source, &reason);
+    return rc == 0 || rc == ERR_NOT_FOUND ? 0 : error_set_text(err, ERR_IO, reason.text);
 }
 
 static int refresh(struct spool *s, bool is_followed, struct error *err)

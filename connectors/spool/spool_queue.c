@@ -267,10 +267,14 @@ static int open_next(struct spool_queue *q, struct error *err)
 /* A file that has disappeared between its rename and its opening counts as empty. */
 static enum spool_take_result open_newest(struct spool_queue *q, struct error *err)
 {
-    int rc = open_next(q, err);
+    struct error reason;
+    int rc = open_next(q, &reason);
 
+    if (rc == 0) {
+        return SPOOL_TAKE_OPENED;
+    }
     if (rc != ERR_NOT_FOUND) {
-        return rc == 0 ? SPOOL_TAKE_OPENED : SPOOL_TAKE_FAILED;
+        return error_set_text(err, SPOOL_TAKE_FAILED, reason.text);
     }
     spool_queue_cancel_plan(q);
     return spool_queue_end_file(q, 0, err) == 0 ? SPOOL_TAKE_GONE : SPOOL_TAKE_FAILED;

@@ -3,6 +3,7 @@
 import gzip
 import struct
 
+from support.messages import check_no_error
 from support.programs import DONE, Program, Shared, joined
 
 
@@ -31,6 +32,15 @@ class InputFiles(Shared):
         source, lines = self.send_files(*paths, "--csv", "--key-field", "city")
         self.assertEqual(source.wait(), DONE, source.said())
         self.assertEqual(lines, [b"id,city", b"1,Ulm", b"2,Rom", b"3,Ulm"])
+
+    def test_key_of_two_columns_prints_no_error(self):
+        path = self.file("csv", b"id,city\n1,Ulm\n")
+        sink = self.recv(self.nodes[0])
+        self.send_well(self.nodes[0], b"", path, "--csv", "--key-field", "city,id")
+        self.end_well(sink)
+        failed = self.send(self.nodes[0], b"", path, "--csv", "--key-field", "city,year",
+                           stage="other")
+        self.assertRaises(AssertionError, check_no_error, failed.args, failed.stderr)
 
     def test_compressed_standard_input_may_expand_greatly(self):
         lines = [b"x" * 99] * 50000

@@ -25,6 +25,7 @@ import time
 import unittest
 
 from support import BUILD, PYTHON_LIBRARY
+from support.messages import check_no_error
 from support.ports import free_port
 from support.process import AlreadyExited, Process, freeze
 
@@ -107,10 +108,14 @@ class Node:
         return [self.weft, "-S", self.socket, *args]
 
     def run(self, *args, timeout=30, **kwargs):
-        """A command at this node; never raises for its exit code."""
-        return subprocess.run(
+        """A command at this node; never raises for its exit code, but fails if the command exits
+        with 0 and prints an error."""
+        result = subprocess.run(
             self.command(*args), capture_output=True, timeout=timeout, check=False, **kwargs
         )
+        if result.returncode == 0 and self.weft == WEFT:
+            check_no_error(args, result.stderr)
+        return result
 
     def json(self, *args):
         result = self.run(*args, "-o", "json")

@@ -3,6 +3,7 @@
 import glob
 
 from support.cluster import ClusterTest, wait_until
+from support.messages import check_no_error
 
 KEYS = [f"key-{i}" for i in range(40)]
 KEY_FIELD = ("--key-field", "1")
@@ -25,6 +26,7 @@ class PartitionTest(ClusterTest):
     def succeeds(self, program):
         wait_until("the command exits", lambda: program.poll() is not None, quiet=True)
         self.assertEqual(program.returncode, 0, program.said())
+        check_no_error(program.args, program.said())
 
     def end_input(self, source):
         source.stdin.close()

@@ -7,7 +7,8 @@ import os
 import re
 import subprocess
 
-from support.cluster import SharedClusterTest, everything, wait_until
+from support.cluster import WEFT, SharedClusterTest, everything, wait_until
+from support.messages import check_no_error
 from support.process import AlreadyExited
 
 DONE, NO, TIMED_OUT = 0, 1, 5
@@ -74,11 +75,15 @@ class Program:
             return f.read()
 
     def wait(self, timeout=60):
-        """The exit code."""
+        """Returns the exit code. Fails if it is 0 although the command has printed an error."""
         try:
-            return self.process.wait(timeout)
+            code = self.process.wait(timeout)
         except subprocess.TimeoutExpired as goes_on:
             raise AssertionError(f"{goes_on}\n{self.said()}\n{everything()}") from None
+        if code == DONE and self.process.args[0] == WEFT:
+            with open(self.err_path, "rb") as f:
+                check_no_error(self.process.args, f.read())
+        return code
 
     def stop(self):
         """Sends SIGTERM, and returns the exit code."""

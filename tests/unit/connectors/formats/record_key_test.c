@@ -135,6 +135,20 @@ TEST(a_json_value_is_compared_as_text)
     record_key_close(&keys);
 }
 
+TEST(header_with_all_columns_of_the_key_leaves_no_error)
+{
+    struct record_key_options options = {
+            .kind = RECORD_KEY_CSV, .name = "city,id", .format.delimiter = ','};
+    struct error err = {.text = ""};
+    struct record_key_finder keys;
+    bool is_first;
+
+    record_key_init(&keys, &options);
+    assert_int_equal(record_key_take_header(&keys, bytes_text("id,city"), &is_first, &err), 0);
+    assert_string_equal(err.text, "");
+    record_key_close(&keys);
+}
+
 TEST(files_with_different_columns_are_rejected)
 {
     struct record_key_options options = {
