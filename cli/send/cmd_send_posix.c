@@ -279,7 +279,9 @@ static int send_from_spool(const struct cli *cli, struct send_options options)
     }
     spool.listing.include = cli->flag[CLI_INCLUDE].text;
     spool.listing.terminator = rows_terminator(&options.files.rows);
-    atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
+    if (cli->flag[CLI_FOLLOW].given) {
+        spool_follow(&spool);
+    }
     options.files.spool = &spool;
     options.files.name = spool.source;
     code = connect_and_send(cli, options);

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/inotify.h>
+#include <sys/ioctl.h>
 #include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
@@ -41,6 +43,11 @@ bool spool_listing_is_blocked(const struct spool_entry *entry)
 bool spool_listing_is_settling(const struct spool_entry *entry)
 {
     return entry->state == SPOOL_SETTLING || entry->state == SPOOL_UNTERMINATED;
+}
+
+bool spool_listing_delays_later_files(const struct spool_entry *entry)
+{
+    return entry->state == SPOOL_UNTERMINATED && entry->arrival == SPOOL_ARRIVAL_UNKNOWN;
 }
 
 static void free_entries(struct spool_entry *entries, size_t count)
@@ -194,6 +201,61 @@ static void inherit(struct spool_listing *l, const struct spool_listing *old)
     }
 }
 
+/* --- how files arrive --- */
+
+int spool_listing_watch(const char *path)
+{
+    int fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+
+    if (fd >= 0 && inotify_add_watch(fd, path, IN_CREATE | IN_MOVED_TO) < 0) {
+        descriptor_close(&fd);
+    }
+    return fd;
+}
+
+static size_t count_event_bytes(int watch)
+{
+    int size = 0;
+
+    return watch >= 0 && ioctl(watch, FIONREAD, &size) == 0 ? (size_t)size : 0;
+}
+
+static void note_arrival(struct spool_listing *l, const struct spool_entry *named, uint32_t mask)
+{
+    struct spool_entry *entry = bsearch(named, l->entries, l->count, sizeof(*entry), compare_names);
+
+    if (entry != NULL) {
+        entry->arrival = (mask & IN_MOVED_TO) != 0 ? SPOOL_ARRIVAL_RENAMED : SPOOL_ARRIVAL_IN_PLACE;
+    }
+}
+
+/* Reads `size` bytes of events. They must predate the listing, which might otherwise lack their
+ * files. An event that is lost in a full queue only makes its file wait longer. */
+static void read_arrivals(struct spool_listing *l, int watch, size_t size)
+{
+    char events[4096];
+    ssize_t got;
+
+    while (size > 0 && (got = read(watch, events, MIN(size, sizeof(events)))) > 0) {
+        struct inotify_event event;
+
+        for (size_t at = 0; at < (size_t)got; at += sizeof(event) + event.len) {
+            memcpy(&event, events + at, sizeof(event));
+            if (event.len > 0 && l->count > 0) {
+                note_arrival(
+                        l, &(struct spool_entry){.name = events + at + sizeof(event)}, event.mask);
+            }
+        }
+        size -= (size_t)got;
+    }
+}
+
+/* A rename sets the file's ctime and the directory's mtime, whereas chmod sets only the ctime. */
+static bool seems_renamed(const struct spool_listing *l, struct file_status status)
+{
+    return status.modified_ns < status.changed_ns && status.changed_ns <= l->directory_modified_ns;
+}
+
 /* --- examining files --- */
 
 /* Updates the entry's status. A `stable_ms` of 0 means that the file is new or has changed. */
@@ -203,6 +265,7 @@ static enum spool_state observe(struct spool_entry *entry, const struct stat *fi
 
     if (entry->stable_ms != 0 && !directory_is_unmodified(status, entry->status)) {
         entry->has_changed = true;
+        entry->arrival = SPOOL_ARRIVAL_IN_PLACE;
         entry->stable_ms = 0;
     }
     entry->status = status;
@@ -243,16 +306,24 @@ static void observe_all(struct spool_listing *l, int directory)
     }
     now_ms = client_now_ms();
     for (size_t i = 0; i < l->count; i++) {
-        if (l->entries[i].state == SPOOL_READY && l->entries[i].stable_ms == 0) {
-            l->entries[i].stable_ms = now_ms;
+        struct spool_entry *entry = &l->entries[i];
+
+        if (entry->state != SPOOL_READY || entry->stable_ms != 0) {
+            continue;
+        }
+        entry->stable_ms = now_ms;
+        if (seems_renamed(l, entry->status)) {
+            entry->arrival = SPOOL_ARRIVAL_RENAMED;
         }
     }
 }
 
-bool spool_listing_refresh(struct spool_listing *l, int directory)
+bool spool_listing_refresh(struct spool_listing *l, int directory, int watch)
 {
     struct spool_listing old = *l;
+    size_t event_bytes = count_event_bytes(watch);
     struct listing list = listing_open(directory);
+    struct stat st;
 
     l->entries = NULL;
     l->count = 0;
@@ -269,7 +340,11 @@ bool spool_listing_refresh(struct spool_listing *l, int directory)
     }
     inherit(l, &old);
     free_entries(old.entries, old.count);
+    if (old.listed_ms != 0 && fstat(directory, &st) == 0) {
+        l->directory_modified_ns = directory_posix_status(&st).modified_ns;
+    }
     observe_all(l, directory);
+    read_arrivals(l, watch, event_bytes);
     return true;
 }
 
@@ -353,6 +428,25 @@ static bool is_stable_for(
     return entry->stable_ms != 0 && l->listed_ms >= entry->stable_ms + duration_ms;
 }
 
+/* True if the file's ctime shows that it has been unchanged for SPOOL_UNTERMINATED_MS. The clock of
+ * a file server may differ from ours, but it has reached at least the directory's mtime. */
+static bool is_old(const struct spool_listing *l, const struct spool_entry *entry, int fd)
+{
+    uint64_t now_ns = spool_listing_leases(fd) == SPOOL_LEASES_COMPLETE
+                              ? (uint64_t)time(NULL) * 1000000000
+                              : l->directory_modified_ns;
+
+    return now_ns >= entry->status.changed_ns + (uint64_t)SPOOL_UNTERMINATED_MS * 1000000;
+}
+
+static bool may_have_stalled(const struct spool_listing *l, const struct spool_entry *entry, int fd)
+{
+    if (entry->arrival == SPOOL_ARRIVAL_RENAMED || is_stable_for(l, entry, SPOOL_UNTERMINATED_MS)) {
+        return false;
+    }
+    return ends_inside_record(fd, entry->status.size, l->terminator) && !is_old(l, entry, fd);
+}
+
 static enum spool_state check_complete(
         const struct spool_listing *l, const struct spool_entry *entry, int fd)
 {
@@ -373,8 +467,7 @@ static enum spool_state check_complete(
     if (!is_stable_for(l, entry, SPOOL_SETTLE_MS)) {
         return entry->has_changed ? SPOOL_BEING_WRITTEN : SPOOL_SETTLING;
     }
-    if (!is_stable_for(l, entry, SPOOL_UNTERMINATED_MS) &&
-            ends_inside_record(fd, entry->status.size, l->terminator)) {
+    if (may_have_stalled(l, entry, fd)) {
         return entry->has_changed ? SPOOL_BEING_WRITTEN : SPOOL_UNTERMINATED;
     }
     return SPOOL_READY;
@@ -420,8 +513,8 @@ static const struct {
                 "detected here",
                 "files must stay unchanged for 5 s"},
         [SPOOL_UNTERMINATED] = {"",
-                " ends inside a line and may be incomplete, so it and the later files will be sent "
-                "once it has not changed for a minute",
+                " ends inside a line and may be incomplete, so it will be sent once it has not "
+                "changed for a minute",
                 "files end inside a line"},
         [SPOOL_BEING_WRITTEN] = {"", " is still being written", "files are still being written"},
         [SPOOL_UNREADABLE] = {"cannot read ", ": ", "files cannot be read"},
@@ -487,6 +580,9 @@ static void report_entry(const struct spool_report *r, const struct spool_listin
     struct error text;
 
     spool_report_describe(entry, path, &text);
+    if (spool_listing_delays_later_files(entry)) {
+        error_append(&text, "; the later files wait for it");
+    }
     spool_report_line(r, is_blocked, "%s%s", text.text,
             is_blocked && l->is_followed ? "; it will be sent as soon as possible" : "");
 }

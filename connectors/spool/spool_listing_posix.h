@@ -9,8 +9,12 @@
  * a file is complete once its size and modification time have stayed the same for
  * SPOOL_SETTLE_MS. That time is measured on our monotonic clock, so the clock of a file server
  * does not matter, and it runs for all files of a listing at once. An empty file is the exception:
- * `job > file` may write nothing for a long time, so the file must be a day old. So is a file that
- * ends inside a record, which must stay the same for SPOOL_UNTERMINATED_MS. */
+ * `job > file` may write nothing for a long time, so the file must be a day old.
+ *
+ * A file that ends inside a record may be a stalled upload, so it must stay the same for
+ * SPOOL_UNTERMINATED_MS, unless it has arrived by a rename. inotify reports local renames. For other
+ * files, a rename is assumed if the ctime is later than the mtime when the file is first seen, and
+ * the directory was modified at that ctime or later. */
 #pragma once
 
 #include "base/files/directory.h"
@@ -26,7 +30,7 @@ enum spool_state {
     /* Files that probably become ready soon. */
     SPOOL_JUST_CREATED, /* it is empty, and its writer may be about to open it */
     SPOOL_SETTLING, /* it has not been observed for SPOOL_SETTLE_MS yet */
-    SPOOL_UNTERMINATED, /* It ends inside a record. Later files wait for it, to stay in order. */
+    SPOOL_UNTERMINATED, /* It ends inside a record, and may be incomplete. */
     /* Files that should be sent, but cannot be. */
     SPOOL_BEING_WRITTEN,
     SPOOL_UNREADABLE,
@@ -51,9 +55,17 @@ enum spool_leases {
     SPOOL_LEASES_USELESS, /* NFS and SMB refuse a lease even if there is no writer. */
 };
 
+/* How a file got its name. */
+enum spool_arrival {
+    SPOOL_ARRIVAL_UNKNOWN,
+    SPOOL_ARRIVAL_RENAMED, /* It was renamed, and has not been modified since. */
+    SPOOL_ARRIVAL_IN_PLACE, /* It was created or modified under this name. */
+};
+
 struct spool_entry {
     char *name;
     enum spool_state state;
+    enum spool_arrival arrival;
     int error; /* the errno of SPOOL_UNREADABLE and SPOOL_UNMOVABLE */
     struct file_status status;
     uint64_t appeared_ms; /* when the name was first listed */
@@ -64,20 +76,26 @@ struct spool_entry {
 };
 
 struct spool_listing {
-    /* The caller sets these four. */
+    /* The caller sets these five. */
     const char *include; /* A shell pattern that selects files, or NULL for all files. */
     uint8_t terminator; /* The byte that ends a record. */
     bool is_trusted; /* every file is known to be complete */
     bool is_followed; /* the command keeps running, so waiting is cheap */
+    /* The directory's mtime. Before the first refresh, it must predate the spool's own changes. */
+    uint64_t directory_modified_ns;
 
     struct spool_entry *entries; /* sorted by name */
     size_t count;
     uint64_t listed_ms; /* When the latest refresh began, or 0 before the first. */
 };
 
-/* Lists the directory again, leaving out the spool's own files. Returns false and sets errno on
- * failure. */
-bool spool_listing_refresh(struct spool_listing *l, int directory);
+/* Returns an inotify descriptor that reports how files arrive in the directory, or -1 if the system
+ * does not provide one. The caller closes it. */
+int spool_listing_watch(const char *path);
+
+/* Lists the directory again, leaving out the spool's own files. `watch` is the result of
+ * spool_listing_watch, or -1. Returns false and sets errno on failure. */
+bool spool_listing_refresh(struct spool_listing *l, int directory, int watch);
 
 /* Checks that a SPOOL_READY entry is readable and complete. Returns the open file, or -1 after
  * changing the entry's state to the obstacle. */
@@ -98,6 +116,10 @@ enum spool_writers spool_listing_writers(int directory, const char *name);
 
 /* True if the file is sent soon, unless it changes. */
 bool spool_listing_is_settling(const struct spool_entry *entry);
+
+/* True if later files must wait for this one, because it may be complete, and complete files are
+ * sent in the order of their names. */
+bool spool_listing_delays_later_files(const struct spool_entry *entry);
 
 /* True if the file should be sent, but cannot be. */
 bool spool_listing_is_blocked(const struct spool_entry *entry);

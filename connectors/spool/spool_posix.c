@@ -158,7 +158,7 @@ static size_t find_upcoming(void *context, struct spool_candidate *files, size_t
             (void)sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
             (void)close(fd);
             files[count++] = (struct spool_candidate){entry->name, entry->status};
-        } else if (entry->state == SPOOL_UNTERMINATED) {
+        } else if (spool_listing_delays_later_files(entry)) {
             break;
         }
     }
@@ -216,11 +216,14 @@ static int lock_directory(struct spool *s, struct error *err)
  * with the same name. */
 static int open_directory(struct spool *s, struct error *err)
 {
+    struct stat st;
+
     s->fd = open(s->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (s->fd < 0) {
+    if (s->fd < 0 || fstat(s->fd, &st) != 0) {
         return fail(s, "open the directory", ".", err);
     }
     s->directory.fd = s->fd;
+    s->listing.directory_modified_ns = directory_posix_status(&st).modified_ns;
     if (lock_directory(s, &s->lock_failure) == ERR_DENIED) {
         return error_set(err, ERR_IO, "%s", s->lock_failure.text);
     }
@@ -286,10 +289,18 @@ void spool_close(struct spool *s)
 {
     descriptor_close(&s->fd);
     descriptor_close(&s->lock_fd);
+    descriptor_close(&s->watch_fd);
     descriptor_close(&s->wake_fd);
     spool_listing_clear(&s->listing);
     spool_queue_close(&s->queue);
     *s = SPOOL_CLOSED;
+}
+
+void spool_follow(struct spool *s)
+{
+    atomic_store(&s->is_followed, true);
+    descriptor_close(&s->watch_fd);
+    s->watch_fd = spool_listing_watch(s->path);
 }
 
 int spool_begin(struct spool *s, uint64_t committed, uint64_t *skip, struct error *err)
@@ -355,7 +366,7 @@ static int take_listed(struct spool *s, struct error *err)
         if (rc != 0) {
             return rc;
         }
-        if (entry->state == SPOOL_UNTERMINATED) {
+        if (spool_listing_delays_later_files(entry)) {
             s->cursor = s->listing.count;
         }
         /* The output of a pipe must stay in order. */
@@ -451,6 +462,8 @@ static int move_to_new_directory(struct spool *s, struct error *err)
         s->lock_fd = next.lock_fd;
         next.fd = next.lock_fd = -1;
         spool_listing_clear(&s->listing);
+        s->listing.directory_modified_ns = next.listing.directory_modified_ns;
+        spool_follow(s);
         s->cursor = 0;
         s->is_detached = false;
         spool_report_line(&s->report, false,
@@ -527,7 +540,7 @@ static int refresh(struct spool *s, bool is_followed, struct error *err)
     spool_report_listing(&s->report, l, s->path);
     l->is_followed = is_followed;
     spool_queue_cancel_plan(&s->queue);
-    if (!spool_listing_refresh(l, s->fd)) {
+    if (!spool_listing_refresh(l, s->fd, s->watch_fd)) {
         if (directory_posix_error(&s->directory) != ERR_NOT_FOUND) {
             return directory_fail(&s->directory, "list", ".", err);
         }

@@ -36,6 +36,7 @@ struct spool {
     int fd; /* the directory, which is locked */
     struct directory directory; /* The operations on `fd`. The owner may wrap them. */
     int lock_fd; /* A lock file, or -1 if none is needed. */
+    int watch_fd; /* The result of spool_listing_watch, or -1. */
     int wake_fd; /* an eventfd, readable after spool_wake */
     char source[SHUFFLE_STAGE_MAX + 1]; /* the source's name */
     bool has_own_name; /* the directory stores the source's name */
@@ -67,12 +68,15 @@ struct spool {
 };
 
 /* The value of a spool that is not open. spool_close accepts it. */
-#define SPOOL_CLOSED ((struct spool){.fd = -1, .lock_fd = -1, .wake_fd = -1})
+#define SPOOL_CLOSED ((struct spool){.fd = -1, .lock_fd = -1, .watch_fd = -1, .wake_fd = -1})
 
 /* Creates the directory if it is missing. `name` is the source's name; if it is NULL, the
  * directory stores a random one. An open spool must not be moved in memory. */
 int spool_open(struct spool *s, const char *path, const char *name, struct error *err);
 void spool_close(struct spool *s);
+
+/* Makes the spool wait for the files that other programs will deliver. */
+void spool_follow(struct spool *s);
 
 /* Switches to the name that the directory stores, and stores a random one if there is none. */
 int spool_load_source(struct spool *s, struct error *err);
