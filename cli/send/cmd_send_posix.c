@@ -97,8 +97,8 @@ static int check_readable(const char *path)
     return (flags & O_ACCMODE) == O_WRONLY ? EBADF : S_ISDIR(st.st_mode) ? EISDIR : 0;
 }
 
-/* Returns false for a pipe or a file that is mostly NULs, which are checked as they are read. */
-static bool is_binary_file(const char *path)
+/* Accepts a pipe or a file that is mostly NULs, which are checked as they are read. */
+static int check_text(const char *path, const char *name, struct error *err)
 {
     const size_t capacity = (size_t)2 * TEXT_SAMPLE_BYTES;
     uint8_t *sample = xmalloc(capacity);
@@ -107,7 +107,13 @@ static bool is_binary_file(const char *path)
 
     (void)text_examine(&text, bytes_of(sample, preview.size), preview.is_complete);
     free(sample);
-    return text.verdict == TEXT_IS_BINARY;
+    if (text.verdict == TEXT_IS_WIDE) {
+        return input_file_refuse(name, preview.compression, wide_text_problem(&text.wide), err);
+    }
+    if (text.verdict == TEXT_IS_BINARY) {
+        return error_set(err, ERR_INVALID, "%.300s " TEXT_REFUSAL "; " TEXT_REMEDY, name);
+    }
+    return 0;
 }
 
 /* Reads the first rows as they will be read when they are sent. */
@@ -132,8 +138,8 @@ static int check_rows(const struct send_input_options *options, const char *path
     if (send_input_are_checked(options) && format != NULL) {
         return input_file_refuse(rows->name, preview.compression, format, err);
     }
-    if (send_input_are_checked(options) && is_binary_file(path)) {
-        return error_set(err, ERR_INVALID, "%.300s " TEXT_REFUSAL "; " TEXT_REMEDY, rows->name);
+    if (send_input_are_checked(options) && check_text(path, rows->name, err) != 0) {
+        return ERR_INVALID;
     }
     while ((rc = rows_next(rows, &row, err)) > ROWS_MORE) {
     }

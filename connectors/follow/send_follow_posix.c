@@ -23,6 +23,7 @@
 enum {
     BLOCK_BYTES = 64 << 10,
     MAGIC_BYTES = 4096, /* This much of a file is examined for a foreign format. */
+    HOLE_BYTES_MIN = 4, /* Text in UTF-32 can begin with three NULs. */
 };
 
 struct open_file {
@@ -264,15 +265,38 @@ static int check_text(struct open_file *file, struct error *err)
     }
     sample = xmalloc(TEXT_SAMPLE_BYTES);
     rc = read_plain(file, 0, sample, TEXT_SAMPLE_BYTES, &size, err);
-    if (rc == 0 && text_examine(&text, bytes_of(sample, size), true) == TEXT_IS_BINARY) {
+    if (rc == 0 && text_examine(&text, bytes_of(sample, size), true) == TEXT_IS_WIDE) {
+        rc = error_set(err, ERR_INVALID, "%.300s %s", file->name, wide_text_problem(&text.wide));
+    } else if (text.verdict == TEXT_IS_BINARY) {
         rc = error_set(err, ERR_INVALID, "%.300s " TEXT_REFUSAL "; " TEXT_REMEDY, file->name);
     }
     free(sample);
     return rc;
 }
 
-/* Sets up the decompression of a rotated file, and refuses a format that does not consist of lines.
- * NUL bytes at the beginning are left over from a truncation. */
+/* True if the file begins with the NUL bytes that are left over from a truncation. */
+static bool begins_with_hole(struct bytes begin)
+{
+    static const uint8_t zeros[HOLE_BYTES_MIN];
+
+    return memcmp(begin.data, zeros, MIN(begin.size, sizeof(zeros))) == 0;
+}
+
+/* Returns a message that continues the file's name, or NULL if the file may consist of lines. */
+static const char *find_foreign_format(struct bytes begin, const struct record_key_options *keys)
+{
+    const char *format = magic_find(begin, false, keys);
+    struct wide_text wide = {0};
+
+    if (format != NULL) {
+        return format;
+    }
+    wide_text_examine(&wide, begin);
+    return wide_text_problem(&wide);
+}
+
+/* Sets up the decompression of a rotated file, and refuses a format that does not consist of
+ * lines. */
 static int check_format(struct open_file *file, bool is_live, struct error *err)
 {
     const struct send_input_options *options = file->owner->input->options;
@@ -296,11 +320,11 @@ static int check_format(struct open_file *file, bool is_live, struct error *err)
         file->first_rc = read_compressed(file, 0, begin, sizeof(begin), &size, &file->first_error);
     }
     file->is_unchecked = size == 0 || file->first_rc != 0;
-    if (rc != 0 || file->is_unchecked || begin[0] == '\0') {
+    if (rc != 0 || file->is_unchecked || begins_with_hole(bytes_of(begin, size))) {
         return rc;
     }
-    format = magic_find(
-            bytes_of(begin, size), false, has_any_first_line ? NULL : &options->rows.keys);
+    format = find_foreign_format(
+            bytes_of(begin, size), has_any_first_line ? NULL : &options->rows.keys);
     if (send_input_are_checked(options) && format != NULL) {
         return error_set(err, ERR_INVALID, "%.300s %s", file->name, format);
     }

@@ -13,6 +13,8 @@ enum {
     "is compressed with " program ", but only gzip and zstd can be read directly" CONVERT program  \
     " -dc"
 #define UTF16(name) "is UTF-16" CONVERT "iconv -f " name " -t UTF-8"
+#define UTF32 "is UTF-32" CONVERT "iconv -f UTF-32 -t UTF-8"
+#define TABLE(kind) "is " kind "; export its rows as CSV or JSON Lines, and send those"
 #define TAR "is a tar archive; extract its files, and send those"
 #define RETURNS "has carriage returns as line ends" CONVERT "tr '\\r' '\\n'"
 /* The command uses Python, because jq 1.6 rounds large numbers. */
@@ -42,6 +44,18 @@ static const struct signature {
                 "is a spreadsheet; save it as CSV in UTF-8"},
         {SIGNATURE(257, "ustar\0"), TAR},
         {SIGNATURE(257, "ustar  \0"), TAR},
+        /* These containers can hold so much plain text that they pass the test of text.h. */
+        {SIGNATURE(0, "SQLite format 3\0"), TABLE("a SQLite database")},
+        {SIGNATURE(0, "PAR1\x15"), TABLE("a Parquet file")},
+        {SIGNATURE(0, "ARROW1\0\0"), TABLE("an Arrow file")},
+        {SIGNATURE(0, "Obj\x01?\x14"
+                      "avro."),
+                TABLE("an Avro file")},
+        {SIGNATURE(0, "Obj\x01?\x16"
+                      "avro."),
+                TABLE("an Avro file")},
+        {SIGNATURE(0, "\xFF\xFE\0\0"), UTF32},
+        {SIGNATURE(0, "\0\0\xFE\xFF"), UTF32},
         {SIGNATURE(0, "\xFF\xFE"), UTF16("UTF-16")},
         {SIGNATURE(0, "\xFE\xFF"), UTF16("UTF-16")},
         {SIGNATURE(0, "\0?\0?"), UTF16("UTF-16BE")},

@@ -1,6 +1,6 @@
 /* File type detection: recognizes input that does not consist of lines, namely compressed files,
- * archives, spreadsheets, UTF-16, JSON arrays, and text whose lines end with a carriage return
- * alone.
+ * archives, spreadsheets, databases, UTF-16, UTF-32, JSON arrays, and text whose lines end with a
+ * carriage return alone.
  *
  * These formats are known by name so that a message can say how to convert them. libmagic knows
  * more, but needs a database of 8 MB beside the executable. Whether any other file is text is

@@ -4,7 +4,6 @@
 
 enum {
     DEL = 0x7F,
-    HEAD_BYTES = 256,
     KINDS_MIN = 4,
     DENSE_BYTES_MIN = 16, /* The share of stray bytes means nothing in a shorter file. */
 };
@@ -18,6 +17,8 @@ static void add_byte(struct text *t, uint8_t c)
     bool continues_run = c == 0 && t->is_after_nul;
 
     t->is_after_nul = c == 0;
+    t->is_after_line_feed = c == '\n';
+    t->is_in_junk_line &= c != '\n';
     if (continues_run) {
         return;
     }
@@ -25,6 +26,8 @@ static void add_byte(struct text *t, uint8_t c)
     if ((c < ' ' || c == DEL) && memchr(USUAL, c, sizeof(USUAL) - 1) == NULL) {
         t->strays++;
         t->kinds |= UINT64_C(1) << (c % 64);
+        t->junk_lines += t->is_in_junk_line ? 0 : 1;
+        t->is_in_junk_line = true;
     }
 }
 
@@ -43,7 +46,9 @@ static bool has_many_kinds(const struct text *t)
 
 static bool is_binary(const struct text *t)
 {
-    if (has_many_kinds(t)) {
+    bool has_one_junk_line = t->junk_lines == 1 && t->is_after_line_feed;
+
+    if (has_many_kinds(t) && !has_one_junk_line) {
         return 50 * t->strays >= t->size;
     }
     if (t->size < DENSE_BYTES_MIN) {
@@ -52,42 +57,46 @@ static bool is_binary(const struct text *t)
     return 4 * t->strays >= t->size;
 }
 
-/* Examines bytes until the sample has `size_max` of them. Returns the rest. */
-static struct bytes add_bytes(struct text *t, struct bytes next, uint64_t size_max)
+/* Examines bytes until the sample is complete. */
+static void add_bytes(struct text *t, struct bytes next)
 {
     size_t at = 0;
 
-    while (at < next.size && t->size < size_max) {
-        if (next.size - at >= BLOCK_BYTES && is_ordinary(block_load(next.data + at))) {
+    while (at < next.size && t->size < TEXT_SAMPLE_BYTES) {
+        if (!t->is_in_junk_line && next.size - at >= BLOCK_BYTES &&
+                is_ordinary(block_load(next.data + at))) {
+            at += BLOCK_BYTES;
             t->size += BLOCK_BYTES;
             t->is_after_nul = false;
-            at += BLOCK_BYTES;
+            t->is_after_line_feed = next.data[at - 1] == '\n';
         } else {
             add_byte(t, next.data[at++]);
         }
     }
-    return bytes_skip(next, at);
+}
+
+static enum text_verdict judge(const struct text *t)
+{
+    if (wide_text_problem(&t->wide) != NULL) {
+        return TEXT_IS_WIDE;
+    }
+    return is_binary(t) ? TEXT_IS_BINARY : TEXT_IS_TEXT;
 }
 
 enum text_verdict text_examine(struct text *t, struct bytes next, bool is_last)
 {
-    if (t->verdict == TEXT_UNDECIDED && t->size < HEAD_BYTES) {
-        next = add_bytes(t, next, HEAD_BYTES);
-        if (has_many_kinds(t)) {
-            t->verdict = TEXT_IS_BINARY;
-        }
-    }
     if (t->verdict != TEXT_UNDECIDED) {
         return t->verdict;
     }
-    (void)add_bytes(t, next, TEXT_SAMPLE_BYTES);
-    if (is_last || t->size >= TEXT_SAMPLE_BYTES) {
-        t->verdict = is_binary(t) ? TEXT_IS_BINARY : TEXT_IS_TEXT;
+    wide_text_examine(&t->wide, next);
+    add_bytes(t, next);
+    if (is_last || t->size >= TEXT_SAMPLE_BYTES || wide_text_is_certain(&t->wide)) {
+        t->verdict = judge(t);
     }
     return t->verdict;
 }
 
-bool text_may_be_binary(const struct text *t)
+bool text_is_doubtful(const struct text *t)
 {
-    return t->verdict == TEXT_UNDECIDED && is_binary(t);
+    return t->verdict == TEXT_UNDECIDED && judge(t) != TEXT_IS_TEXT;
 }

@@ -195,7 +195,7 @@ static int inspect_file(struct send_input *f, struct error *err)
             return rc;
         }
         verdict = text_examine(&f->text, bytes_of(room, size), rc == INPUT_FILE_END);
-        if (rc == INPUT_FILE_END || verdict == TEXT_IS_BINARY ||
+        if (rc == INPUT_FILE_END || verdict == TEXT_IS_BINARY || verdict == TEXT_IS_WIDE ||
                 (verdict == TEXT_IS_TEXT && f->file.compression == COMPRESSION_NONE)) {
             f->is_inspecting = false;
             return input_file_rewind(&f->file, err);
@@ -245,11 +245,15 @@ static int check_content(struct send_input *f, struct error *err)
     if (rc != 0 || f->needs_input) {
         return rc;
     }
+    if (f->text.verdict == TEXT_IS_WIDE) {
+        return input_file_refuse(
+                f->rows.name, f->file.compression, wide_text_problem(&f->text.wide), err);
+    }
     if (f->text.verdict == TEXT_IS_BINARY) {
         return error_set(err, ERR_INVALID, "%.300s " TEXT_REFUSAL "; %s" TEXT_REMEDY, f->rows.name,
                 f->options->spool != NULL ? "move it out of the directory, or " : "");
     }
-    if (text_may_be_binary(&f->text) && !send_input_is_skipping(f) &&
+    if (text_is_doubtful(&f->text) && !send_input_is_skipping(f) &&
             input_unread(&f->rows.input).size < SHUFFLE_BODY_MAX) {
         f->needs_input = true;
     }

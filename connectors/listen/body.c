@@ -196,6 +196,17 @@ static int check_format(
     return format == NULL ? 0 : error_set(err, ERR_INVALID, "the body %s", format);
 }
 
+/* Replaces the message in `err` if the body is in UTF-16 or UTF-32. */
+static void explain_wide_text(const struct body *body, struct error *err)
+{
+    struct wide_text wide = {0};
+
+    wide_text_examine(&wide, bytes_of(body->data, body->size));
+    if (wide_text_problem(&wide) != NULL) {
+        (void)error_set(err, ERR_INVALID, "the body %s", wide_text_problem(&wide));
+    }
+}
+
 static bool must_be_text(const struct rows_options *options, const struct body *body)
 {
     return !options->ends_with_nul && (body->has_lines || options->keys.kind != RECORD_KEY_LINE);
@@ -208,16 +219,26 @@ int body_check(const struct rows_options *options, struct body *body, struct err
     }
     if (check_records(options, body, err) != 0) {
         /* If the body has a foreign format, that is the better explanation. */
-        (void)check_format(options, body, err);
+        if (check_format(options, body, err) == 0) {
+            explain_wide_text(body, err);
+        }
         return ERR_INVALID;
     }
     return 0;
 }
 
-bool body_has_binary_lines(const struct rows_options *options, const struct body *body)
+int body_check_text(const struct rows_options *options, const struct body *body, struct error *err)
 {
     struct text text = {.verdict = TEXT_UNDECIDED};
 
-    return body->has_lines && must_be_text(options, body) &&
-           text_examine(&text, bytes_of(body->data, body->size), true) == TEXT_IS_BINARY;
+    if (!body->has_lines || !must_be_text(options, body) ||
+            text_examine(&text, bytes_of(body->data, body->size), true) == TEXT_IS_TEXT) {
+        return 0;
+    }
+    if (text.verdict == TEXT_IS_WIDE) {
+        return error_set(err, ERR_INVALID, "the body %s", wide_text_problem(&text.wide));
+    }
+    return error_set(err, ERR_INVALID,
+            "the body is not text, but binary or damaged data; a listener accepts such lines only "
+            "with --binary");
 }

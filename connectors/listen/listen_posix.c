@@ -417,12 +417,9 @@ static void submit(struct server_client *c)
     if (send_input_are_decompressed(input) &&
             decompress_detect(bytes_of(r->body.data, r->body.size), true) != COMPRESSION_NONE) {
         refuse_compressed(c);
-    } else if (body_check(&input->rows, &r->body, &err) != 0) {
+    } else if (body_check(&input->rows, &r->body, &err) != 0 ||
+               (!input->accepts_binary && body_check_text(&input->rows, &r->body, &err) != 0)) {
         refuse(c, MHD_HTTP_BAD_REQUEST, "%s", err.text);
-    } else if (!input->accepts_binary && body_has_binary_lines(&input->rows, &r->body)) {
-        refuse(c, MHD_HTTP_BAD_REQUEST, "%s",
-                "the body is not text, but binary or damaged data; a listener accepts such lines "
-                "only with --binary");
     } else {
         c->state = CLIENT_SUBMITTED;
         c->http.deadline_ms = UINT64_MAX; /* The intake enforces the request's deadline. */

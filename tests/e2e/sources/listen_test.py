@@ -174,6 +174,9 @@ class Requests(Listening):
     def test_binary_lines_are_refused(self):
         self.start()
         self.assert_refused(self.post(bytes(range(256)), LINES), 400, "only with --binary")
+        for encoding in "UTF-16LE", "UTF-16BE":
+            body = "北京市海淀区\n".encode(encoding) * 3
+            self.assert_refused(self.post(body, LINES), 400, f"iconv -f {encoding}")
 
     def test_binary_lines_are_sent_on_request(self):
         self.start("--binary")

@@ -60,6 +60,22 @@ class Writers(Spooling):
         self.assertEqual(self.left(), ["link"])
         self.arrives([b"1"])
 
+    @needs("strace")
+    def test_renamed_file_without_a_final_line_feed_passes_a_stalled_upload(self):
+        self.sink("--follow")
+        paths = [word for name in "abc" for word in ("-P", os.path.join(self.spool, name))]
+        self.put("first", b"0\n")
+        self.start_process(
+            ["strace", "-D", "-o", self.path("trace"), *paths, "-e", "inject=fcntl:error=EINVAL",
+             *self.node.command("send", self.stage(), "--from", self.spool, "--follow", "-q")])
+        self.arrives([b"0"])
+        self.put("a", b"half of a li")
+        for name, content in (("b", b"1"), ("c", b"2\n")):
+            os.rename(self.put(f"{name}.part", content), os.path.join(self.spool, name))
+        self.arrives([b"0", b"1", b"2"])
+        self.assertIn("a", self.left())
+        self.assertIn("INJECTED", pathlib.Path(self.path("trace")).read_text(encoding="utf-8"))
+
     def test_file_of_the_same_name_is_kept_in_every_job(self):
         for night in (b"1", b"2"):
             self.put("export", night + b"\n")
@@ -110,6 +126,33 @@ class Contents(Spooling):
             self.assertRegex(sent.stderr, b"(standard input|/data) is not text.*add --binary")
         self.assertEqual(self.send(self.node, small, "--binary").stderr, b"")
         self.arrives(small.split(b"\n")[:-1])
+
+    def test_wide_text_is_refused_however_it_arrives(self):
+        self.sink("--follow")
+        for encoding, first in (("UTF-16LE", ""), ("UTF-16BE", "1"), ("UTF-32BE", "")):
+            content = (first + "上海市浦东新区,上午\n" * 5).encode(encoding)
+            advice, path = f"iconv -f {encoding} ", self.put("data", content)
+            self.assertIn(advice, self.run_spool(NO))
+            self.assertEqual(self.left(), ["data"])
+            for data, args in ((content, ()), (gzip.compress(content), ()), (b"", (path,)),
+                               (b"", (path, "--follow", "--name", "log"))):
+                self.assertIn(advice.encode(), self.send(self.node, data, *args).stderr)
+        self.assertEqual(lines_in(self.out), [])
+
+    def test_legacy_encodings_and_a_first_line_of_junk_are_sent(self):
+        self.sink("--follow")
+        lines = ["Zürich".encode("latin-1"), "上海".encode("gbk"), "東京".encode("shift_jis"),
+                 b"rejected \x16\x03\x01\x02\x05\x0f\x11\x04 from a client"]
+        for name, line in zip("abcd", lines):
+            self.put(name, joined([line]))
+        self.run_spool(DONE)
+        self.arrives(lines)
+        log = self.path("log", joined([lines[-1], b"served"]))
+        Program(self, self.node, "send", self.stage(), log, "--follow", "--name", "log")
+        self.arrives([*lines, lines[-1], b"served"])
+
+    def test_second_directory_is_refused(self):
+        self.assertIn("--from can be used only once", self.run_spool(2, "--from", self.out))
 
     def test_file_with_content_but_no_record_is_reported_even_if_quiet(self):
         self.sink("--follow")

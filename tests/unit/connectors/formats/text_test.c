@@ -1,5 +1,7 @@
 #include "connectors/formats/text.h"
 
+#include <uchar.h>
+
 #include "base/macros.h"
 #include "base/prng.h"
 #include "tests/cmocka.h"
@@ -69,21 +71,13 @@ TEST(compressed_data_is_binary_whatever_precedes_it)
 
 TEST(strings_in_a_binary_container_are_binary)
 {
-    assert_int_equal(
-            judge(BYTES("BOX\0\x10\0\0\x06\x05\x04"), BYTES("a line\n"), 1000), TEXT_IS_BINARY);
     assert_int_equal(judge(BYTES("PAR1\x15\x04\x15\xA0\x02\x12\0\0"),
                              BYTES("#\0\0\0an order of one customer, in words."), 1000),
             TEXT_IS_BINARY);
 }
 
-TEST(wide_characters_and_zeroed_files_are_binary)
+TEST(zeroed_file_is_binary)
 {
-    assert_int_equal(judge(BYTES(""), BYTES("\0\0\0a\0\0\0\n"), 10), TEXT_IS_BINARY);
-    assert_int_equal(judge(BYTES(""),
-                             BYTES("4\x04"
-                                   "0\x04\n\0"),
-                             10),
-            TEXT_IS_BINARY);
     assert_int_equal(judge(bytes_of(zeros, 4096), BYTES(""), 0), TEXT_IS_BINARY);
 }
 
@@ -101,4 +95,61 @@ TEST(verdict_is_reached_at_the_end_of_the_sample)
         (void)text_examine(&t, noise(4096), false);
     }
     assert_int_equal(t.verdict, TEXT_IS_BINARY);
+}
+
+TEST(log_that_begins_with_junk_is_text)
+{
+    const struct bytes line = BYTES("client \"\x16\x03\x01\x02\x05\x0F\x11\x04\" rejected\n");
+
+    for (size_t count = 0; count < 2000; count = 3 * count + 1) {
+        assert_int_equal(judge(line, BYTES("request served in 3 ms\n"), count), TEXT_IS_TEXT);
+    }
+    assert_int_equal(judge(noise(512), BYTES("request served\n"), 1000), TEXT_IS_TEXT);
+    assert_int_equal(judge(BYTES(""), line, 1000), TEXT_IS_BINARY);
+}
+
+/* Feeds `count` copies of the line in a wide encoding, one byte at a time. */
+static void examine_wide(
+        struct text *t, const char16_t *line, size_t count, size_t width, bool is_big_endian)
+{
+    for (size_t i = 0; i < count; i++) {
+        for (const char16_t *c = line; *c != 0; c++) {
+            for (size_t at = 0; at < width; at++) {
+                uint8_t byte = (uint8_t)((uint32_t)*c >> 8 * (is_big_endian ? width - 1 - at : at));
+
+                (void)text_examine(t, bytes_of(&byte, 1), false);
+            }
+        }
+    }
+}
+
+TEST(wide_encodings_are_named_without_a_byte_order_mark)
+{
+    static const char16_t *const lines[] = {u"上海市浦东新区上南路,上午\n", u"你好你好你好\r\n",
+            u"カタカナとひらがな\n", u"καλημέρα\n", u"привет\n", u"한국어입니다\r\n"};
+    static const char *const names[] = {"UTF-16LE", "UTF-16BE", "UTF-32LE", "UTF-32BE"};
+
+    for (size_t i = 0; i < COUNT_OF(lines) * COUNT_OF(names); i++) {
+        const char16_t *line = lines[i / COUNT_OF(names)];
+        size_t name = i % COUNT_OF(names);
+        struct text t = {0};
+
+        print_message("line %zu in %s\n", i / COUNT_OF(names), names[name]);
+        examine_wide(&t, line, 1, name < 2 ? 2 : 4, name % 2 == 1);
+        assert_true(text_is_doubtful(&t));
+        examine_wide(&t, line, 20, name < 2 ? 2 : 4, name % 2 == 1);
+        assert_int_equal(t.verdict, TEXT_IS_WIDE);
+        assert_contains(wide_text_problem(&t.wide), names[name]);
+    }
+}
+
+TEST(nuls_beside_line_feeds_do_not_make_text_wide)
+{
+    const struct bytes lines[] = {BYTES("even size \xC3\xA9\0\n"), BYTES("an odd size\xE9\0\0\0\n"),
+            BYTES("odd siz\xE9 \0\n"), BYTES("odd siz\xE9 \n\0"), BYTES("pad\xE9 row\0\0\0\n")};
+
+    for (size_t i = 0; i < COUNT_OF(lines); i++) {
+        assert_int_equal(judge(BYTES(""), lines[i], 100), TEXT_IS_TEXT);
+    }
+    assert_int_equal(judge(BYTES("caf\xE9\n\0"), BYTES("caf\xE9\n"), 100), TEXT_IS_TEXT);
 }
