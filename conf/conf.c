@@ -102,11 +102,12 @@ void conf_init(struct conf *conf)
 }
 
 /* Assigns the items in `text` to a list. If `is_added` is set, they are appended to the items from
- * the same source; otherwise they replace the list. */
+ * the same source; otherwise they replace the list. A later flag can clear the list with an empty
+ * value. In a file, such a value is usually an unset variable of a template, so it adds nothing. */
 static void assign_list(struct conf *conf, const struct conf_setting *setting, struct bytes text,
         bool is_added, struct conf_report *report)
 {
-    unsigned line = conf->origins[setting - conf_table].line;
+    struct conf_origin origin = conf->origins[setting - conf_table];
     struct bytes item;
     struct error err;
     bool has_item;
@@ -115,11 +116,11 @@ static void assign_list(struct conf *conf, const struct conf_setting *setting, s
      * individually instead. */
     (void)conf_text_unquote(&text, NULL);
     has_item = conf_text_item(&text, &item);
-    if (!has_item || !is_added) {
-        (void)conf_value_parse(conf, setting, bytes_of("", 0), 0, NULL);
+    if (!is_added || (!has_item && origin.source != CONF_FILE)) {
+        conf_value_clear(conf, setting);
     }
     for (; has_item; has_item = conf_text_item(&text, &item)) {
-        if (conf_value_parse(conf, setting, item, line, &err) != 0) {
+        if (conf_value_parse(conf, setting, item, origin.line, &err) != 0) {
             conf_report_setting(report, conf, setting, 0, "%s", err.text);
         }
     }

@@ -7,6 +7,7 @@
 
 #include <ini.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "conf/table.h"
 #include "conf/text.h"
@@ -63,11 +64,18 @@ static int check_bytes(struct bytes line, struct error *err)
                     "the line contains the control character 0x%02x; remove it", c);
         }
     }
-    if (line.size > CONF_LINE_MAX) {
-        return error_set(err, ERR_INVALID, "the line is %zu bytes long, but the limit is %d",
-                line.size, CONF_LINE_MAX);
-    }
     return 0;
+}
+
+/* inih needs all of a section header, but a pair only up to its equals sign. */
+static int check_size(struct bytes line, bool accepts_long_values, struct error *err)
+{
+    if (line.size <= CONF_LINE_MAX || (accepts_long_values && line.data[0] != '[' &&
+                                              memchr(line.data, '=', CONF_LINE_MAX) != NULL)) {
+        return 0;
+    }
+    return error_set(err, ERR_INVALID, "the line is %zu bytes long, but the limit is %d", line.size,
+            CONF_LINE_MAX);
 }
 
 static int check_section(struct bytes line, struct error *err)
@@ -124,6 +132,7 @@ static bool next_valid_line(struct reading *r)
         bool is_header = line.data[0] == '[';
         struct error err;
         bool is_valid = check_bytes(line, &err) == 0 &&
+                        check_size(line, r->reader->accepts_long_values, &err) == 0 &&
                         (is_header ? check_section(line, &err) : check_pair(line, &err)) == 0;
 
         if (is_header) {
@@ -137,9 +146,10 @@ static bool next_valid_line(struct reading *r)
     return false;
 }
 
-/* Copies a line or a part of it, and replaces each byte `from` with `to`. */
+/* Copies up to CONF_LINE_MAX bytes, and replaces each byte `from` with `to`. */
 static char *translate(char out[static CONF_LINE_MAX + 1], struct bytes text, char from, char to)
 {
+    text.size = MIN(text.size, CONF_LINE_MAX);
     for (size_t i = 0; i < text.size; i++) {
         out[i] = text.data[i] == from ? to : (char)text.data[i];
     }
@@ -168,12 +178,25 @@ static const char *restore(char out[static CONF_LINE_MAX + 1], const char *text)
     return translate(out, conf_text_trim(bytes_text(text)), HIDDEN_SEMICOLON, ';');
 }
 
+static void report_pair(const struct reading *r, const char *section, const char *key)
+{
+    struct bytes value = r->lines.line;
+    char *text;
+
+    (void)bytes_cut(&value, '=');
+    value = conf_text_trim(value);
+    text = memcpy(xcalloc(value.size + 1, 1), value.data, value.size);
+    r->reader->pair(r->reader->owner, r->lines.number, section, key, text);
+    free(text);
+}
+
 static int on_pair(void *reading, const char *section, const char *key, const char *value)
 {
     struct reading *r = reading;
     unsigned line = r->lines.number;
-    char texts[3][CONF_LINE_MAX + 1];
+    char texts[2][CONF_LINE_MAX + 1];
 
+    (void)value;
     section = restore(texts[0], section);
     key = restore(texts[1], key);
     if (r->place == AFTER_HEADER) {
@@ -181,7 +204,7 @@ static int on_pair(void *reading, const char *section, const char *key, const ch
 
         r->place = is_accepted ? IN_ACCEPTED_SECTION : IN_REJECTED_SECTION;
     } else if (r->place == IN_ACCEPTED_SECTION) {
-        r->reader->pair(r->reader->owner, line, section, key, restore(texts[2], value));
+        report_pair(r, section, key);
     } else if (r->place == BEFORE_SECTIONS) {
         conf_report_add(r->report,
                 "%s:%u: %s: appears before the first section; add a section header such as [node] "
@@ -263,7 +286,7 @@ static void on_setting(
 void conf_read_text(struct conf *conf, struct bytes text, struct conf_report *report)
 {
     struct settings s = {conf, report};
-    const struct conf_ini_reader reader = {&s, on_section, on_setting};
+    const struct conf_ini_reader reader = {&s, on_section, on_setting, .accepts_long_values = true};
 
     (void)conf_ini_read(text, conf->file, &reader, report);
 }
@@ -271,7 +294,7 @@ void conf_read_text(struct conf *conf, struct bytes text, struct conf_report *re
 void conf_read_file(struct conf *conf, const char *path, struct conf_report *report)
 {
     struct settings s = {conf, report};
-    const struct conf_ini_reader reader = {&s, on_section, on_setting};
+    const struct conf_ini_reader reader = {&s, on_section, on_setting, .accepts_long_values = true};
 
     (void)snprintf(conf->file, sizeof(conf->file), "%s", path);
     (void)conf_ini_read_file(path, &reader, report);

@@ -4,8 +4,8 @@
  * indented line as a continuation, accepts a colon in place of an equals sign, ignores the text
  * after a section header, and truncates section names to 49 bytes. It therefore gets its lines from
  * conf_text_next_line, and only those that are valid. Every other line is reported with its number.
- * inih would also truncate a name or a path at ` ;`, so it sees no semicolons, and a value keeps
- * its comment. */
+ * inih would also truncate a line at ` ;`, so it sees no semicolons. A value is taken from the line
+ * itself, so it keeps its comment and can be longer than inih's buffer. */
 #pragma once
 
 #include <stdbool.h>
@@ -26,6 +26,8 @@ struct conf_ini_reader {
     bool (*section)(void *owner, unsigned line, const char *name);
     void (*pair)(
             void *owner, unsigned line, const char *section, const char *key, const char *value);
+    /* Whether a value can have any length. Otherwise, a line has at most CONF_LINE_MAX bytes. */
+    bool accepts_long_values;
 };
 
 /* Parses `text` as the contents of `file`. If it is not UTF-8, reports one error and returns

@@ -338,14 +338,13 @@ static int reject_value(const struct conf_setting *setting, struct bytes text, s
     return conf_text_reject(text, err, "must be %s", conf_value_phrase(setting, phrase));
 }
 
-/* Appends one item, or empties the list for an empty text. */
+/* Appends one item, unless the text is empty. */
 static int parse_item(struct conf_list *list, const struct conf_setting *setting, struct bytes text,
         unsigned line, struct error *err)
 {
     struct conf_item item = {.line = line};
 
     if (text.size == 0) {
-        list->count = 0;
         return 0;
     }
     if (!types[setting->type].parse(text, setting, &item)) {
@@ -413,6 +412,14 @@ int conf_value_parse(void *values, const struct conf_setting *setting, struct by
         return parse_item(out, setting, text, line, err);
     }
     return types[setting->type].parse(text, setting, out) ? 0 : reject_value(setting, text, err);
+}
+
+void conf_value_clear(struct conf *conf, const struct conf_setting *setting)
+{
+    struct conf_list *list = (void *)((char *)conf + setting->at);
+
+    assert(conf_is_list(setting));
+    list->count = 0;
 }
 
 const struct conf_list *conf_value_list(const struct conf *conf, const struct conf_setting *setting)

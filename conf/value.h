@@ -19,10 +19,13 @@ enum {
  *
  * Surrounding whitespace, quotes and a trailing comment are stripped first. A text setting cannot
  * have a comment, because the comment could be meant as part of the value. For a list, the value is
- * appended together with `line`, and an empty text clears the list. On ERR_INVALID and ERR_FULL the
+ * appended together with `line`, and an empty text adds nothing. On ERR_INVALID and ERR_FULL the
  * field is unchanged. */
 int conf_value_parse(void *values, const struct conf_setting *setting, struct bytes text,
         unsigned line, struct error *err);
+
+/* Removes all items of a list setting. */
+void conf_value_clear(struct conf *conf, const struct conf_setting *setting);
 
 /* Returns the items of a list setting, or NULL if the setting is a scalar. */
 const struct conf_list *conf_value_list(

@@ -312,7 +312,7 @@ static void finish_scenario(const struct scenario *s)
 void scenario_read(struct scenario *s, struct conf *conf, const char *file,
         const struct bytes *text, struct conf_report *report)
 {
-    const struct conf_ini_reader reader = {s, on_section, on_pair};
+    const struct conf_ini_reader reader = {.owner = s, .section = on_section, .pair = on_pair};
 
     begin_scenario(s, conf, file, report);
     if (text != NULL ? conf_ini_read(*text, file, &reader, report)

@@ -253,7 +253,7 @@ static void parse_long_line(struct fixture *f, const char *start, size_t size, c
     fixture_parse_bytes(f, text, used + size + strlen(line_end));
 }
 
-TEST(a_line_of_199_bytes_is_the_longest)
+TEST(only_a_value_may_exceed_the_buffer_of_inih)
 {
     static const char *const line_ends[] = {"", "\n", "\r\n"};
 
@@ -267,6 +267,12 @@ TEST(a_line_of_199_bytes_is_the_longest)
 
         f = fixture_open();
         parse_long_line(f, "data_dir =           /", 200, line_ends[i]);
+        fixture_expect(f, "");
+        assert_int_equal(strlen(f->conf.node.data_dir), 179);
+        fixture_close(f);
+
+        f = fixture_open();
+        parse_long_line(f, "data_dir", 200, line_ends[i]);
         fixture_expect(f, "t.ini:2: the line is 200 bytes long, but the limit is 199\n");
         assert_string_equal(f->conf.node.data_dir, "");
         fixture_close(f);
@@ -290,14 +296,13 @@ TEST(a_line_near_the_limit_does_not_affect_the_next)
 
     for (int i = 0; i < 8; i++) {
         int size = 198 + i / 2;
-        bool fits = size <= CONF_LINE_MAX;
         struct fixture *f = fixture_open();
 
         print_message("%d bytes, line end %d\n", size, i % 2);
         parse_long_lines(f, size, line_ends[i % 2]);
-        assert_int_equal(f->report.mistakes, fits ? 0 : 2);
-        assert_string_equal(f->conf.node.data_dir, fits ? "/a" : "");
-        assert_string_equal(f->conf.node.name, fits ? "b" : "");
+        assert_int_equal(f->report.mistakes, 0);
+        assert_string_equal(f->conf.node.data_dir, "/a");
+        assert_string_equal(f->conf.node.name, "b");
         assert_int_equal(f->conf.node.id, 7);
         fixture_close(f);
     }
