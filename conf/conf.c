@@ -14,6 +14,7 @@
 
 enum {
     LINE_BYTES = 2048, /* The longest error message. Longer ones are truncated. */
+    KEY_DIGITS_MIN = 32, /* Half of a cluster key. */
     ORIGIN_BYTES = CONF_FILE_BYTES + 32,
     FRAME_MARGIN_BYTES = 16 << 20, /* The memory budget must exceed max_frame by this much. */
     OVERHEAD_MIB = 256, /* The manual advises twice the memory budget plus this much memory. */
@@ -27,6 +28,21 @@ void conf_report_close(struct conf_report *report)
     *report = (struct conf_report){0};
 }
 
+/* Overwrites whatever may be a cluster key or a part of one, because an error quotes the text that
+ * it rejects, and is often logged. A hash in a path is left alone. */
+static void hide_keys(char *text)
+{
+    for (size_t at = 0; text[at] != '\0';) {
+        size_t size = strspn(text + at, "0123456789abcdefABCDEF");
+        bool is_in_path = (at > 0 && text[at - 1] == '/') || text[at + size] == '/';
+
+        if (size >= KEY_DIGITS_MIN && !is_in_path) {
+            memset(text + at, '*', size);
+        }
+        at += MAX(size, 1);
+    }
+}
+
 void conf_report_add(struct conf_report *report, const char *format, ...)
 {
     char raw[LINE_BYTES];
@@ -38,6 +54,7 @@ void conf_report_add(struct conf_report *report, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(raw, sizeof(raw), format, args);
     va_end(args);
+    hide_keys(raw);
     (void)format_printable(bytes_text(raw), line, sizeof(line) - 1);
     (void)strcat(line, "\n");
     size = strlen(line);

@@ -30,7 +30,13 @@ static int check_mode(int fd, struct error *err)
     if (!S_ISREG(file.st_mode)) {
         return error_set(err, ERR_INVALID, "is not a file");
     }
-    if ((file.st_mode & S_IROTH) != 0 && (mount.f_flag & ST_RDONLY) == 0) {
+    if ((mount.f_flag & ST_RDONLY) != 0) {
+        return 0;
+    }
+    if ((file.st_mode & S_IWOTH) != 0) {
+        return error_set(err, ERR_DENIED, "can be changed by every user; run chmod o-rw on it");
+    }
+    if ((file.st_mode & S_IROTH) != 0) {
         return error_set(err, ERR_DENIED, "can be read by every user; run chmod o-r on it");
     }
     return 0;
@@ -84,12 +90,29 @@ static int explain_access_error(int dir_fd, const char *name, struct error *err)
             user == NULL ? names[0] : user->pw_name, group == NULL ? names[1] : group->gr_name);
 }
 
+/* A key or a generated token is long and has digits. A path usually has a slash or a dot. */
+static bool resembles_secret(const char *name)
+{
+    return strlen(name) >= CONF_TOKEN_MIN && strpbrk(name, "/.") == NULL &&
+           strpbrk(name, "0123456789") != NULL;
+}
+
+const char *key_file_shown_name(const char *name)
+{
+    return resembles_secret(name) && access(name, F_OK) != 0 ? "********" : name;
+}
+
 /* Opens a file that holds a secret. Returns its descriptor, or an error. */
 static int open_secret(int dir_fd, const char *name, struct error *err)
 {
     int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     int code;
 
+    if (fd < 0 && errno == ENOENT && resembles_secret(name)) {
+        return error_set(err, ERR_NOT_FOUND,
+                "is not the name of a file, and looks like the secret itself; save the secret in a "
+                "file, and give the path of that file");
+    }
     if (fd < 0) {
         return errno == EACCES ? explain_access_error(dir_fd, name, err)
                                : error_set(err, errno == ENOENT ? ERR_NOT_FOUND : ERR_IO,
@@ -182,7 +205,7 @@ void key_file_check(const struct conf *conf, struct conf_report *report)
     if (keyring_init(&ring, bytes_text(conf->cluster.name), &err) != 0 ||
             key_file_read(AT_FDCWD, conf->security.key_file, &ring, &err) != 0) {
         conf_report_setting(report, conf, conf_find("security", "key_file"), 0, "\"%s\" %s",
-                conf->security.key_file, err.text);
+                key_file_shown_name(conf->security.key_file), err.text);
     }
     keyring_close(&ring);
 }

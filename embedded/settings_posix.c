@@ -9,6 +9,7 @@
 
 #include "api/socket_path_posix.h"
 #include "conf/key_file_posix.h"
+#include "node/daemon/bare_address_posix.h"
 #include "conf/table.h"
 
 enum {
@@ -92,6 +93,7 @@ void embedded_settings_read(struct conf *conf, const char *file, const char *con
     }
     conf_use_credentials(conf);
     conf_check(conf, report);
+    bare_address_check(conf, report);
     key_file_check(conf, report);
     fill_in_defaults(conf, report);
 }

@@ -99,7 +99,7 @@ static int load_keys(const char *path, struct keyring *ring, struct error *err)
     if (path != NULL) {
         code = strcmp(path, "-") == 0 ? key_file_read_stream(STDIN_FILENO, ring, err)
                                       : key_file_read(AT_FDCWD, path, ring, err);
-        return code == 0 ? 0 : error_prefix(err, code, "\"%s\" ", path);
+        return code == 0 ? 0 : error_prefix(err, code, "\"%s\" ", key_file_shown_name(path));
     }
     (void)keyring_generate(key);
     code = keyring_parse(ring, bytes_text(key), err);

@@ -18,6 +18,7 @@
 #include "base/text/write_json.h"
 #include "cli/common/settings_posix.h"
 #include "conf/key_file_posix.h"
+#include "node/daemon/bare_address_posix.h"
 #include "conf/table.h"
 #include "node/daemon/cgroup_posix.h"
 
@@ -44,7 +45,7 @@ static void check_token(struct settings *s)
     struct error err;
 
     if (file[0] != '\0' && key_file_read_token(file, token, &err) != 0) {
-        (void)error_prefix(&err, 0, "\"%s\" ", file);
+        (void)error_prefix(&err, 0, "\"%s\" ", key_file_shown_name(file));
         conf_report_setting(
                 &s->report, &s->conf, conf_find("admin", "token_file"), 0, "%s", err.text);
     }
@@ -147,6 +148,7 @@ static void check_machine(struct settings *s)
     check_data_dir(s);
     check_writable(s);
     check_ports(s);
+    bare_address_check(&s->conf, &s->report);
     check_secrets(s, true);
     become_service_user(s);
     check_secrets(s, false);

@@ -14,6 +14,7 @@
 #include "cli/common/settings_posix.h"
 #include "cli/run/programs_posix.h"
 #include "conf/key_file_posix.h"
+#include "node/daemon/bare_address_posix.h"
 #include "connectors/common/progress_posix.h"
 #include "node/daemon/daemon_uv.h"
 #include "node/daemon/notify_posix.h"
@@ -163,6 +164,7 @@ int cmd_run(const struct cli *cli)
     }
     conf_env_warn(environ, stderr);
     conf_check(&s->conf, &s->report);
+    bare_address_check(&s->conf, &s->report);
     key_file_check(&s->conf, &s->report);
     code = settings_check(s);
     if (code == CMD_EXIT_DONE) {

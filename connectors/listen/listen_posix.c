@@ -697,7 +697,8 @@ static int open_socket(
                 address);
     }
     if (token_file != NULL && key_file_read_token(token_file, s->token, &err) != 0) {
-        return cmd_fail(CMD_EXIT_FAILURE, "--token-file: \"%s\" %s", token_file, err.text);
+        return cmd_fail(CMD_EXIT_FAILURE, "--token-file: \"%s\" %s",
+                key_file_shown_name(token_file), err.text);
     }
     s->listen_fd = addr_posix_listen(&at, bound, &err);
     return s->listen_fd < 0 ? cmd_fail(CMD_EXIT_FAILURE, "%s", err.text) : CMD_EXIT_DONE;

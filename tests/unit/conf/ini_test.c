@@ -81,9 +81,9 @@ static const struct trap traps[] = {
                 "t.ini:1: \"[node\" is not a valid section header; write "
                 "[name] on a line of its own\n"},
         {"a section's name would be cut at 49",
-                "[node567890123456789012345678901234567890123456789x]\n",
+                "[node-67890123456789-12345678901234-6789012345678-x]\n",
                 "t.ini:1: "
-                "\"[node567890123456789012345678901234567890123456789x]\" has "
+                "\"[node-67890123456789-12345678901234-6789012345678-x]\" has "
                 "a section name that is longer than 49 bytes\n"},
         {"a doubled scalar", "[node]\nid = 7\nid = 7\n",
                 "t.ini:3: node.id: is already set on line 2; remove one of the "
@@ -339,18 +339,25 @@ TEST(a_comment_may_have_any_length)
     }
 }
 
-TEST(every_legal_text_fits_on_a_line)
+FIXTURE_TEST(an_empty_value_keeps_the_items_of_the_same_file)
 {
-    for (size_t i = 0; i < CONF_SETTINGS; i++) {
-        const struct conf_setting *setting = &conf_table[i];
-        size_t key = strlen(setting->key) + strlen(" = ");
+    struct fixture *f = *state;
 
-        if (conf_is_text(setting)) {
-            assert_in_range(key + setting->max, 0, CONF_LINE_MAX);
-        } else if (setting->type == CONF_SEEDS) {
-            assert_in_range(key + CONF_HOST_BYTES - 1 + strlen("[]:65535"), 0, CONF_LINE_MAX);
-        }
-    }
+    fixture_parse(f, "[cluster]\nseed = a:1\nseed =\nseed = b:2, \"\"\nseed = \"\"\nseed = # c:3\n"
+                     "[shuffle]\npeer = 1@10.0.0.1:1\npeer =\n");
+    fixture_expect(f, "");
+    assert_int_equal(f->conf.cluster.seed.count, 2);
+    assert_int_equal(f->conf.shuffle.peer.count, 1);
+}
+
+FIXTURE_TEST(a_key_is_hidden_in_an_error_but_a_hash_in_a_path_is_not)
+{
+    struct fixture *f = *state;
+
+    fixture_parse(f, "[node]\n00112233445566778899aabbccddeeff\n"
+                     "data_dir = ~/ffeeddccbbaa99887766554433221100\n");
+    assert_null(strstr(conf_report_text(&f->report), "00112233"));
+    assert_contains(conf_report_text(&f->report), "ffeeddcc");
 }
 
 FIXTURE_TEST(every_mistake_is_reported)

@@ -30,7 +30,7 @@ static int read_bytes(const char *data, size_t size, mode_t mode, struct error *
 static void expect(const char *data, size_t size, mode_t mode, const char *why)
 {
     struct error err = {.text = ""};
-    int refusal = (mode & S_IROTH) != 0 ? ERR_DENIED : ERR_INVALID;
+    int refusal = (mode & S_IRWXO) != 0 ? ERR_DENIED : ERR_INVALID;
 
     assert_int_equal(read_bytes(data, size, mode, &err), why == NULL ? 0 : refusal);
     if (why != NULL) {
@@ -47,6 +47,8 @@ TEST(a_key_file_is_read_or_refused_for_its_reason)
     expect(KEY, 64, 0440, NULL);
     expect(KEY "\r\n", 66, 0400, NULL);
     expect(KEY "\n", 65, 0644, "can be read by every user; run chmod o-r");
+    expect(KEY "\n", 65, 0602, "can be changed by every user; run chmod o-rw");
+    expect(KEY "\n", 65, 0660, NULL);
     expect("", 0, 0600,
             "does not contain a cluster key; create one with \"weft keys "
             "gen\"");
@@ -77,4 +79,11 @@ TEST(what_is_no_file_is_named)
     assert_int_equal(rmdir(directory), 0);
     assert_int_equal(key_file_read(AT_FDCWD, "/nowhere/weft.key", &ring, &err), ERR_NOT_FOUND);
     keyring_close(&ring);
+}
+
+TEST(a_secret_that_is_given_as_a_name_is_not_shown)
+{
+    assert_string_equal(key_file_shown_name(KEY), "********");
+    assert_string_equal(key_file_shown_name("production-2031.key"), "production-2031.key");
+    assert_string_equal(key_file_shown_name("/volumes/" KEY), "/volumes/" KEY);
 }
