@@ -18,8 +18,8 @@ int key_file_read(int dir_fd, const char *name, struct keyring *ring, struct err
  * its mode. */
 int key_file_read_stream(int fd, struct keyring *ring, struct error *err);
 
-/* Returns the name to print for a file with a secret. That is `name`, unless no such file exists and
- * the name looks like the secret itself. */
+/* Returns the name to print for a file with a secret. That is `name`, unless no such file exists
+ * and the name looks like the secret itself. */
 const char *key_file_shown_name(const char *name);
 
 /* Adds an error to the report if security.key_file is set but cannot be used. */

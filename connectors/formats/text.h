@@ -7,8 +7,8 @@
  *
  * A file is binary if stray bytes make up a quarter of its first TEXT_SAMPLE_BYTES. A fiftieth is
  * enough if there are four different ones, unless the file consists of complete lines and only one
- * of them has stray bytes, as in a new log whose first client has sent junk. UTF-16 and UTF-32 get a
- * verdict of their own (connectors/formats/wide_text.h). No I/O and no allocation. */
+ * of them has stray bytes, as in a new log whose first client has sent junk. UTF-16 and UTF-32 get
+ * a verdict of their own (connectors/formats/wide_text.h). No I/O and no allocation. */
 #pragma once
 
 #include "base/bytes.h"

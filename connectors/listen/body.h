@@ -55,5 +55,5 @@ int body_next(struct body_reader *r, struct body_record *record, struct error *e
 /* Validates all records. Returns ERR_INVALID if one is invalid, or if there is none. */
 int body_check(const struct rows_options *options, struct body *body, struct error *err);
 
-/* Returns ERR_INVALID if the body consists of lines that are not text (connectors/formats/text.h). */
+/* Returns ERR_INVALID if the body has lines that are not text (connectors/formats/text.h). */
 int body_check_text(const struct rows_options *options, const struct body *body, struct error *err);

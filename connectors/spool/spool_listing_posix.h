@@ -12,9 +12,9 @@
  * `job > file` may write nothing for a long time, so the file must be a day old.
  *
  * A file that ends inside a record may be a stalled upload, so it must stay the same for
- * SPOOL_UNTERMINATED_MS, unless it has arrived by a rename. inotify reports local renames. For other
- * files, a rename is assumed if the ctime is later than the mtime when the file is first seen, and
- * the directory was modified at that ctime or later. */
+ * SPOOL_UNTERMINATED_MS, unless it has arrived by a rename. inotify reports local renames. For
+ * other files, a rename is assumed if the ctime is later than the mtime when the file is first
+ * seen, and the directory was modified at that ctime or later. */
 #pragma once
 
 #include "base/files/directory.h"
