@@ -1,6 +1,7 @@
 """Settings files from templates, and mistakes with keys and addresses."""
 
 import secrets
+import socket
 import subprocess
 
 from support.cluster import WEFT, ClusterTest
@@ -41,9 +42,12 @@ class Settings(ClusterTest):
         self.assertIn("can be changed by every user", said)
 
     def test_ipv6_address_that_ends_in_the_bound_port_needs_brackets(self) -> None:
+        try:
+            socket.socket(socket.AF_INET6).close()
+        except OSError:
+            self.skipTest("this machine has no IPv6")
         code, said = self.weft("check-config", "-s", "gossip.advertise=2001:db8::1:7741")
-        if code == DONE:
-            self.skipTest("this machine cannot tell which IPv6 addresses are local")
+        self.assertEqual(code, CONFIG, said)
         self.assertIn("write [2001:db8::1]:7741, or [2001:db8::1:7741]:7741", said)
         for value in ("[2001:db8::1]:7741", "[2001:db8::1:7741]:7741", "2001:db8::1:7742",
                       "2001:db8::7741"):
