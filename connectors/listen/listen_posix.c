@@ -692,9 +692,8 @@ static int open_socket(
     }
     if (token_file == NULL && !s->trust.knows_tcp) {
         return cmd_fail(CMD_EXIT_FAILURE,
-                "this system does not tell which user sends a request, so any user could send "
-                "records to %s; add --token-file FILE",
-                address);
+                "any user could send records to %s, because %s; add --token-file FILE", address,
+                trust_obstacle(&s->trust));
     }
     if (token_file != NULL && key_file_read_token(token_file, s->token, &err) != 0) {
         return cmd_fail(CMD_EXIT_FAILURE, "--token-file: \"%s\" %s",

@@ -222,8 +222,12 @@ static enum MHD_Result respond_denied(struct admin_call *call)
                 "from admin.token_file; /metrics also accepts the SHA-256 of \"metrics:TOKEN\"");
     }
     if (!call->self->trust->knows_tcp) {
-        return respond_error(call, MHD_HTTP_FORBIDDEN,
-                "this system does not tell which user sends a request; set admin.token_file");
+        struct error err;
+
+        (void)error_set(&err, ERR_DENIED,
+                "the user who sends a request is unknown, because %s; set admin.token_file",
+                trust_obstacle(call->self->trust));
+        return respond_error(call, MHD_HTTP_FORBIDDEN, err.text);
     }
     return respond_error(call, MHD_HTTP_FORBIDDEN,
             "without a token, this node accepts only read requests that come directly from its own "

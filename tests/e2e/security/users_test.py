@@ -166,15 +166,25 @@ class Nodes(UsersTest):
         self.start(2, ROOT)
         wait_until("it refuses", lambda: one.info()["gossip"]["dropped"]["udp_refused"] > 0)
         self.assertEqual(len(one.members()), 1)
-        self.assertIn("does not tell which user owns a socket", one.log())
+        self.assertIn("refuses all other nodes, because this process runs as user 65534", one.log())
         answer = ask(one, "GET", "/v1/kv", token=None)
         self.assertEqual(answer.status, 403)
-        self.assertIn("does not tell which user", answer.text)
+        self.assertIn("runs as user 65534", answer.text)
         listener = subprocess.run(
             [*AS_UNKNOWN_USER, *one.command("send", "words", "--listen", "127.0.0.1:0")],
             capture_output=True, text=True, timeout=LIMIT_S, check=False)
         self.assertEqual(listener.returncode, 1)
-        self.assertIn("add --token-file", listener.stderr)
+        self.assertRegex(listener.stderr, "runs as user 65534.*add --token-file")
+
+    @needs("namespaces")
+    def test_node_that_must_refuse_its_seeds_does_not_start(self):
+        port = free_port()
+        alone = self.start(1, ROOT, *AS_UNKNOWN_USER, seeds=[f"localhost:{port}"],
+                           **{"gossip.bind": f"127.0.0.1:{port}"})
+        agree([alone], [1])
+        joining = self.cluster.node(2, launcher=AS_UNKNOWN_USER).start(wait=False)
+        self.assertEqual(joining.process.wait(LIMIT_S), 1)
+        self.assertRegex(joining.log(), "cannot join .* runs as user 65534 .* security.key_file")
 
 
 @needs(V0_16)
