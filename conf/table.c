@@ -81,7 +81,7 @@ const struct conf_setting conf_table[] = {
     {"shuffle", "bind", CONF_BIND, AT(shuffle.bind), 0, 0, "127.0.0.1:7742", "",
      "The TCP address for exchanging records. Outgoing connections use the same IP address if possible. The node waits up to 10 seconds for its machine to acquire this address."},
     {"shuffle", "advertise", CONF_ADVERTISE, AT(shuffle.advertise), 0, 0, "auto", "",
-     "The TCP address that other nodes should contact. The value auto selects the bind address, and an omitted port is taken from bind. If bind is 0.0.0.0 or [::], auto uses the host of gossip.advertise."},
+     "The TCP address that other nodes should contact. The value auto selects the bind address, and an omitted port is taken from bind. If bind is 0.0.0.0 or [::], auto uses the host of gossip.advertise, or an IPv4 address if bind cannot serve that host."},
     {"shuffle", "peer", CONF_PEERS, AT(shuffle.peer), 0, CONF_PEERS_MAX, "", "42@10.0.0.2:7742",
      "A fixed TCP address for another node, which is tried before the address learned by gossip."},
     {"shuffle", "vnodes", CONF_COUNT, AT(shuffle.vnodes), 1, 65535, "256", "",
