@@ -274,7 +274,8 @@ static enum spool_take_result open_newest(struct spool_queue *q, struct error *e
         return SPOOL_TAKE_OPENED;
     }
     if (rc != ERR_NOT_FOUND) {
-        return error_set_text(err, SPOOL_TAKE_FAILED, reason.text);
+        (void)error_set_text(err, rc, reason.text);
+        return SPOOL_TAKE_FAILED;
     }
     spool_queue_cancel_plan(q);
     return spool_queue_end_file(q, 0, err) == 0 ? SPOOL_TAKE_GONE : SPOOL_TAKE_FAILED;
