@@ -82,16 +82,15 @@ class Text(ClusterTest):
         self.assertRegex(node.log(), r"a\\(u009b|\\x9b)b")
         self.assertNotIn("\u009b", said[0] + node.log())
 
-    def test_the_longest_line_is_read(self):
+    def test_lines_around_the_size_of_inihs_buffer_are_read(self):
         path = self.path("weft.ini")
-        for size, code in ((198, 0), (199, 0), (200, 78)):
+        for size in (198, 199, 200, 5000):
             line = "data_dir =" + "/a".rjust(size - len("data_dir ="))
             with open(path, "w", encoding="utf-8") as f:
                 f.write(f"[node]\n{line}\nname = {NAME}\n")
             result = subprocess.run(
                 [WEFT, "check-config", "--show", path],
                 capture_output=True, timeout=30, check=False)
-            self.assertEqual(result.returncode, code, result)
-            if code == 0:
-                self.assertIn(NAME, result.stdout.decode())
-                self.assertIn("/a", result.stdout.decode())
+            self.assertEqual(result.returncode, 0, result)
+            self.assertIn(NAME, result.stdout.decode())
+            self.assertIn("/a", result.stdout.decode())
