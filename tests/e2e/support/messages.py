@@ -1,4 +1,4 @@
-"""Recognizes the errors of the commands' input, which a command that succeeds must not print.
+"""Recognizes the errors of `weft send`, which it must not print if it succeeds.
 
 Errors and notices look alike on standard error, and a slow machine causes additional notices. The
 errors are therefore taken from the calls of error_set in the sources."""
@@ -15,7 +15,7 @@ CALL = re.compile(r'error_set\(\s*err,\s*ERR_\w+,\s*((?:"(?:[^"\\]|\\.)*"\s*)+)'
 DIRECTIVE = re.compile(r"%[-.*\d]*[hlz]*[a-z]?|\\.")
 PHRASE_MIN = 16  # A shorter phrase could also be a part of a notice.
 # With these arguments, a command reports bad input and carries on.
-TOLERANT = {"--skip-bad", "--listen", "pipe"}
+TOLERANT = {"--skip-bad", "--listen"}
 
 
 @functools.cache
@@ -31,8 +31,9 @@ def error_phrases() -> frozenset[str]:
 
 
 def check_no_error(command: Sequence[object], said: str | bytes) -> None:
-    """Fails if a command that has exited with 0 has printed an error."""
-    if not said or not TOLERANT.isdisjoint(command):
+    """Fails if a command that has exited with 0 has printed an error of its own. A sink may
+    quote the error of a source, so it is not checked."""
+    if not said or "send" not in command or not TOLERANT.isdisjoint(command):
         return
     text = said if isinstance(said, str) else said.decode(errors="replace")
     if any(phrase in text for phrase in error_phrases()):
