@@ -147,6 +147,8 @@ bool shuffle_congestion_is_stuck(
 /* Sends INTRODUCE, like shuffle_link_push. */
 int shuffle_introduction_push(struct shuffle_pool *pool, struct shuffle_link *link,
         const struct shuffle_wire_greet *greet);
+void shuffle_introduction_on_offer(
+        struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame);
 void shuffle_introduction_ended(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
 void shuffle_introduction_receive(

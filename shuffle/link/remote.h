@@ -65,10 +65,28 @@ struct shuffle_traffic {
     bool was_stuck; /* The previous link ended while it was stuck, and no PONG has come since. */
 };
 
+/* Each kind of attempt at an introduction has its own limit (introduction.h). */
+enum shuffle_attempt_kind {
+    SHUFFLE_ATTEMPT_FIRST,
+    SHUFFLE_ATTEMPT_RETRY,
+    SHUFFLE_ATTEMPT_AFTER_SILENCE,
+    SHUFFLE_ATTEMPT_KINDS,
+};
+
 /* This node's attempts to introduce itself to a remote (introduction.h). */
 struct shuffle_remote_introduction {
     bool is_requested;
+    uint64_t request_number; /* Orders the requests that have had no attempt yet. Otherwise 0. */
+
+    /* The latest attempt. */
     bool is_running;
+    enum shuffle_attempt_kind kind;
+    uint64_t history; /* What the attempt has reported as this node's commit history. */
+    uint64_t started_ms;
+    struct addr silent_addr; /* Its address if it has ended after a long silence, or ADDR_NONE. */
+
+    /* Since when the remote has been accepting introductions without becoming a member, or 0. */
+    uint64_t accepted_ms;
     uint64_t pause_ms;
     uint64_t next_ms; /* The earliest time for the next attempt. */
 };

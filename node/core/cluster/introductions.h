@@ -2,7 +2,16 @@
  *
  * A stale address must not merge two clusters. The handshake therefore checks the registered id,
  * the cluster's name and the key, and nodes that know different commit histories stay apart. The
- * other node's address never becomes a seed, so it does not count towards founding a history. */
+ * other node's address never becomes a seed, so it does not count towards founding a history.
+ *
+ * Gossip cannot be taken back, so a node that knows no history must choose one before it gossips
+ * with a node that has one. It *pledges* itself to the first history that it is offered, whichever
+ * side has connected, and from then on introduces itself as a node of that history. Its seeds may
+ * lead to another history, so it pledges nothing until one of them has answered.
+ *
+ * A node of release 0.16 that has a history refuses the question for its id, but accepts a node
+ * that reports the history 0. The newcomer then pledges itself to that one node, for long enough to
+ * learn the id from its gossip. */
 #pragma once
 
 #include "node/core/state/state.h"
