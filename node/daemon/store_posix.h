@@ -35,7 +35,7 @@
 
 enum {
     STORE_DECISIONS_MAX = 64, /* Older decisions are dropped. */
-    STORE_TEXT_MAX = 16 << 20, /* The size limit of STORE_COMMITS and STORE_VALUES. */
+    STORE_TEXT_MAX = 80 << 20, /* The size limit of STORE_COMMITS and STORE_VALUES. */
 };
 
 #define STORE_COMMITS "commits"

@@ -16,7 +16,6 @@
 #include "shuffle/exactly_once/tables/unfinished.h"
 #include "shuffle/sources_sinks/latest_placement.h"
 #include "shuffle/sources_sinks/sink.h"
-#include "shuffle/wire/passed_position.h"
 
 enum {
     /* The limit on the new sources that a sink records in one cut. Later cuts record the rest. */
@@ -72,12 +71,6 @@ static bool find_archived(const struct shuffle_streams *st, const struct shuffle
            st->commit->find_archived_name(st->options.owner, name, entry);
 }
 
-static bool is_incomplete(const struct shuffle_name *name)
-{
-    return name->position_at == name->records &&
-           bytes_equal_text(name->position, SHUFFLE_INCOMPLETE_POSITION);
-}
-
 /* ---- listed sources ---- */
 
 struct shuffle_job_name *shuffle_job_find_listed(
@@ -104,7 +97,7 @@ static void update_listed(struct shuffle_stage *stage, const struct shuffle_name
         return;
     }
     if (entry->ended != 0) {
-        state = is_incomplete(entry) ? SHUFFLE_NAME_INCOMPLETE : SHUFFLE_NAME_FINISHED;
+        state = shuffle_name_is_incomplete(entry) ? SHUFFLE_NAME_INCOMPLETE : SHUFFLE_NAME_FINISHED;
     }
     if (item->state != state) {
         item->state = state;
@@ -933,7 +926,7 @@ static bool has_incomplete_source(const struct shuffle_streams *st, const struct
     for (size_t i = 0; tracks_sources(sink) && i < st->commit->names->count; i++) {
         const struct shuffle_name *name = &st->commit->names->items[i];
 
-        if (has_ended_in_job(sink->stage, name) && is_incomplete(name)) {
+        if (has_ended_in_job(sink->stage, name) && shuffle_name_is_incomplete(name)) {
             return true;
         }
     }

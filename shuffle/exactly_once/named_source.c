@@ -21,6 +21,7 @@
 enum {
     REPEAT_MS = 500, /* the interval between two requests for a name */
     NOTIFY_MS = 1000, /* the delay before the program is told why it is waiting */
+    BEGINNING_LEVEL = 15, /* The protocol level of the nodes that store the beginning of a name. */
 };
 
 void shuffle_named_init(struct shuffle_source *source, struct bytes name)
@@ -80,11 +81,17 @@ static struct shuffle_name name_of(
             .number = source->number};
 }
 
-void shuffle_named_on_grant(
-        struct shuffle_streams *st, struct shuffle_source *source, uint32_t flags)
+void shuffle_named_on_grant(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_grant *grant)
 {
-    if (source->name != NULL && source->name->rerun == SHUFFLE_RERUN_OFFERED &&
-            (flags & SHUFFLE_GRANT_REPORTS_END) != 0) {
+    if (source->name == NULL) {
+        return;
+    }
+    if (grant->beginning != 0) {
+        source->name->beginning = grant->beginning;
+    }
+    if (source->name->rerun == SHUFFLE_RERUN_OFFERED &&
+            (grant->flags & SHUFFLE_GRANT_REPORTS_END) != 0) {
         source->name->rerun = SHUFFLE_RERUN_REPORTED;
         (void)shuffle_named_review(st, source);
     }
@@ -148,6 +155,9 @@ struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
         return name;
     }
     name.records = source->name->base_records + source->cut.records;
+    if (source->name->beginning != 0 && shuffle_members_have_level(&st->members, BEGINNING_LEVEL)) {
+        name.beginning = source->name->beginning;
+    }
     if (position != NULL) {
         name.position = bytes_of(position->data, position->size);
         name.position_at = source->name->base_records + position->records;
@@ -181,7 +191,8 @@ bool shuffle_named_rerun_request(
 static void grant_name(
         struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
 {
-    struct shuffle_wire_grant grant = {.taken = name->records, .has_ended = name->ended != 0};
+    struct shuffle_wire_grant grant = {
+            .taken = name->records, .has_ended = name->ended != 0, .beginning = name->beginning};
 
     source->name->is_granted = true;
     source->name->is_standby = false;
@@ -262,6 +273,40 @@ void shuffle_streams_name_removed(
     if (name->node != 0) {
         shuffle_streams_on_name_granted(st, now_ms, &released, name);
     }
+}
+
+static void refuse_condensed(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct shuffle_reason why;
+
+    (void)shuffle_reason_set(&why, SHUFFLE_REFUSED_INVALID, 0,
+            "the source \"%s\" finished long ago, and cannot be resumed; give new input a new "
+            "name, or to send everything again, run: weft forget source %s %s",
+            source->name->text, source->stage->name, source->name->text);
+    shuffle_notify_refused(st, source->program.client, &why);
+    shuffle_source_abandon(st, source);
+}
+
+bool shuffle_streams_on_name_condensed(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t number, uint64_t epoch)
+{
+    struct shuffle_source *source = st->sources;
+
+    shuffle_streams_enter(st, now_ms);
+    while (source != NULL && source->number != number) {
+        source = source->next;
+    }
+    if (source == NULL || source->name->is_granted) {
+        return false;
+    }
+    if (source->name->condensed_epoch == 0) {
+        source->name->condensed_epoch = epoch;
+    }
+    if (epoch == source->name->condensed_epoch) {
+        return true;
+    }
+    refuse_condensed(st, source);
+    return false;
 }
 
 void shuffle_streams_set_name_wait_reason(struct shuffle_streams *st, uint64_t now_ms,

@@ -14,7 +14,10 @@
  * new records, or until its program promises to report its end. The name is then reopened, and
  * stays unfinished if that program fails. If it succeeds without a record and without a sink, an
  * epoch without a cut finishes the name again. Until the name gets new records, any later rerun may
- * finish it in this way. */
+ * finish it in this way.
+ *
+ * A name that finished long ago may have been condensed, so that nobody knows where to resume. Its
+ * source is refused. */
 #pragma once
 
 #include "shuffle/exactly_once/tables/name_list.h"
@@ -37,6 +40,9 @@ struct shuffle_source_name {
     bool is_standby; /* the source is waiting because another source holds the name */
     uint64_t base_records; /* the records that earlier sources committed under this name */
     uint64_t base_ended; /* The epoch in which an earlier source finished under this name, or 0. */
+    uint64_t beginning; /* The latest hash of the name's first records from the program, or 0. */
+    /* This node's latest epoch when it first found the name condensed, or 0. */
+    uint64_t condensed_epoch;
     enum shuffle_rerun rerun;
     bool has_requested_end; /* The latest request was to finish the name, not to reopen it. */
     /* The input positions at which the client can resume. The record count of each position
@@ -64,9 +70,9 @@ void shuffle_named_init(struct shuffle_source *source, struct bytes name);
  * name. */
 bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Handles the flags of a GRANT from the source's program. */
-void shuffle_named_on_grant(
-        struct shuffle_streams *st, struct shuffle_source *source, uint32_t flags);
+/* Handles a GRANT from the source's program. */
+void shuffle_named_on_grant(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_grant *grant);
 
 /* Requests what a rerun needs next, and ends the source if its name has been finished without a
  * sink. Returns true if the source was freed. */
@@ -94,6 +100,12 @@ void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms
 /* Reports that a name has been removed from the table. `name` is its last entry. */
 void shuffle_streams_name_removed(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name);
+
+/* Reports that the name of the source with that number is condensed as of `epoch`. This node may
+ * have missed a `weft forget source`, so the source is refused only when a later epoch shows the
+ * same. Returns true if the source needs such an epoch. */
+bool shuffle_streams_on_name_condensed(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t number, uint64_t epoch);
 
 /* Reports why the source with that number has not been granted its name yet. `is_standby`
  * means that another source holds the name. */

@@ -10,8 +10,10 @@
  * user's name is evicted only while users hold more than half of the table, and the archive has
  * room. If no name can be evicted, the new source waits.
  *
- * While a node of a lower level than COMMIT_ARCHIVE_LEVEL takes part, all evicted names are
- * dropped. */
+ * The archive makes room by condensing its oldest entries, once all participants have
+ * COMMIT_EXTENDED_ARCHIVE_LEVEL. A condensed name is never granted. When even the condensed names
+ * have reached their limit, only users' new names wait. Disposable names can then move at most half
+ * a table of further names into the archive. */
 #pragma once
 
 #include "agreement/commit/state/state.h"
@@ -25,8 +27,8 @@ bool commit_name_plan_is_outdated(const struct commit *c, const struct shuffle_n
 /* Turns the noted requests into the changes of the next epoch. The caller frees the list. */
 struct shuffle_names commit_name_plan_make(struct commit *c);
 
-/* Returns whether these changes move a name into the archive. */
-bool commit_name_plan_archives(const struct commit *c, const struct shuffle_names *changes);
+/* Sets the fields of a value that describe what its changes of names do to the archive. */
+void commit_name_plan_mark_archiving(const struct commit *c, struct epoch_value *value);
 
 /* True for a request from the source that was granted a finished name. The request has the epoch of
  * that earlier end, and either reopens the name or finishes it again. */

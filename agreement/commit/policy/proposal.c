@@ -152,7 +152,6 @@ static enum commit_proposal propose(
             .generation = c->options.generation,
             .attempt = c->lead.attempts + 1,
             .has_cut = has_cut,
-            .archives_names = commit_name_plan_archives(c, &names),
             .placements = plan->placements,
             /* The plan is valid only for the kind of epoch that it was made for, with or without a
              * cut. If this epoch is of the other kind, the placements wait for a later one. */
@@ -164,6 +163,7 @@ static enum commit_proposal propose(
     struct bytes only[COMMIT_STAGES_MAX];
     bool has_value;
 
+    commit_name_plan_mark_archiving(c, &value);
     if (has_cut) {
         commit_schedule_choose_resting_stages(c, plan);
         value.only_stages = only;

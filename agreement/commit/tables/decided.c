@@ -193,8 +193,12 @@ static void apply_removal(struct commit_decided *d, struct commit_changes *chang
         commit_archive_remove(&d->archive, removal);
     } else if (removal->ended != COMMIT_EVICTED_EPOCH) {
         remove_name(d, changes, known, COMMIT_FORGOTTEN);
-    } else if (value->archives_names && known != NULL && !shuffle_name_is_disposable(known)) {
-        commit_archive_add(&d->archive, known);
+    } else if ((value->archives_names || value->extends_archive) && known != NULL &&
+               !shuffle_name_is_disposable(known)) {
+        /* A node that has applied epochs with release 0.16 may lack the beginning. */
+        archived = *known;
+        archived.beginning = value->extends_archive ? removal->beginning : 0;
+        commit_archive_add(&d->archive, &archived);
         remove_name(d, changes, known, COMMIT_ARCHIVED);
     } else {
         remove_name(d, changes, known, COMMIT_EVICTED);
@@ -237,6 +241,7 @@ static void apply_names(
             set_name(d, changes, name);
         }
     }
+    commit_archive_condense(&d->archive);
     if (!value->has_cut) {
         apply_notes(d, value);
     }
@@ -483,7 +488,7 @@ void commit_decided_check(const struct commit_decided *d)
     assert(d->cut_epoch <= commit_log_head(&d->log));
     assert((d->roster.history != 0) == (d->roster.voters_count > 0));
     assert(d->named_sources.count <= CONTROL_NAMES_MAX);
-    assert(d->archive.count <= COMMIT_ARCHIVE_NAMES_MAX);
+    assert(d->archive.entries_count <= COMMIT_ARCHIVE_ENTRIES_MAX);
     commit_partition_table_check(&d->partitions);
     for (size_t i = 1; i < d->log.count; i++) {
         assert(d->log.ranges[i - 1].last <= d->log.ranges[i].last);

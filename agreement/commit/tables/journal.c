@@ -35,7 +35,7 @@ enum {
     /* The maximum size of an item, without its value. */
     ITEM_OVERHEAD_BYTES = 1 + 4 * 8 + COMMIT_DELTA_OVERHEAD_BYTES,
     ROOM_PER_SNAPSHOT_BYTE = 4,
-    /* With this limit, the largest archive still leaves the file below 16 MiB. */
+    /* With this limit, the largest archive still leaves the file below 80 MiB. */
     ROOM_BYTES_MAX = 8 << 20,
 };
 

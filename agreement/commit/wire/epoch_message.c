@@ -15,8 +15,9 @@ enum {
     IN_ACCEPT_AND_DECIDED = 1 << EPOCH_ACCEPT | 1 << EPOCH_DECIDED,
     IN_CANCEL = 1 << EPOCH_CANCEL,
     IN_REFUSE = 1 << EPOCH_REFUSE,
-    /* These bits belong to no step, and stand for the forms of a state or a value. Release 0.15
-     * would ignore the archive, so the forms that concern it lack a field which 0.15 requires. */
+    /* These bits belong to no step, and stand for the forms of a state or a value. Each form lacks a
+     * field that another requires, so that a release which does not know it rejects the message or
+     * the stored file, instead of misreading it. */
     IN_WHOLE_STATE = OPTIONAL >> 1,
     IN_ABRIDGED_STATE = OPTIONAL >> 2,
     IN_STATE_WITH_ARCHIVE = OPTIONAL >> 3,
@@ -52,6 +53,7 @@ static const struct field VALUE_FIELDS[] = {
         {"attempt", DIGITS, V(attempt), 0, 0},
         {"cut", BOOLEAN, V(has_cut), 0, IN_VALUE_WITHOUT_ARCHIVING},
         {"archives", BOOLEAN, V(archives_names), 0, OPTIONAL},
+        {"extends", BOOLEAN, V(extends_archive), 0, OPTIONAL},
         {"keeper", DIGITS, V(keeper), 0, 0},
         {"place", PLACES, V(placements), V(placements_count), 0},
         {"members", ASCENDING_IDS, AT(prepare_cut.members), AT(prepare_cut.members_count),
@@ -201,7 +203,9 @@ static unsigned phases_of(const void *message)
     unsigned step = 1U << msg->kind;
 
     if (FORMATS[msg->kind].fields == VALUE_FIELDS) {
-        return msg->accept.archives_names ? step : step | IN_VALUE_WITHOUT_ARCHIVING;
+        bool archives = msg->accept.archives_names || msg->accept.extends_archive;
+
+        return archives ? step : step | IN_VALUE_WITHOUT_ARCHIVING;
     }
     if (FORMATS[msg->kind].fields != STATE_FIELDS) {
         return step;

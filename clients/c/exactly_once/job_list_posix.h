@@ -1,8 +1,8 @@
 /* The client's side of a job that lists its sources (shuffle/wire/job_names.h).
  *
- * A cluster with a node of release 0.15 drops its oldest finished names, so the sink's directory
- * remembers the latest frame SOURCES, and each ATTACH brings those states along. If the file is
- * lost, the job may wait for a dropped name. The cluster's entry for a name takes precedence.
+ * The sink's directory remembers the latest frame SOURCES, and each ATTACH brings those states
+ * along. They may be the only record of an end, because a cluster's stored state lacks the names
+ * that it evicted before it had an archive. The cluster's entry for a name takes precedence.
  *
  * Rule: a directory without any commit accepts the end of a source only if that file lists the
  * name. Any other end belongs to a job whose records went elsewhere. */

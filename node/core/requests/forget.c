@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "node/admission/destinations.h"
@@ -95,20 +96,20 @@ static void continue_forgetting_name(struct node *n, uint32_t client)
 static void log_removal(
         struct node *n, const struct shuffle_name *name, enum commit_removal removal)
 {
-    bool is_loss = removal == COMMIT_EVICTED && !shuffle_name_is_generated(name);
     const char *why = "while this node was away";
+    char count[sizeof("18446744073709551615 records")] = "finished long ago";
 
     if (removal == COMMIT_FORGOTTEN) {
         why = "on request";
     } else if (removal == COMMIT_EVICTED) {
-        why = is_loss ? "because the table of names is full, and a node still runs Weft 0.15"
-                      : "because the table of names is full";
+        why = "because the table of names is full";
     }
-    node_log(n, is_loss ? LOG_WARN : LOG_INFO,
-            "the source name %.*s of stage %.*s (%" PRIu64 " records) was removed %s%s",
+    if (!name->is_condensed) {
+        (void)snprintf(count, sizeof(count), "%" PRIu64 " records", name->records);
+    }
+    node_log(n, LOG_INFO, "the source name %.*s of stage %.*s (%s) was removed %s",
             (int)name->name.size, (const char *)name->name.data, (int)name->stage.size,
-            (const char *)name->stage.data, name->records, why,
-            is_loss ? "; sending its input again would duplicate them" : "");
+            (const char *)name->stage.data, count, why);
 }
 
 void node_on_source_name_removed(

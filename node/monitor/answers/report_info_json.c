@@ -185,6 +185,9 @@ static void add_name(struct json_object *row, const struct shuffle_name *name)
 {
     json_add_bytes(row, "stage", name->stage);
     json_add_bytes(row, "name", name->name);
+    if (name->is_condensed) {
+        return;
+    }
     json_add_number(row, "records", name->records);
     json_add_digits_or_null(row, "node", name->node);
     json_add_digits_or_null(row, "ended", name->ended);

@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "base/xmalloc.h"
+#include "shuffle/wire/passed_position.h"
 
 bool shuffle_name_has_same_source(const struct shuffle_name *a, const struct shuffle_name *b)
 {
@@ -16,6 +17,12 @@ bool shuffle_name_is_held_by(
 {
     return name->node == source->node && name->generation == source->generation &&
            name->number == source->number;
+}
+
+bool shuffle_name_is_incomplete(const struct shuffle_name *name)
+{
+    return name->position_at == name->records &&
+           bytes_equal_text(name->position, SHUFFLE_INCOMPLETE_POSITION);
 }
 
 bool shuffle_name_is_generated(const struct shuffle_name *name)

@@ -20,12 +20,17 @@ struct shuffle_name {
     struct bytes position;
     /* The number of records before the position. It never exceeds `records`. */
     uint64_t position_at;
+    /* A hash of the name's first records, which only the client libraries interpret
+     * (clients/c/sources_sinks/source_beginning.h), or 0. */
+    uint64_t beginning;
     /* Used only in a table of unfinished sources (shuffle/exactly_once/tables/unfinished.h). */
     uint64_t began;
     /* In a request or an epoch: the name is to be removed from the table. */
     bool is_removed;
     /* The name had finished after its present records, but a source has been started again. */
     bool is_reopened;
+    /* The cluster knows only that the name has finished (agreement/commit/tables/archive.h). */
+    bool is_condensed;
 };
 
 /* A list in which each pair of stage and name appears at most once. A zeroed struct is empty. */
@@ -39,6 +44,9 @@ bool shuffle_name_has_same_source(const struct shuffle_name *a, const struct shu
 
 bool shuffle_name_is_held_by(
         const struct shuffle_name *name, const struct shuffle_source_id *source);
+
+/* True if the name's source, which is a pipe, has ended without all its input. */
+bool shuffle_name_is_incomplete(const struct shuffle_name *name);
 
 /* True for names of 32 hexadecimal digits, which pipes and `send --from` generate. */
 bool shuffle_name_is_generated(const struct shuffle_name *name);

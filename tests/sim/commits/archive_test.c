@@ -13,6 +13,7 @@ enum {
     POOL_NAMES = 12,
     RUNS = 4,
     TROUBLE_STEPS = 60,
+    NAMES_PER_YEAR = 365 * 24 * 60,
 };
 
 #define CLUSTER_TEST(name) TEST_WITH(name, cluster_set_up, cluster_tear_down)
@@ -38,7 +39,7 @@ static void begin(struct cluster *c, uint64_t seed, size_t archived_names)
     full_tables_fill_archive(c->w, archived_names);
 }
 
-/* The names look like checksums, and so like the names that release 0.15 generates. */
+/* The names look like checksums, and so like generated names, except for their suffix. */
 static size_t start(struct cluster *c, uint64_t node, size_t number)
 {
     char name[WORLD_STAGE_BYTES];
@@ -118,14 +119,16 @@ CLUSTER_TEST(finished_names_never_send_again_under_random_faults)
     for (struct seeds s = seeds_from(1, RUNS); seeds_next(&s);) {
         size_t sources[POOL_NAMES];
         struct trouble t;
+        /* With every fourth seed, each eviction condenses another name. */
+        size_t old_names = s.seed % 4 == 0 ? COMMIT_ARCHIVE_ENTRIES_MAX : 0;
 
-        begin(c, s.seed, 0);
+        begin(c, s.seed, old_names);
         t = trouble_of(c->w, true);
         for (size_t i = 0; i < POOL_NAMES; i++) {
             sources[i] = start(c, 1, i);
             expect_exit(c->w, sources[i], WORLD_DONE, DONE_MS);
         }
-        assert_int_equal(archived_at(c, 1), POOL_NAMES - FREE_NAMES);
+        assert_int_equal(archived_at(c, 1), old_names + POOL_NAMES - FREE_NAMES);
         for (size_t step = 0; step < TROUBLE_STEPS; step++) {
             start_at_random(c, &t, sources);
             world_run(c->w, prng_below(t.chance, 3));
@@ -155,32 +158,117 @@ CLUSTER_TEST(finished_names_never_send_again_under_random_faults)
     }
 }
 
-CLUSTER_TEST(full_archive_admits_reruns_and_delays_new_names_until_a_stage_is_forgotten)
+static bool is_condensed(struct cluster *c, size_t number)
+{
+    char name[WORLD_STAGE_BYTES];
+
+    (void)snprintf(name, sizeof(name), "old-%zu", number);
+    return commit_archive_is_condensed(&commit_at(c->w, 1)->decided.archive,
+            &(struct shuffle_name){.stage = bytes_text("archive"), .name = bytes_text(name)});
+}
+
+/* Writes one of the names from full_tables_fill_archive that has been condensed. */
+static void find_condensed(struct cluster *c, char name[static WORLD_STAGE_BYTES])
+{
+    size_t number = 0;
+
+    while (!is_condensed(c, number)) {
+        assert_true(++number < COMMIT_ARCHIVE_ENTRIES_MAX);
+    }
+    (void)snprintf(name, WORLD_STAGE_BYTES, "old-%zu", number);
+}
+
+static size_t start_named(struct cluster *c, uint64_t node, const char *stage, const char *name)
+{
+    return world_checked_source(
+            c->w, &(struct world_source_options){
+                          .node = node, .stage = stage, .name = name, .sinks = 1, .records = 1});
+}
+
+static void expect_refused(struct cluster *c, uint64_t node, const char *name)
+{
+    size_t source = start_named(c, node, "archive", name);
+
+    expect_exit(c->w, source, WORLD_FAILED, DONE_MS);
+    assert_contains(world_program(c->w, source)->text, "finished long ago");
+}
+
+static size_t start_disposable(struct cluster *c, size_t number)
+{
+    char name[WORLD_STAGE_BYTES];
+
+    (void)snprintf(name, sizeof(name), "%024zx" SHUFFLE_DISPOSABLE_SUFFIX, number);
+    return start_named(c, 1, "orders", name);
+}
+
+CLUSTER_TEST(condensed_name_is_refused_until_it_is_forgotten)
+{
+    struct cluster *c = *state;
+    char name[WORLD_STAGE_BYTES];
+    char fields[2 * WORLD_STAGE_BYTES];
+    size_t source;
+
+    begin(c, 1, COMMIT_ARCHIVE_ENTRIES_MAX);
+    (void)world_recv(c->w, 2, "archive");
+    run_new(c, 0, FREE_NAMES + 2);
+    assert_int_equal(archived_at(c, 3), COMMIT_ARCHIVE_ENTRIES_MAX + 2);
+    assert_int_equal(run(c, 3, 0), RECORDS);
+    assert_false(warns(c, "archive"));
+    find_condensed(c, name);
+    expect_refused(c, 1, name);
+    expect_refused(c, 3, name);
+
+    /* Node 1 misses the removal, and must not refuse the source because of its stale archive. */
+    world_apply(c->w, 1, WORLD_KILL);
+    (void)snprintf(fields, sizeof(fields), "\"stage\":\"archive\",\"name\":\"%s\"", name);
+    assert_null(strstr(forget(c, fields, WORLD_DONE), "records"));
+    world_restart(c->w, 1, true);
+    assert_int_equal(archived_at(c, 1), COMMIT_ARCHIVE_ENTRIES_MAX + 2);
+    source = start_named(c, 1, "archive", name);
+    expect_exit(c->w, source, WORLD_DONE, DONE_MS);
+    cluster_finish(c, 3000);
+}
+
+/* Filling the archive would take minutes, so the nodes only count it as full. */
+static void add_to_groups_bytes(struct cluster *c, size_t bytes)
+{
+    for (uint64_t node = 1; node <= 3; node++) {
+        world_node(c->w, node)->commit.decided.archive.groups_bytes += bytes;
+    }
+}
+
+CLUSTER_TEST(full_archive_delays_only_the_new_names_of_users)
 {
     struct cluster *c = *state;
     size_t waiting;
 
-    begin(c, 1, COMMIT_ARCHIVE_NAMES_MAX - 1);
-    assert_true(warns(c, "weft forget source STAGE --all"));
+    begin(c, 1, COMMIT_ARCHIVE_ENTRIES_MAX);
     run_new(c, 0, FREE_NAMES + 1);
+    add_to_groups_bytes(c, COMMIT_ARCHIVE_GROUPS_BYTES_MAX - 1);
+    assert_true(warns(c, "weft forget source STAGE --all"));
     assert_int_equal(run(c, 3, 0), RECORDS);
     waiting = start(c, 3, 100);
+    for (size_t i = 0; i < 2; i++) {
+        expect_exit(c->w, start_disposable(c, i), WORLD_DONE, DONE_MS);
+    }
     world_run(c->w, 3000);
     assert_int_equal(world_program(c->w, waiting)->state, WORLD_WAITING);
-    assert_non_null(strstr(world_program(c->w, waiting)->state_text, "STAGE --all"));
-    assert_non_null(strstr(forget(c, "\"stage\":\"archive\",\"all\":true", WORLD_DONE), ":31999"));
+    assert_contains(world_program(c->w, waiting)->state_text, "STAGE --all");
+    assert_contains(forget(c, "\"stage\":\"archive\",\"all\":true", WORLD_DONE), ":32000");
     expect_exit(c->w, waiting, WORLD_DONE, DONE_MS);
-    assert_false(warns(c, "--all"));
     assert_int_equal(run(c, 3, 1), RECORDS);
     (void)forget(c, "\"stage\":\"x\",\"all\":true", WORLD_FAILED);
     cluster_finish(c, 3000);
 }
 
-CLUSTER_TEST(largest_archive_reaches_an_empty_node_and_survives_a_power_failure)
+/* A long run has the archive of a year with one name a minute. */
+CLUSTER_TEST(large_archive_reaches_an_empty_node_and_survives_a_power_failure)
 {
+    const size_t names = repeat_is_long() ? NAMES_PER_YEAR : COMMIT_ARCHIVE_ENTRIES_MAX + 1000;
     struct cluster *c = *state;
+    char name[WORLD_STAGE_BYTES];
 
-    begin(c, 1, COMMIT_ARCHIVE_NAMES_MAX - POOL_NAMES);
+    begin(c, 1, names);
     world_apply(c->w, 3, WORLD_KILL);
     run_new(c, 0, FREE_NAMES + 2);
     world_restart(c->w, 3, false);
@@ -189,22 +277,19 @@ CLUSTER_TEST(largest_archive_reaches_an_empty_node_and_survives_a_power_failure)
     for (uint64_t node = 1; node <= 3; node++) {
         world_apply(c->w, node, WORLD_LOSE);
         world_restart(c->w, node, true);
-        assert_int_equal(archived_at(c, node), COMMIT_ARCHIVE_NAMES_MAX - POOL_NAMES + 2);
+        assert_int_equal(archived_at(c, node), names + 2);
     }
+    find_condensed(c, name);
+    expect_refused(c, 3, name);
 }
 
 CLUSTER_TEST(disposable_names_leave_no_trace)
 {
     struct cluster *c = *state;
-    char name[WORLD_STAGE_BYTES];
 
     begin(c, 1, 0);
     for (size_t i = 0; i < POOL_NAMES; i++) {
-        const struct world_source_options options = {
-                .node = 1, .stage = "orders", .name = name, .sinks = 1, .records = 1};
-
-        (void)snprintf(name, sizeof(name), "%024zx" SHUFFLE_DISPOSABLE_SUFFIX, i);
-        expect_exit(c->w, world_checked_source(c->w, &options), WORLD_DONE, DONE_MS);
+        expect_exit(c->w, start_disposable(c, i), WORLD_DONE, DONE_MS);
     }
     assert_int_equal(archived_at(c, 1), 0);
 }
@@ -216,19 +301,75 @@ static void set_level(struct cluster *c, uint64_t node, const char *level)
     world_run(c->w, 3000);
 }
 
-CLUSTER_TEST(archive_begins_when_no_live_node_has_a_lower_level)
+CLUSTER_TEST(names_are_condensed_when_no_live_node_has_a_lower_level)
+{
+    struct cluster *c = *state;
+    size_t waiting;
+
+    begin(c, 1, COMMIT_ARCHIVE_ENTRIES_MAX - 1);
+    set_level(c, 3, "14");
+    run_new(c, 0, FREE_NAMES + 1);
+    assert_int_equal(run(c, 3, 0), RECORDS);
+    waiting = start(c, 2, 100);
+    world_run(c->w, 3000);
+    assert_contains(world_program(c->w, waiting)->state_text, "upgrade them");
+    assert_false(commit_archive_is_extended(&commit_at(c->w, 1)->decided.archive));
+    set_level(c, 3, "15");
+    expect_exit(c->w, waiting, WORLD_DONE, DONE_MS);
+    assert_int_equal(archived_at(c, 1), COMMIT_ARCHIVE_ENTRIES_MAX + 1);
+    set_level(c, 1, "14");
+    assert_int_equal(leader_at(c->w, 3), 2);
+    assert_true(warns(c, "node 1 takes no part in commits"));
+    assert_int_equal(run(c, 3, 1), RECORDS);
+}
+
+/* Runs a slow source that reports this beginning. */
+static void run_with_beginning(struct cluster *c, const char *name, uint64_t beginning)
+{
+    size_t source = world_checked_source(c->w,
+            &(struct world_source_options){
+                    .node = 1, .stage = "orders", .name = name, .sinks = 1, .pace_us = 100000});
+    struct world_program *program = world_program(c->w, source);
+
+    world_run(c->w, 2000);
+    assert_int_equal(program->state, WORLD_RUNNING);
+    world_put(
+            c->w, program, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.beginning = beginning});
+    program->records_max = program->sent + RECORDS;
+    expect_exit(c->w, source, WORLD_DONE, DONE_MS);
+    world_run(c->w, 1000);
+}
+
+static uint64_t beginning_at(struct cluster *c, uint64_t node, const char *name)
+{
+    const struct shuffle_name wanted = {.stage = bytes_text("orders"), .name = bytes_text(name)};
+    struct shuffle_name archived;
+    const struct shuffle_name *entry =
+            commit_recall_name(commit_at(c->w, node), &wanted, &archived);
+
+    assert_non_null(entry);
+    return entry->beginning;
+}
+
+CLUSTER_TEST(beginning_is_stored_at_level_15_and_survives_reruns_and_the_archive)
 {
     struct cluster *c = *state;
 
     begin(c, 1, 0);
-    set_level(c, 3, "13");
-    run_new(c, 0, FREE_NAMES + 1);
-    assert_int_equal(archived_at(c, 1), 0);
     set_level(c, 3, "14");
-    run_new(c, 100, 1);
-    assert_int_equal(archived_at(c, 1), 1);
-    set_level(c, 1, "13");
-    assert_int_equal(leader_at(c->w, 3), 2);
-    assert_true(warns(c, "node 1 takes no part in commits"));
-    assert_int_equal(run(c, 3, 1), RECORDS);
+    run_with_beginning(c, "early", 0x1110);
+    assert_int_equal(beginning_at(c, 2, "early"), 0);
+    set_level(c, 3, "15");
+    run_with_beginning(c, "import", 0x2210);
+    run_with_beginning(c, "import", 0);
+    run_new(c, 0, FREE_NAMES);
+    assert_int_equal(commit_at(c->w, 1)->decided.archive.beginnings_count, 1);
+    world_apply(c->w, 3, WORLD_KILL);
+    world_restart(c->w, 3, false);
+    assert_int_equal(run(c, 3, 0), RECORDS);
+    assert_int_equal(beginning_at(c, 3, "import"), 0x2210);
+    run_with_beginning(c, "import", 0);
+    assert_int_equal(commit_at(c->w, 1)->decided.archive.beginnings_count, 0);
+    assert_int_equal(beginning_at(c, 3, "import"), 0x2210);
+    cluster_finish(c, 3000);
 }

@@ -1,5 +1,7 @@
 #include "tests/sim/commits/full_tables.h"
 
+#include <stdlib.h>
+
 #include "agreement/commit/acceptor/messenger.h"
 #include "shuffle/exactly_once/tables/unfinished.h"
 
@@ -83,10 +85,30 @@ void full_tables_fill(struct world *w, size_t names)
     await_same_stored_state(w);
 }
 
-void full_tables_fill_archive(struct world *w, size_t names)
+/* Returns a listing of an archive with that many names. The caller frees its data. */
+static struct writer make_archive(size_t names)
 {
     const uint8_t position[SHUFFLE_POSITION_MAX] = {0};
+    struct commit_archive archive = {.count = 0};
+    struct writer listing = {.data = NULL};
     char text[SHUFFLE_STAGE_MAX + 1];
+
+    for (size_t i = 0; i < names; i++) {
+        (void)snprintf(text, sizeof(text), "old-%zu", i);
+        commit_archive_add(&archive, &(struct shuffle_name){.stage = bytes_text("archive"),
+                                             .name = bytes_text(text),
+                                             .ended = OLD_EPOCH,
+                                             .position = bytes_of(position, sizeof(position))});
+        commit_archive_condense(&archive);
+    }
+    (void)commit_archive_list(&archive, bytes_of(NULL, 0), SIZE_MAX, &listing);
+    commit_archive_close(&archive);
+    return listing;
+}
+
+void full_tables_fill_archive(struct world *w, size_t names)
+{
+    struct writer listing = make_archive(names);
 
     await_same_stored_state(w);
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
@@ -95,18 +117,13 @@ void full_tables_fill_archive(struct world *w, size_t names)
         if (c == NULL) {
             continue;
         }
-        while (c->decided.archive.count < names) {
-            (void)snprintf(text, sizeof(text), "old-%zu", c->decided.archive.count);
-            commit_archive_add(
-                    &c->decided.archive, &(struct shuffle_name){.stage = bytes_text("archive"),
-                                                 .name = bytes_text(text),
-                                                 .ended = OLD_EPOCH,
-                                                 .position = bytes_of(position, sizeof(position))});
-        }
+        (void)commit_archive_receive(&c->decided.archive, writer_bytes(&listing));
+        commit_archive_load(&c->decided.archive, writer_bytes(&listing));
         commit_journal_abandon_file(&c->disk.journal);
         c->disk.changed_version++;
         node_leave_fast_path(world_node(w, i));
     }
+    free(listing.data);
     await_same_stored_state(w);
 }
 

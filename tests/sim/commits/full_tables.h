@@ -9,7 +9,7 @@
 void full_tables_fill(struct world *w, size_t names);
 
 /* Adds names of the stage "archive", with the longest positions, to the archive of each running
- * node, under the same conditions. */
+ * node, under the same conditions. They are "old-0", "old-1" and so on. */
 void full_tables_fill_archive(struct world *w, size_t names);
 
 /* Fills the tables completely for some seeds, and gives them an archive. That slows a run down, so

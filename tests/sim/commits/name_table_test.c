@@ -269,7 +269,8 @@ CLUSTER_TEST(largest_table_reaches_a_new_node)
                                                .records = UINT64_MAX,
                                                .ended = 2,
                                                .position = bytes_of(position, sizeof(position)),
-                                               .position_at = UINT64_MAX});
+                                               .position_at = UINT64_MAX,
+                                               .beginning = UINT64_MAX});
             shuffle_unfinished_add(&world_node(c->w, node)->commit.decided.unfinished,
                     &(struct shuffle_name){.stage = bytes_text(name),
                             .name = bytes_text(name),

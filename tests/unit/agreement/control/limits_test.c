@@ -83,7 +83,8 @@ static void fill_stages(struct parts *p, bool is_long)
                 .stage = stage, .text = bytes_of(p->filler, is_long ? STAGE_REASON_BYTES - 1 : 0)};
         p->lagging[i] = (struct control_stage_epoch){stage, n};
         p->names[i] = (struct shuffle_name){stage, stage, n, n, n, n, n,
-                bytes_of(p->filler, is_long ? SHUFFLE_POSITION_MAX : 0), n, n, is_long, is_long};
+                bytes_of(p->filler, is_long ? SHUFFLE_POSITION_MAX : 0), n, n, n, is_long, is_long,
+                false};
         p->partitions[i] = (struct shuffle_partition){
                 .count = is_long ? SHUFFLE_PARTITIONS_MAX : 1, .holder = {n, n, n}, .epoch = n};
         memcpy(p->partitions[i].stage, stage.data, stage.size);
