@@ -28,6 +28,7 @@ TABLE = [
     ("nodes/expect", scenarios.cluster, {"expect": 3}, "0.1 0.2 0.3 0.4 0.15 0.16"),
     ("nodes/keys", scenarios.rotated_key, {}, "0.2 0.15 0.16"),
     ("nodes/destination", scenarios.destination, {}, "0.6 0.7 0.15"),
+    ("nodes/archive", scenarios.full_archive, {}, "0.16"),
     ("output/finished", scenarios.finished_output, {}, "0.2 0.3 0.4 0.15 0.16"),
     ("output/committed", scenarios.unsettled_output, {"commits": True}, "0.2 0.3 0.4 0.15 0.16"),
     ("output/undecided", scenarios.unsettled_output, {"commits": False}, "0.2 0.3 0.4 0.15 0.16"),

@@ -74,6 +74,16 @@ with socket.socket(socket.AF_UNIX) as node:
     node.sendall(stream.output)
     time.sleep(600)
 """
+# This finishes the sources "filler-N" of a range, without records.
+FILLER = """
+import concurrent.futures, sys, weft
+node = weft.connect(sys.argv[1])
+def finish(number):
+    with node.source("filler", name=f"filler-{number}"):
+        pass
+with concurrent.futures.ThreadPoolExecutor(96) as threads:
+    list(threads.map(finish, range(int(sys.argv[2]), int(sys.argv[3]))))
+"""
 PICKLER = """
 import pickle, sys, weft
 public = {name: getattr(weft, name) for name in weft.__all__}
@@ -179,6 +189,25 @@ def destination(run):
                lambda: values.exists() and b"weft:destinations" in values.read_bytes())
     node.freeze()
     worker.kill()
+
+
+def full_archive(run):
+    """A node whose table and archive of source names are full. "oldest" is the first archived name,
+    and "recent" is one of the last, which only the entries of the journal contain."""
+    def send_and_fill(node, name, lines, first, end):
+        sinks = [run.sink(node, "--follow"),
+                 run.sink(node, "--follow", "--commit-interval", "1ms",
+                          directory=run.path("filler"), stage="filler")]
+        run.send_well(node, joined(lines), "--name", name)
+        run.assertEqual(run.python(FILLER, node.socket, str(first), str(end)).wait(), DONE)
+        for sink in sinks:
+            sink.stop()
+
+    send_and_fill(run.start(), "oldest", records(0, 5), 0, 31_900)
+    run.nodes[0].stop()
+    node = run.start()
+    send_and_fill(node, "recent", records(5, 10), 31_900, 33_022)
+    run.assertEqual(node.info()["commits"]["archived_names"], 32_000)
 
 
 def finished_output(run):
