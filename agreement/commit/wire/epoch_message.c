@@ -15,9 +15,9 @@ enum {
     IN_ACCEPT_AND_DECIDED = 1 << EPOCH_ACCEPT | 1 << EPOCH_DECIDED,
     IN_CANCEL = 1 << EPOCH_CANCEL,
     IN_REFUSE = 1 << EPOCH_REFUSE,
-    /* These bits belong to no step, and stand for the forms of a state or a value. Each form lacks a
-     * field that another requires, so that a release which does not know it rejects the message or
-     * the stored file, instead of misreading it. */
+    /* These bits belong to no step, and stand for the forms of a state or a value. Each form lacks
+     * a field that another requires, so that a release which does not know it rejects the message
+     * or the stored file, instead of misreading it. */
     IN_WHOLE_STATE = OPTIONAL >> 1,
     IN_ABRIDGED_STATE = OPTIONAL >> 2,
     IN_STATE_WITH_ARCHIVE = OPTIONAL >> 3,

@@ -89,7 +89,7 @@ class RollingUpgrade(StoredTest):
         self.assertIn(b"finished long ago", refused.stderr)
         self.await_lines(12)
 
-        # The first node has the fingerprint in its snapshot, and the third in its journal's entries.
+        # The first node has the fingerprint in its snapshot, and the third in a later entry.
         for number, node in ((1, upgraded), (3, third)):
             node.stop()
             downgraded = self.start_old(number, wait=False)

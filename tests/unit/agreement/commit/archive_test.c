@@ -18,7 +18,7 @@ enum {
 
 static const char *const STAGE_NAMES[STAGES] = {"orders", "clicks", "audit"};
 
-/* Returns a finished name, which points into `text`. Names with lower numbers have ended earlier. */
+/* Returns a finished name, which points into `text`. Lower numbers have ended earlier. */
 static struct shuffle_name name_of(size_t number, char text[static NAME_BYTES])
 {
     (void)snprintf(text, NAME_BYTES, "import-%zu", number);
@@ -135,7 +135,7 @@ static void decide(struct commit *c, const struct shuffle_names *names, bool has
     control_memory_close(&memory);
 }
 
-/* Requests the name. If the leader grants it, its source finishes. Returns whether it was granted. */
+/* Requests the name, and returns whether the leader grants it. Its source then finishes. */
 static bool run_source(struct commit *c, size_t number)
 {
     char text[NAME_BYTES];
