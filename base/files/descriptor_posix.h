@@ -13,6 +13,12 @@
 enum {
     FILE_MODE = 0666,
     DIRECTORY_MODE = 0777,
+
+    /* A private directory holds records that only Weft reads. Its contents keep the permissions of
+     * the group, so that an administrator can prepare a directory for several accounts. */
+    PRIVATE_DIRECTORY_MODE = 0700,
+    PRIVATE_SUBDIRECTORY_MODE = 0770,
+    PRIVATE_FILE_MODE = 0660,
 };
 
 /* Closes `*fd` unless it is negative, and sets it to -1. Preserves errno. */

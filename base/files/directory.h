@@ -64,6 +64,7 @@ struct directory {
     const struct directory_ops *ops;
     const char *path; /* The directory's name in messages; borrowed. */
     int fd; /* The open directory of the POSIX implementation. */
+    bool is_private; /* The POSIX implementation gives others no access to new entries. */
     void *context; /* The state of any other implementation. */
     int error; /* The errno value of the latest operation that failed. */
 };

@@ -26,6 +26,9 @@ static int result(struct directory *d, bool is_success)
 
 static int open_file(const struct directory *d, const char *name, int flags)
 {
+    if (d->is_private && (flags & O_CREAT) != 0) {
+        return descriptor_create(d->fd, name, flags, PRIVATE_FILE_MODE);
+    }
     return openat(d->fd, name, flags | O_CLOEXEC, FILE_MODE);
 }
 
@@ -113,7 +116,9 @@ static int write_file(struct directory *d, const char *name, struct bytes conten
 
 static int make_directory(struct directory *d, const char *name)
 {
-    return result(d, mkdirat(d->fd, name, DIRECTORY_MODE) == 0);
+    mode_t mode = d->is_private ? PRIVATE_SUBDIRECTORY_MODE : DIRECTORY_MODE;
+
+    return result(d, mkdirat(d->fd, name, mode) == 0);
 }
 
 static int rename_replacing(struct directory *d, const char *from, const char *to)

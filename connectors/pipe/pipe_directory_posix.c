@@ -202,7 +202,7 @@ static int lock_directory(struct pipe_directory *d, struct status_reporter *repo
 
     progress_init(&progress, d->options->send.shows_progress, false, NULL);
     (void)error_set(&reason, 0, SINK_DIR_AWAITED, d->path);
-    while (directory_lock(d->fd, &d->lock_fd) != 0) {
+    while (directory_lock(d->fd, PRIVATE_FILE_MODE, &d->lock_fd) != 0) {
         if (errno != EWOULDBLOCK) {
             return fail_in_directory(d, "lock", DIRECTORY_LOCK_FILE);
         }
@@ -230,6 +230,7 @@ static int take_over(struct pipe_directory *d, struct error *err)
     uint64_t token;
     int rc;
 
+    directory.is_private = true;
     d->fence = (struct fence){.directory = directory};
     d->files = (struct pipe_files){.directory = directory,
             .fence = &d->fence,
@@ -252,6 +253,11 @@ static int take_over(struct pipe_directory *d, struct error *err)
     return rc == 0 ? pipe_files_check_stage(&d->files, err) : rc;
 }
 
+static bool make_subdirectory(const char *path)
+{
+    return mkdir(path, PRIVATE_SUBDIRECTORY_MODE) == 0 || errno == EEXIST;
+}
+
 int pipe_directory_open(struct pipe_directory *d, const struct pipe_options *options,
         struct status_reporter *reporter)
 {
@@ -265,14 +271,14 @@ int pipe_directory_open(struct pipe_directory *d, const struct pipe_options *opt
             .spool = SPOOL_CLOSED};
     (void)snprintf(d->in, sizeof(d->in), "%s/" PIPE_IN, d->path);
     (void)snprintf(d->out, sizeof(d->out), "%s/" PIPE_OUT, d->path);
-    if (mkdir(d->path, DIRECTORY_MODE) != 0 && errno != EEXIST) {
+    if (mkdir(d->path, PRIVATE_DIRECTORY_MODE) != 0 && errno != EEXIST) {
         return fail_in_directory(d, "create", "");
     }
     d->fd = open(d->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (d->fd < 0) {
         return fail_in_directory(d, "open", "");
     }
-    if (access(d->path, W_OK) != 0 || (mkdir(d->in, DIRECTORY_MODE) != 0 && errno != EEXIST)) {
+    if (access(d->path, W_OK) != 0 || !make_subdirectory(d->in) || !make_subdirectory(d->out)) {
         return fail_in_directory(d, "create files in", "");
     }
     code = check_partition(d);

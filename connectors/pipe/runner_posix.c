@@ -184,8 +184,8 @@ static int open_output(struct runner *r, struct error *err)
     if (fence_check(&r->dir->fence, err) != 0) {
         return ERR_DENIED;
     }
-    r->filter.out_fd = openat(
-            r->dir->fd, r->dir->fence.output, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+    r->filter.out_fd =
+            descriptor_create(r->dir->fd, r->dir->fence.output, O_RDWR | O_EXCL, PRIVATE_FILE_MODE);
     if (r->filter.out_fd < 0) {
         return fail_output(r, "create", err);
     }

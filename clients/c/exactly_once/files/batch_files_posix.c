@@ -349,7 +349,7 @@ int batch_files_unlink(struct batch_files *f, uint64_t epoch, struct error *err)
     }
     /* Advance the marker before removing files, so that a crash cannot hide a removal. */
     last = file_of_batch(f, &f->names[count - 1]);
-    epoch_marker_advance(f->fd, EPOCH_MARKER_REMOVED, &f->removed, &last);
+    epoch_marker_advance(f->fd, PRIVATE_FILE_MODE, EPOCH_MARKER_REMOVED, &f->removed, &last);
     f->removed = last;
     f->needs_sync = true;
     for (size_t i = 0; i < count; i++) {

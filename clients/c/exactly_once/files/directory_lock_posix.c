@@ -8,10 +8,10 @@
 
 /* NFS grants an exclusive lock only on a file that is open for writing. A local file system also
  * accepts a read-only descriptor, which is all that we may get for the file of another user. */
-static int open_file(int parent_fd)
+static int open_file(int parent_fd, mode_t mode)
 {
     const int flags = O_NOFOLLOW | O_CLOEXEC;
-    int fd = descriptor_create(parent_fd, DIRECTORY_LOCK_FILE, O_RDWR | O_EXCL, FILE_MODE);
+    int fd = descriptor_create(parent_fd, DIRECTORY_LOCK_FILE, O_RDWR | O_EXCL, mode);
 
     if (fd < 0 && errno == EEXIST) {
         fd = openat(parent_fd, DIRECTORY_LOCK_FILE, O_RDWR | flags);
@@ -32,7 +32,7 @@ static bool try_lock(int fd)
     return fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0;
 }
 
-int directory_lock(int parent_fd, int *lock_fd)
+int directory_lock(int parent_fd, mode_t mode, int *lock_fd)
 {
     bool is_locked = try_lock(*lock_fd);
 
@@ -40,7 +40,7 @@ int directory_lock(int parent_fd, int *lock_fd)
         return -1;
     }
     if (!is_locked || !is_lock_file(parent_fd, *lock_fd)) {
-        int fd = open_file(parent_fd);
+        int fd = open_file(parent_fd, mode);
 
         is_locked = try_lock(fd);
         directory_unlock(lock_fd);

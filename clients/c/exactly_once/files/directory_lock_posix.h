@@ -11,14 +11,17 @@
  * waiting process keeps the old file open until then, so that it cannot overtake the holder. */
 #pragma once
 
+#include <sys/types.h>
+
 #define DIRECTORY_LOCK_FILE ".lock"
 
 /* Tries to lock the file in the directory `parent_fd`, without waiting. `*lock_fd` must be -1 or
  * the result of an earlier call. Returns 0, or else -1 with errno and no lock held. EWOULDBLOCK
  * means that another process holds the lock.
  *
- * The caller must close `*lock_fd` even after a failure. Closing it releases the lock. */
-int directory_lock(int parent_fd, int *lock_fd);
+ * A new lock file gets the permissions `mode`. The caller must close `*lock_fd` even after a
+ * failure. Closing it releases the lock. */
+int directory_lock(int parent_fd, mode_t mode, int *lock_fd);
 
 /* Releases the lock, closes the file, and preserves errno. A forked child must close its descriptor
  * instead, because this function would release the lock of its parent too. */

@@ -31,8 +31,8 @@ bool epoch_marker_read(int fd, struct bytes stage, const char *suffix, struct co
     return listing_close(&list) || listing_was_removed(&list);
 }
 
-void epoch_marker_advance(
-        int fd, const char *suffix, const struct commit_file *known, const struct commit_file *file)
+void epoch_marker_advance(int fd, mode_t mode, const char *suffix, const struct commit_file *known,
+        const struct commit_file *file)
 {
     char name[EPOCH_MARKER_NAME_BYTES];
     char known_name[EPOCH_MARKER_NAME_BYTES];
@@ -55,7 +55,7 @@ void epoch_marker_advance(
     }
     (void)listing_close(&list);
     if (list.stream != NULL && !is_recorded) {
-        int created = descriptor_create(fd, name, O_WRONLY | O_EXCL, FILE_MODE);
+        int created = descriptor_create(fd, name, O_WRONLY | O_EXCL, mode);
 
         descriptor_close(&created);
     }

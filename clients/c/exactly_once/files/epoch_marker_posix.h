@@ -11,6 +11,8 @@
  * one is valid; the next advance merges them. */
 #pragma once
 
+#include <sys/types.h>
+
 #include "clients/c/exactly_once/files/commit_files.h"
 
 #define EPOCH_MARKER_LATEST ".latest"
@@ -30,6 +32,6 @@ bool epoch_marker_read(int fd, struct bytes stage, const char *suffix, struct co
 
 /* Advances the marker to `file`, unless it is already at that epoch or a later one. `known` is
  * NULL, or where the marker probably is. If it is there, the directory is not listed, and other
- * markers of the same kind are not merged. */
-void epoch_marker_advance(int fd, const char *suffix, const struct commit_file *known,
+ * markers of the same kind are not merged. A new marker gets the permissions `mode`. */
+void epoch_marker_advance(int fd, mode_t mode, const char *suffix, const struct commit_file *known,
         const struct commit_file *file);

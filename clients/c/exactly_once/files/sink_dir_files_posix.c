@@ -491,7 +491,7 @@ void sink_dir_note_latest(struct sink_dir *dir, const struct commit_file *file)
     /* Only a private directory has one writer, and it may have too many batches to be listed. */
     const struct commit_file *known = is_output(dir) ? NULL : &dir->latest;
 
-    epoch_marker_advance(work_directory(dir), EPOCH_MARKER_LATEST, known, file);
+    epoch_marker_advance(work_directory(dir), file_mode(dir), EPOCH_MARKER_LATEST, known, file);
     if (file->epoch > dir->latest.epoch) {
         dir->latest = *file;
     }

@@ -21,6 +21,11 @@ static inline bool is_output(const struct sink_dir *dir)
     return dir->suffix != NULL;
 }
 
+static inline mode_t file_mode(const struct sink_dir *dir)
+{
+    return is_output(dir) ? FILE_MODE : PRIVATE_FILE_MODE;
+}
+
 /* Returns the directory that holds the unfinished files and the markers. */
 static inline int work_directory(const struct sink_dir *dir)
 {

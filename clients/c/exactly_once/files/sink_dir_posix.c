@@ -223,7 +223,7 @@ static int sync_parent(const struct sink_dir *dir)
 
 int sink_dir_open(struct sink_dir *dir, struct error *err)
 {
-    bool is_new = mkdir(dir->path, DIRECTORY_MODE) == 0;
+    bool is_new = mkdir(dir->path, is_output(dir) ? DIRECTORY_MODE : PRIVATE_DIRECTORY_MODE) == 0;
 
     if (!is_new && errno != EEXIST) {
         return sink_dir_fail(dir, "create the directory", "", err);
@@ -299,7 +299,7 @@ int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, con
 
     assert(file->fd < 0);
     (void)snprintf(file->name, sizeof(file->name), "%s", name);
-    file->fd = openat(parent, name, O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, FILE_MODE);
+    file->fd = openat(parent, name, O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, file_mode(dir));
     if (file->fd < 0) {
         return is_missing(errno)
                        ? SINK_GONE
@@ -365,7 +365,7 @@ static int create_marker(struct sink_dir *dir, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
     int fd = openat(work_directory(dir), name_marker(dir, dir->partition, name),
-            O_RDONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, FILE_MODE);
+            O_RDONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, file_mode(dir));
 
     if (fd < 0) {
         return sink_dir_fail(dir, "create the partition's marker in", "", err);
@@ -456,7 +456,7 @@ static int try_lock(struct sink_dir *dir, struct error *err)
     const char *name =
             is_output(dir) ? SINK_DIR_HIDDEN "/" DIRECTORY_LOCK_FILE : DIRECTORY_LOCK_FILE;
 
-    if (directory_lock(work_directory(dir), &dir->lock_fd) == 0) {
+    if (directory_lock(work_directory(dir), file_mode(dir), &dir->lock_fd) == 0) {
         return SINK_LOCKED;
     }
     return errno == EWOULDBLOCK ? SINK_HELD : sink_dir_fail(dir, "lock", name, err);
@@ -528,7 +528,8 @@ int sink_dir_restore_partition(struct sink_dir *dir, struct error *err)
         return ERR_IO;
     }
     if (dir->latest.epoch != 0) {
-        epoch_marker_advance(work_directory(dir), EPOCH_MARKER_LATEST, NULL, &dir->latest);
+        epoch_marker_advance(
+                work_directory(dir), file_mode(dir), EPOCH_MARKER_LATEST, NULL, &dir->latest);
     }
     return sink_dir_sync(dir, err);
 }

@@ -310,14 +310,14 @@ TEST_WITH(waiting_process_cannot_overtake_a_holder_whose_lock_file_is_deleted, b
     int holder = -1;
     int waiter = -1;
 
-    assert_int_equal(directory_lock(parent, &holder), 0);
-    assert_int_equal(directory_lock(parent, &waiter), -1);
+    assert_int_equal(directory_lock(parent, 0600, &holder), 0);
+    assert_int_equal(directory_lock(parent, 0600, &waiter), -1);
     assert_int_equal(unlinkat(parent, DIRECTORY_LOCK_FILE, 0), 0);
-    assert_int_equal(directory_lock(parent, &waiter), -1);
-    assert_int_equal(directory_lock(parent, &holder), 0);
-    assert_int_equal(directory_lock(parent, &waiter), -1);
+    assert_int_equal(directory_lock(parent, 0600, &waiter), -1);
+    assert_int_equal(directory_lock(parent, 0600, &holder), 0);
+    assert_int_equal(directory_lock(parent, 0600, &waiter), -1);
     directory_unlock(&holder);
-    assert_int_equal(directory_lock(parent, &waiter), 0);
+    assert_int_equal(directory_lock(parent, 0600, &waiter), 0);
     directory_unlock(&waiter);
     assert_int_equal(close(parent), 0);
 }
@@ -332,7 +332,7 @@ TEST_WITH(standby_reads_its_number_only_after_it_has_the_lock, begin, end)
     put(".words.2-of-3.partition", BYTES(""));
     put("words-000000000001-1", BYTES(HEAD "\1\0\0\0a"));
     put("words-000000000002-1", BYTES(HEAD "\1\0\0\0b"));
-    assert_int_equal(directory_lock(holder, &lock_fd), 0);
+    assert_int_equal(directory_lock(holder, 0600, &lock_fd), 0);
     standby = open_partition(2, 3, &stored);
     expect_wait(standby, "waiting for the worker that is using");
     assert_int_equal(stored.reads, 0);
@@ -344,7 +344,7 @@ TEST_WITH(standby_reads_its_number_only_after_it_has_the_lock, begin, end)
     assert_false(exists("words-000000000001-1"));
     assert_true(exists("words-000000000002-1"));
     /* Without a node, the standby has given up the lock again. */
-    assert_int_equal(directory_lock(holder, &lock_fd), 0);
+    assert_int_equal(directory_lock(holder, 0600, &lock_fd), 0);
     directory_unlock(&lock_fd);
     assert_int_equal(close(holder), 0);
     weft_batches_close(standby);
