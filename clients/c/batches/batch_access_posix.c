@@ -250,6 +250,17 @@ bool batch_access_is_number_stored(const struct batch_sink *s)
     return s->is_after_stored || (s->dir.partition.count == 0 && s->after != 0);
 }
 
+/* An unsettled file up to `after` would be removed too. */
+static int accept_number(struct batch_sink *s, const struct batch_files *found)
+{
+    uint64_t oldest = s->files.files.earliest;
+
+    if (found->names_count > 0) {
+        oldest = MIN(oldest, found->names[0].epoch);
+    }
+    return taken_mark_accept(&s->taken_mark, found, s->after, oldest, &s->error);
+}
+
 /* Removes the batches that were already processed, and finds the batches that are ready. */
 static int remove_processed_batches(struct batch_sink *s)
 {
@@ -264,12 +275,17 @@ static int remove_processed_batches(struct batch_sink *s)
         rc = batch_files_list(&found, UINT64_MAX, &s->error);
     }
     if (rc == 0) {
+        rc = find_unfinished(s);
+    }
+    if (rc == 0 && !s->is_pipe) {
+        rc = accept_number(s, &found);
+    }
+    if (rc == 0) {
         found.needs_sync = true; /* The previous program may have crashed before its last sync. */
         rc = batch_files_remove(&found, s->after, &s->error);
     }
     if (rc == 0) {
         files->published = found.names_count == 0 ? 0 : found.names[found.names_count - 1].epoch;
-        rc = find_unfinished(s);
     }
     batch_files_close(&found);
     s->committer.lifecycle.settle.readable = s->after;

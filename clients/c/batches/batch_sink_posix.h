@@ -25,6 +25,7 @@
 #include "base/byte_queue.h"
 #include "clients/c/batches/lease_posix.h"
 #include "clients/c/batches/storage_sink_posix.h"
+#include "clients/c/batches/taken_mark_posix.h"
 #include "clients/c/exactly_once/files/batch_files_posix.h"
 
 enum {
@@ -63,6 +64,7 @@ struct batch_sink {
     atomic_uint_least64_t max_bytes; /* The limit for the size of the directory. */
     uint32_t interval_ms; /* The commit interval that the program wants. */
     bool is_pipe; /* A pipe keeps its lock even while the node is gone, because it then exits. */
+    struct taken_mark taken_mark; /* A pipe has no stored number, and keeps no mark. */
     struct lease lease;
     atomic_bool is_closed; /* The thread must exit. */
     atomic_bool needs_operator; /* `progress.reason` is a wait that does not end by itself. */

@@ -438,6 +438,7 @@ static int report_no_batch(struct weft_batches *b, const struct batch_progress *
         break;
     }
     if (!b->sink->is_pipe) {
+        taken_mark_remove(&b->sink->taken_mark, b->sink->dir.fd);
         /* The last batch is processed, so the next program with this directory begins a new run,
          * which must not find that batch after a power failure. */
         if (batch_files_sync(&b->files, &b->error) != 0 ||
@@ -631,6 +632,9 @@ static int advance_batch(struct weft_batches *b, uint64_t *number, bool takes_al
     }
     if (takes_all) {
         *number = batch_files_same_header_until(&b->files, ready);
+    }
+    if (!b->sink->is_pipe) {
+        taken_mark_write(&b->sink->taken_mark, b->files.fd, *number);
     }
     b->previous_number = b->current_number;
     b->current_number = *number;

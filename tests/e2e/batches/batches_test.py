@@ -93,7 +93,7 @@ class Batches(ClusterTest):
     def files(self):
         """The names in the directory, except for the lock and the markers that always remain."""
         return [name for name in os.listdir(self.directory)
-                if not name.endswith((".latest", ".removed", ".lock"))]
+                if not name.endswith((".latest", ".removed", ".taken", ".lock"))]
 
     def send(self, *records, stage="orders"):
         with weft.connect(self.nodes[2].socket).source(stage, timeout=30) as source:
@@ -258,6 +258,19 @@ class Loops(Batches):
         self.assertRaisesRegex(weft.WeftError, "is kept", next, batches)
         stored.append(first.number)
         self.assertEqual(list(next(iter(batches))), [b"two"])
+
+    def test_number_of_another_reader_drops_no_batch(self):
+        stored = [0]
+        batches = self.batches(after=lambda: stored[-1], sources=0)
+        self.send(b"one")
+        self.send(b"two")
+        first = next(batches).number
+        stored.append(first + 1)
+        self.assertRaisesRegex(weft.WeftError, "is kept, .* own stored number", next, batches)
+        batches.close()
+        with self.assertRaisesRegex(weft.StreamError, f"handed out no batch after {first}, "):
+            next(self.batches(after=first + 1, sources=0))
+        self.assertEqual(list(next(self.batches(after=1, sources=0))), [b"one"])
 
     def test_asyncio_retry_loop_repeats_the_failed_batch_until_the_job_ends(self):
         stored, seen = [0], []

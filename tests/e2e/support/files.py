@@ -26,7 +26,8 @@ def hidden_names(directory):
     names = [name for name in os.listdir(directory) if name.startswith(".") and name != ".weft"]
     with contextlib.suppress(FileNotFoundError):
         names += [f".weft/{name}" for name in os.listdir(os.path.join(directory, ".weft"))]
-    return sorted(name for name in names if not name.endswith((".latest", ".removed", ".lock")))
+    return sorted(name for name in names
+                  if not name.endswith((".latest", ".removed", ".taken", ".lock")))
 
 
 def unfinished_names(directory):

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -457,6 +458,79 @@ TEST_WITH(unprocessed_batch_is_delivered_again, begin, end)
     }
     expect_batch(batches, 2);
     weft_batches_close(batches);
+}
+
+/* Leaves the batches 2 and 3 in a directory that has handed out only batch 2. */
+static void hand_out_first_of_two(void)
+{
+    struct weft_batches *batches;
+
+    put("words-000000000002-1", BYTES(HEAD));
+    put("words-000000000003-1", BYTES(HEAD));
+    batches = open_batches(1);
+    expect_batch(batches, 2);
+    weft_batches_close(batches);
+}
+
+static void expect_accepted(uint64_t after)
+{
+    struct weft_batches *batches = open_batches(after);
+
+    expect_wait(batches, "/nonexistent/s");
+    weft_batches_close(batches);
+    assert_false(exists("words-000000000003-1"));
+}
+
+TEST_WITH(number_above_the_batches_handed_out_is_refused_while_batches_wait, begin, end)
+{
+    struct weft_batches *batches;
+
+    hand_out_first_of_two();
+    expect_failure(open_batches(3), "has handed out no batch after 2");
+    assert_true(exists("words-000000000002-1"));
+    batches = open_batches(2);
+    expect_batch(batches, 3);
+    weft_batches_close(batches);
+    expect_accepted(3);
+    expect_accepted(9);
+}
+
+TEST_WITH(number_of_another_reader_is_refused_before_any_batch_was_handed_out, begin, end)
+{
+    put(".words-000000000001-1.0.removed", BYTES(""));
+    expect_accepted(1);
+    put(".words-000000000002-1.77", BYTES(HEAD));
+    expect_failure(open_batches(2), "has handed out no batch after 1");
+}
+
+TEST_WITH(number_is_trusted_if_the_mark_is_from_another_boot, begin, end)
+{
+    char path[2 * PATH_BYTES];
+    int fd;
+
+    hand_out_first_of_two();
+    path_of(".words.taken", path);
+    fd = open(path, O_WRONLY);
+    assert_int_equal(pwrite(fd, "x", 1, lseek(fd, -2, SEEK_END)), 1);
+    assert_int_equal(close(fd), 0);
+    expect_accepted(3);
+}
+
+TEST_WITH(number_is_trusted_if_the_mark_is_restored_from_a_backup, begin, end)
+{
+    char path[2 * PATH_BYTES];
+
+    hand_out_first_of_two();
+    path_of(".words.taken", path);
+    assert_int_equal(utimensat(AT_FDCWD, path, (struct timespec[]){{1, 0}, {1, 0}}, 0), 0);
+    expect_accepted(3);
+}
+
+TEST_WITH(number_is_trusted_if_a_reader_has_not_kept_the_mark, begin, end)
+{
+    hand_out_first_of_two();
+    put(".words-000000000003-1.0.removed", BYTES(""));
+    expect_accepted(3);
 }
 
 TEST_WITH(repeated_call_does_not_skip_a_damaged_file, begin, end)
