@@ -153,6 +153,12 @@ static bool pause_until(struct batch_sink *s, uint64_t until_ms)
     return batch_access_wait(s, (struct weft_poll){.fd = -1}, client_remaining_ms(until_ms)) != 0;
 }
 
+void batch_access_request_removal(struct batch_sink *s)
+{
+    s->removal_wanted = s->committer.lifecycle.settle.readable;
+    (void)eventfd_write(s->progress_fd, 1);
+}
+
 bool batch_access_has_made_room(const struct batch_sink *s)
 {
     return s->usage.middle[0] != '\0' && faccessat(s->dir.fd, s->usage.middle, F_OK, 0) != 0;
@@ -446,6 +452,7 @@ static bool hand_out_rest(struct batch_sink *s)
     uint64_t ready = s->committer.lifecycle.settle.readable;
     uint64_t give_up_ms = client_now_ms() + LIFECYCLE_REFUSED_MS;
 
+    batch_access_request_removal(s);
     s->usage.middle[0] = '\0';
     (void)batch_files_measure(s->path, s->stage, ready, &s->usage, NULL);
     /* A pipe may have output to send even if it has no batches. */

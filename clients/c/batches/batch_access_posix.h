@@ -43,6 +43,9 @@ void batch_access_update_ready(struct batch_sink *s);
  * thread, and returns WEFT_END if the program has closed the sink. */
 int batch_access_wait(void *context, struct weft_poll what, int timeout_ms);
 
+/* Asks the program to confirm and remove the readable batches without waiting for another one. */
+void batch_access_request_removal(struct batch_sink *s);
+
 /* True once the program has removed half of the batches, which it removes in order. */
 bool batch_access_has_made_room(const struct batch_sink *s);
 

@@ -9,7 +9,8 @@
  * Disk space. When records arrive that would exceed `max_bytes`, the sink detaches until the
  * program has removed half of the batches. The sink stays attached while the program has no batch
  * to remove, and while it awaits an outcome, which may end a source. It also detaches when the disk
- * is full, and then retries with growing pauses as well.
+ * is full, and then retries with growing pauses as well. A batch that the program has released is
+ * no reason to detach, because the program removes it as soon as the thread asks for that.
  *
  * Commit interval. While two or more batches are waiting for the program, the sink asks for at most
  * one commit a second. It returns to its own interval as soon as the program has
@@ -69,6 +70,10 @@ struct batch_sink {
     atomic_bool is_closed; /* The thread must exit. */
     atomic_bool needs_operator; /* `progress.reason` is a wait that does not end by itself. */
     atomic_uint_least64_t taken; /* The number of the latest batch that the program has taken. */
+    /* The latest batch that the program has released, as in batches_await_next. */
+    atomic_uint_least64_t released;
+    /* The thread is waiting for the removal of the batches up to this epoch. */
+    atomic_uint_least64_t removal_wanted;
 
     /* The fields from here to `error` belong to the thread. */
     struct sink_dir dir;

@@ -522,9 +522,9 @@ static int open_leased(
 }
 
 /* Waits for a batch, and sets `ready` to the number of the last available one. */
-static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *ready)
+static int wait_for_next(
+        struct weft_batches *b, uint64_t deadline_ms, uint64_t *number, uint64_t *ready)
 {
-    uint64_t deadline_ms = stream_deadline_ms(b->timeout_ms);
     struct pollfd progress_fd = {b->sink->progress_fd, POLLIN, 0};
     struct batch_progress progress;
 
@@ -549,13 +549,50 @@ static int wait_for_next(struct weft_batches *b, uint64_t *number, uint64_t *rea
     }
 }
 
+static int await_next(struct weft_batches *b, uint64_t deadline_ms)
+{
+    struct batch_sink *s = b->sink;
+    struct pollfd progress_fd = {s->progress_fd, POLLIN, 0};
+    struct batch_progress progress;
+
+    s->released = b->kept_number;
+    for (;;) {
+        batch_access_read_progress(s, &progress);
+        b->lost = progress.lost;
+        if (progress.state != BATCH_SINK_RUNNING || progress.ready > b->kept_number ||
+                s->removal_wanted >= b->kept_number) {
+            s->lease.is_busy = true;
+            status_release_batches(&s->reporter, 0);
+            return WEFT_OK;
+        }
+        s->lease.is_busy = false;
+        status_release_batches(&s->reporter, b->kept_number);
+        if (client_remaining_ms(deadline_ms) == 0) {
+            b->error = progress.reason;
+            return WEFT_AGAIN;
+        }
+        (void)poll(&progress_fd, 1, client_remaining_ms(deadline_ms));
+    }
+}
+
+int batches_await_next(struct weft_batches *b)
+{
+    int rc = check_usable(b);
+
+    return rc != WEFT_OK || b->kept_number == 0 ? rc
+                                                : await_next(b, stream_deadline_ms(b->timeout_ms));
+}
+
 /* A program that stores batch numbers must have stored that of the batch that is to be removed. */
-static int confirm_previous(struct weft_batches *b)
+static int confirm_previous(struct weft_batches *b, uint64_t deadline_ms)
 {
     uint64_t after;
 
     if (b->read_after == NULL || b->kept_number == 0) {
         return WEFT_OK;
+    }
+    if (await_next(b, deadline_ms) != WEFT_OK) {
+        return WEFT_AGAIN;
     }
     if (ask_program(b, &after) != WEFT_OK) {
         return WEFT_ERROR;
@@ -606,6 +643,7 @@ int weft_batches_finish(struct weft_batches *b, int is_processed)
         }
         note_removal(b);
     } else if (b->kept_number != 0) {
+        status_release_batches(&b->sink->reporter, 0);
         b->kept_number = 0;
         b->current_number = b->previous_number;
         batch_files_rewind(&b->files);
@@ -618,15 +656,23 @@ int weft_batches_finish(struct weft_batches *b, int is_processed)
 /* Removes the previous batch, waits for the next one, and hands it out. */
 static int advance_batch(struct weft_batches *b, uint64_t *number, bool takes_all)
 {
+    uint64_t deadline_ms;
     uint64_t ready;
     int rc;
 
-    if (check_usable(b) != WEFT_OK || confirm_previous(b) != WEFT_OK ||
-            weft_batches_finish(b, true) != WEFT_OK) {
+    if (check_usable(b) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    deadline_ms = stream_deadline_ms(b->timeout_ms);
+    rc = confirm_previous(b, deadline_ms);
+    if (rc != WEFT_OK) {
+        return rc;
+    }
+    if (weft_batches_finish(b, true) != WEFT_OK) {
         return WEFT_ERROR;
     }
     b->question = QUESTION_NONE;
-    rc = wait_for_next(b, number, &ready);
+    rc = wait_for_next(b, deadline_ms, number, &ready);
     if (rc != WEFT_OK) {
         return rc;
     }

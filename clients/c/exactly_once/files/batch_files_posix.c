@@ -290,7 +290,7 @@ static void add_usage(struct batch_usage *usage, uint64_t epoch, const struct st
     usage->bytes += (uint64_t)file->st_size;
 }
 
-int batch_files_measure(const char *path, const char *stage, uint64_t ready,
+static int measure(const char *path, const char *stage, uint64_t after, uint64_t ready,
         struct batch_usage *usage, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
@@ -303,7 +303,7 @@ int batch_files_measure(const char *path, const char *stage, uint64_t ready,
     rc = rc == 0 ? batch_files_list(&f, UINT64_MAX, err) : rc;
     for (size_t i = 0; i < f.names_count; i++) {
         batch_files_name(&f, i, name);
-        if (fstatat(f.fd, name, &file, 0) == 0) {
+        if (f.names[i].epoch > after && fstatat(f.fd, name, &file, 0) == 0) {
             add_usage(usage, f.names[i].epoch, &file);
         }
         readable += f.names[i].epoch <= ready;
@@ -313,6 +313,18 @@ int batch_files_measure(const char *path, const char *stage, uint64_t ready,
     }
     batch_files_close(&f);
     return rc;
+}
+
+int batch_files_measure(const char *path, const char *stage, uint64_t ready,
+        struct batch_usage *usage, struct error *err)
+{
+    return measure(path, stage, 0, ready, usage, err);
+}
+
+bool batch_files_measure_after(
+        const char *path, const char *stage, uint64_t after, struct batch_usage *usage)
+{
+    return measure(path, stage, after, 0, usage, NULL) == 0;
 }
 
 int batch_files_check_gap(const struct batch_files *f, uint64_t after, struct error *err)

@@ -103,6 +103,10 @@ struct batch_usage {
 int batch_files_measure(const char *path, const char *stage, uint64_t ready,
         struct batch_usage *usage, struct error *err);
 
+/* Measures the committed files after an epoch, without `middle`. Returns false if that fails. */
+bool batch_files_measure_after(
+        const char *path, const char *stage, uint64_t after, struct batch_usage *usage);
+
 /* Opens the next file if its epoch is at most `*epoch`, and stores its epoch there. Returns 1, or 0
  * if there is no such file. All files up to that epoch must have their final names. After an error,
  * the next call tries the same file again. */
