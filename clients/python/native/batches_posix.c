@@ -5,6 +5,7 @@
 #include <poll.h>
 
 #include "base/files/descriptor_posix.h"
+#include "clients/c/batches/batches_posix.h"
 
 struct native_batches {
     /* Its descriptor is a copy, for which a thread may wait while the batches are stopped. */
@@ -113,6 +114,15 @@ static PyObject *next_batch(struct native_batches *b, PyObject *Py_UNUSED(nothin
             native_text(weft_batches_error(b->batches)));
 }
 
+/* The timeout is 0, and the call does not use the disk, so it keeps the GIL. */
+static PyObject *await_next_batch(struct native_batches *b, PyObject *Py_UNUSED(nothing))
+{
+    NATIVE_EXCLUSIVE(b);
+    int rc = batches_await_next(b->batches);
+
+    return Py_BuildValue("iN", rc, native_text(weft_batches_error(b->batches)));
+}
+
 static PyObject *find_batch_file(struct native_batches *b, PyObject *index)
 {
     NATIVE_EXCLUSIVE(b);
@@ -165,6 +175,36 @@ static PyObject *report_failure(struct native_batches *b, PyObject *argument)
     state = native_go_away(&b->base);
     weft_batches_report_failure(b->batches, message);
     return come_back(b, state, WEFT_OK);
+}
+
+/* --- exceptions in the body of a loop --- */
+
+/* An exception is pending while Python frees the iterator of the loop that it leaves. Only C can
+ * see that, because Python hides the exception from `__del__`. */
+static void note_pending_exception(PyObject *capsule)
+{
+    PyObject *type;
+    PyObject *value;
+    PyObject *traceback;
+    PyObject *types;
+
+    PyErr_Fetch(&type, &value, &traceback);
+    types = PyCapsule_GetPointer(capsule, NULL);
+    if (type != NULL) {
+        (void)PyList_Append(types, type);
+    }
+    Py_DECREF(types);
+    PyErr_Restore(type, value, traceback);
+}
+
+static PyObject *watch_exceptions(PyObject *Py_UNUSED(self), PyObject *types)
+{
+    PyObject *capsule = PyCapsule_New(types, NULL, note_pending_exception);
+
+    if (capsule != NULL) {
+        Py_INCREF(types);
+    }
+    return capsule;
 }
 
 /* --- the type BatchFile --- */
@@ -238,6 +278,8 @@ static PyMethodDef methods[] = {{"stop", (PyCFunction)stop_batches, METH_NOARGS,
         {"close", native_close, METH_NOARGS, NULL},
         {"poll", (PyCFunction)poll_batches, METH_NOARGS, NULL},
         {"next", (PyCFunction)next_batch, METH_NOARGS, NULL},
+        {"await_next", (PyCFunction)await_next_batch, METH_NOARGS, NULL},
+        {"watch_exceptions", watch_exceptions, METH_O | METH_STATIC, NULL},
         {"file", (PyCFunction)find_batch_file, METH_O, NULL},
         {"finish", (PyCFunction)finish_batch, METH_O, NULL},
         {"set_after", (PyCFunction)set_after, METH_O, NULL},

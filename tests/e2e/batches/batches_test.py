@@ -253,7 +253,8 @@ class Loops(Batches):
         first = next(batches)
         sender.join()
         self.send(b"two")
-        self.assertRaisesRegex(weft.WeftError, f"batch {first.number} is kept", next, batches)
+        self.assertRaisesRegex(weft.WeftError, f"batch {first.number} is kept.* pass the number",
+                               next, batches)
         self.assertEqual(list(next(iter(batches))), [b"one"])
         self.assertRaisesRegex(weft.WeftError, "is kept", next, batches)
         stored.append(first.number)
@@ -262,9 +263,11 @@ class Loops(Batches):
     def test_number_of_another_reader_drops_no_batch(self):
         stored = [0]
         batches = self.batches(after=lambda: stored[-1], sources=0)
-        self.send(b"one")
-        self.send(b"two")
+        sender = threading.Thread(target=self.send, args=[b"one"])
+        sender.start()
         first = next(batches).number
+        sender.join()
+        self.send(b"two")
         stored.append(first + 1)
         self.assertRaisesRegex(weft.WeftError, "is kept, .* own stored number", next, batches)
         batches.close()

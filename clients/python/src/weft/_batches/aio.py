@@ -5,17 +5,25 @@ from __future__ import annotations
 import asyncio
 import inspect
 import threading
-from typing import Callable, Optional
+from typing import AsyncIterator, Callable, Optional
 
 from .._streams.blocking import deadline_of
 from .._streams.looping import run
 from .batch import Batch
-from .batches import BaseBatches, BatchReader
+from .batches import BaseBatches, BaseLoop, BatchReader
 
 
 async def _result_of(function: Callable[[], object]) -> object:
     result = function()
     return await result if inspect.isawaitable(result) else result
+
+
+class _Loop(BaseLoop["Batches"]):
+    def __aiter__(self) -> _Loop:
+        return self
+
+    async def __anext__(self) -> Batch:
+        return self._watch_body(await self._batches.__anext__())
 
 
 class Batches(BaseBatches):
@@ -38,15 +46,16 @@ class Batches(BaseBatches):
 
         await asyncio.get_running_loop().run_in_executor(None, perform)
 
-    def __aiter__(self) -> Batches:
+    def __aiter__(self) -> AsyncIterator[Batch]:
         self._reader.is_new_loop = True
-        return self
+        return _Loop(self) if self._reader.read_after is None else self
 
     async def __anext__(self) -> Batch:
         reader = self._reader
-        reader.check()
+        reader.begin_request()
         deadline = deadline_of(self.timeout)
         if reader.read_after is not None and reader.current:
+            await run(reader.await_next(), deadline, reader.timeout_message)
             reader.confirm(await _result_of(reader.read_after))
         await self._run_in_thread(reader.finish, is_optional=True)
         while (batch := await run(reader.next(), deadline, reader.timeout_message)) is None:
