@@ -542,7 +542,10 @@ void send_input_put_lines(struct send_input *f)
             lines[count].size = line.size;
             f->bytes += line.size;
         }
-        (void)weft_source_send_many(f->source, lines, count, &sent);
+        if (weft_source_send_many(f->source, lines, count, &sent) == WEFT_ERROR) {
+            /* send_next deals with a rejected line, so the source must not take it for lost. */
+            (void)weft_source_error(f->source);
+        }
         f->records += sent;
     } while (sent == LINES_MAX);
     while (count > sent) {
