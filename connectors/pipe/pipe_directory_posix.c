@@ -247,6 +247,7 @@ static int take_over(struct pipe_directory *d, struct error *err)
     if (rc != 0) {
         return rc;
     }
+    d->spool.directory.is_private = true;
     fence_guard(&d->fence, &d->files.directory);
     fence_guard(&d->fence, &d->spool.directory);
     rc = spool_load_source(&d->spool, err);
