@@ -70,7 +70,7 @@ struct batch_sink {
     atomic_bool is_closed; /* The thread must exit. */
     atomic_bool needs_operator; /* `progress.reason` is a wait that does not end by itself. */
     atomic_uint_least64_t taken; /* The number of the latest batch that the program has taken. */
-    /* The latest batch that the program has released, as in batches_await_next. */
+    /* The latest batch that the program has released, as in weft_batches_await_next. */
     atomic_uint_least64_t released;
     /* The thread is waiting for the removal of the batches up to this epoch. */
     atomic_uint_least64_t removal_wanted;

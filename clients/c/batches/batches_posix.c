@@ -575,7 +575,7 @@ static int await_next(struct weft_batches *b, uint64_t deadline_ms)
     }
 }
 
-int batches_await_next(struct weft_batches *b)
+int weft_batches_await_next(struct weft_batches *b)
 {
     int rc = check_usable(b);
 

@@ -28,7 +28,7 @@ bool batches_are_over(const struct weft_batches *b);
  *
  * After WEFT_AGAIN, the batch is still in the directory, but is no backlog and does not keep the
  * lease busy. After WEFT_OK, the program has the batch again. */
-int batches_await_next(struct weft_batches *b);
+int weft_batches_await_next(struct weft_batches *b);
 
 /* Returns WEFT_OK once the directory has passed the partition check, or if its job is complete and
  * no sink attaches. Otherwise returns WEFT_AGAIN or WEFT_ERROR with the reason. Does not wait. */

@@ -5,7 +5,9 @@
 #include <poll.h>
 
 #include "base/files/descriptor_posix.h"
-#include "clients/c/batches/batches_posix.h"
+
+/* batches_posix.h of the C library describes this function. */
+int weft_batches_await_next(struct weft_batches *b);
 
 struct native_batches {
     /* Its descriptor is a copy, for which a thread may wait while the batches are stopped. */
@@ -118,7 +120,7 @@ static PyObject *next_batch(struct native_batches *b, PyObject *Py_UNUSED(nothin
 static PyObject *await_next_batch(struct native_batches *b, PyObject *Py_UNUSED(nothing))
 {
     NATIVE_EXCLUSIVE(b);
-    int rc = batches_await_next(b->batches);
+    int rc = weft_batches_await_next(b->batches);
 
     return Py_BuildValue("iN", rc, native_text(weft_batches_error(b->batches)));
 }

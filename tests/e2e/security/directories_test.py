@@ -40,7 +40,7 @@ class Directories(OneNode):
         self.assertEqual([mode_of(directory / name) for name in (".", "in", "out", "failed")],
                          [0o700, 0o770, 0o770, 0o770])
         self.assertEqual([mode_of(path) for path in directory.glob("failed/*")], [0o660])
-        self.assertEqual({mode_of(path) for path in directory.glob("out/.weft*")}, {0o660})
+        self.assertEqual({mode_of(path) for path in directory.glob("out/.*")}, {0o660})
         self.assertEqual(mode_of(self.dirs[0]), 0o775)
         self.assertEqual([mode_of(path) for path in pathlib.Path(self.dirs[0]).glob("[!.]*")],
                          [0o664])
