@@ -137,7 +137,7 @@ void shuffle_introduction_on_offer(
                 pool, link, SHUFFLE_DROP_MALFORMED, frame->tag, frame->payload.size);
         return;
     }
-    shuffle_link_emit(pool, link, SHUFFLE_POOL_NOT_INTRODUCED, &ending)->history = offer.history;
+    shuffle_link_emit(pool, link, SHUFFLE_POOL_ANSWERED, &ending)->history = offer.history;
     shuffle_link_end(pool, link, &ending);
 }
 
@@ -158,7 +158,7 @@ void shuffle_introduction_ended(
         attempt->accepted_ms = pool->now_ms;
     }
     if (is_accepted || shuffle_close_reason_advice(ending->reason) != SHUFFLE_ADVICE_WAIT) {
-        (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_NOT_INTRODUCED, ending);
+        (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_ANSWERED, ending);
     }
 }
 

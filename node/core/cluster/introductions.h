@@ -23,6 +23,6 @@ void node_introductions_request(struct node *n, uint64_t id);
 /* Repeats the introduction to each such node that is not a live member. */
 void node_introductions_retry(struct node *n);
 
-/* These handle the pool's actions INTRODUCED and NOT_INTRODUCED. */
+/* These handle the pool's actions INTRODUCED and ANSWERED. */
 void node_introductions_receive(struct node *n, const struct shuffle_pool_action *action);
-void node_introductions_log_refusal(struct node *n, const struct shuffle_pool_action *action);
+void node_introductions_on_answer(struct node *n, const struct shuffle_pool_action *action);

@@ -212,7 +212,7 @@ static void net_perform(struct net *net, int index, const struct shuffle_pool_ac
         break;
     case SHUFFLE_POOL_CONTACT:
     case SHUFFLE_POOL_INTRODUCED:
-    case SHUFFLE_POOL_NOT_INTRODUCED:
+    case SHUFFLE_POOL_ANSWERED:
         net->nodes[index].contacts++;
         break;
     case SHUFFLE_POOL_REFUSED:

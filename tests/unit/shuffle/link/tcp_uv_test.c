@@ -110,7 +110,7 @@ static void act(struct end *end, const struct shuffle_pool_action *action)
     case SHUFFLE_POOL_REFUSED:
     case SHUFFLE_POOL_CONTACT:
     case SHUFFLE_POOL_INTRODUCED:
-    case SHUFFLE_POOL_NOT_INTRODUCED:
+    case SHUFFLE_POOL_ANSWERED:
         break;
     }
 }
