@@ -110,7 +110,7 @@ const struct conf_setting conf_table[] = {
     {"checkpoint", "patience", CONF_COUNT, AT(checkpoint.patience), 0, 1000, "2", "",
      "A node that makes this many consecutive checkpoints fail is suspended: checkpoints exclude it until it is automatically readmitted. With 0, nodes are never suspended."},
     {"checkpoint", "expect", CONF_COUNT, AT(checkpoint.expect), 0, 4096, "0", "",
-     "The expected number of nodes in the cluster. More than half of them must be present for a checkpoint, and for the cluster's first commit. With 0, the first commit needs more than half of the entries of cluster.seed. Set it if one entry stands for many nodes."},
+     "The planned number of nodes with a data_dir. More than half of them must be present for a checkpoint, and for the cluster's first commit. With 0, the first commit needs a loopback gossip.bind, and more than half of the entries of cluster.seed."},
     {"checkpoint", "voters_max", CONF_COUNT, AT(checkpoint.voters_max), 1, 5, "5", "",
      "The maximum number of nodes that vote on commits. An even number is rounded down to 1 or 3. With 1, the leader commits alone, and commits stop while it is down."},
 

@@ -73,6 +73,7 @@ struct node_options node_options_of(const struct conf *conf)
             .cluster = conf->cluster.name,
             .has_seeds = conf->cluster.seed.count > 0,
             .is_cluster_new = conf->cluster.is_new == CONF_YES,
+            .needs_expect = !addr_is_loopback(&conf->gossip.bind),
             .gossip = gossip_of(conf),
             .pool = pool_of(conf),
             .streams = streams_of(conf),

@@ -12,6 +12,9 @@ bool commit_waiting_explain(const struct commit *c, uint64_t now_ms, struct shuf
  * waiting even if none of its partitions is held. */
 void commit_set_source_stages(struct commit *c, const struct stage_set *stages);
 
+/* Notes that a program waits for an epoch, as a sink does before it attaches to its stage. */
+void commit_waiting_note_wanted_epoch(struct commit *c, uint64_t now_ms);
+
 /* Rebuilds `c->waiting`. commit_waiting_tick does so four times a second. */
 void commit_waiting_update(struct commit *c, uint64_t now_ms);
 

@@ -4,9 +4,12 @@
  * epochs for which no such majority exists, and each of them starts a new history: the first epoch
  * of a cluster, and the epoch of a forced recovery. They need every participant that responds.
  *
- * The first epoch also needs more than half of `expect` nodes, or without `expect` more than half
- * of the leader's seeds. Of nodes that have the same seeds but cannot reach each other, only one
- * side can therefore found a history. A seed that takes no part in commits counts if it is live. */
+ * The first epoch also needs more than half of `expect` nodes. Of nodes that cannot reach each
+ * other, only one side can therefore found a history. The seeds cannot replace that number: one
+ * name may stand for many nodes, and an only seed that was recreated with an empty disk looks
+ * exactly like a new cluster. Without `expect`, a leader thus founds a history only if it is
+ * confined to one machine, and more than half of its seeds are live. A seed that takes part in
+ * commits must also answer. */
 #pragma once
 
 #include "agreement/commit/state/state.h"
@@ -32,6 +35,9 @@ size_t commit_quorum_count_present(const struct commit *c);
 
 /* Returns whether the nodes that gossip shows as present could form a quorum. */
 bool commit_quorum_is_possible(const struct commit *c);
+
+/* Returns whether the next epoch is the first one, and cannot be decided without `expect`. */
+bool commit_quorum_lacks_expect(const struct commit *c);
 
 /* Returns whether the next epoch is the first one, and needs most of the seeds. */
 bool commit_quorum_needs_seeds(const struct commit *c);

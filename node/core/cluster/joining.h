@@ -56,7 +56,8 @@ uint64_t node_settled_ms(const struct node *n);
 bool node_would_split_old_cluster(const struct node *n, struct error *reason);
 
 /* Tells the commit core which entries of `cluster.seed` are live members, as long as it needs to
- * know. The cluster's first commit needs more than half of them (agreement/commit/policy/quorum.h).
+ * know. On loopback, the first commit needs more than half of them unless `checkpoint.expect` is
+ * set (agreement/commit/policy/quorum.h).
  *
  * An entry is live if it leads to this node, or if a live member advertises one of its addresses.
  * Entries that lead to the same member count as one. A seed may also advertise another address than

@@ -1,4 +1,4 @@
-/* Without `expect`, a history is founded only with more than half of the seeds. */
+/* Without `expect`, a history is founded only on loopback, and with more than half of the seeds. */
 #include "agreement/commit/diagnosis/trouble.h"
 #include "tests/repeat.h"
 #include "tests/sim/commits/cluster.h"
@@ -69,6 +69,73 @@ CLUSTER_TEST(expect_replaces_the_count_of_seeds)
     world_run(c->w, SPLIT_MS);
     (void)world_recv(c->w, 1, "orders");
     assert_true(world_within(c->w, commits_have_begun, 0, DONE_MS));
+}
+
+/* Node 1 is the only seed, and the nodes are not confined to one machine. */
+static void create_on_network(struct cluster *c, uint32_t expect)
+{
+    c->settings = commits_settings(expect, 4000);
+    c->settings.needs_expect = true;
+    cluster_create(c, (struct world_options){.nodes = 3, .seed = 1});
+    for (uint64_t node = 1; node <= 3; node++) {
+        world_set_seed(c->w, node, 1);
+    }
+    assert_true(world_within(c->w, world_agrees, 0, DONE_MS));
+}
+
+static void restart_with_expect(struct world *w, uint64_t node, uint32_t expect, bool with_data)
+{
+    world_apply(w, node, WORLD_KILL);
+    world_node_at(w, node)->settings.checkpoint.expect = expect;
+    world_restart(w, node, with_data);
+}
+
+static void expect_request_for_expect(struct world *w, uint64_t node)
+{
+    struct error why;
+
+    assert_int_equal(epoch_at(w, node), 0);
+    assert_int_equal(commit_find_trouble(commit_at(w, node), &why), COMMIT_TROUBLE_MAJORITY);
+    assert_non_null(strstr(why.text, "set checkpoint.expect on every node to the planned number"));
+}
+
+CLUSTER_TEST(new_cluster_on_a_network_asks_for_expect_once_it_has_to_commit)
+{
+    struct cluster *c = *state;
+    struct error why;
+
+    create_on_network(c, 0);
+    world_run(c->w, SPLIT_MS);
+    assert_int_equal(commit_find_trouble(commit_at(c->w, 1), &why), COMMIT_TROUBLE_NONE);
+    (void)world_recv(c->w, 3, "orders");
+    world_run(c->w, SPLIT_MS);
+    for (uint64_t node = 1; node <= 3; node++) {
+        expect_request_for_expect(c->w, node);
+    }
+    restart_with_expect(c->w, 1, 3, true);
+    restart_with_expect(c->w, 2, 3, true);
+    expect_one_history(c->w);
+}
+
+CLUSTER_TEST(recreated_seed_founds_no_second_history_and_joins_without_expect)
+{
+    struct cluster *c = *state;
+    uint64_t epoch;
+
+    create_on_network(c, 3);
+    (void)world_recv(c->w, 2, "orders");
+    expect_one_history(c->w);
+    set_split(c->w, 1 << 1, true);
+    restart_with_expect(c->w, 1, 0, false);
+    world_run(c->w, 1000);
+    (void)world_recv(c->w, 1, "orders");
+    world_run(c->w, SPLIT_MS);
+    expect_request_for_expect(c->w, 1);
+    epoch = epoch_at(c->w, 2);
+    set_split(c->w, 1 << 1, false);
+    world_run(c->w, SPLIT_MS);
+    expect_one_history(c->w);
+    assert_true(epoch_at(c->w, 1) > epoch);
 }
 
 /* In half of the runs, the network splits just as the first commit is needed, so that gossip still

@@ -85,6 +85,20 @@ TEST(derived_settings_follow_their_source)
     assert_false(o.is_cluster_new);
 }
 
+TEST(only_a_node_on_loopback_needs_no_expect)
+{
+    static const char *const SETTINGS[] = {"gossip.bind=127.0.0.2:7741", "gossip.bind=[::1]:7741",
+            "gossip.bind=0.0.0.0:7741", "gossip.bind=[::]:7741", "gossip.bind=192.0.2.7:7741"};
+    static struct conf conf;
+
+    for (size_t i = 0; i < COUNT_OF(SETTINGS); i++) {
+        const char *const settings[] = {SETTINGS[i], "shuffle.bind=0.0.0.0:7742",
+                "security.insecure=yes", "cluster.new=yes"};
+
+        assert_int_equal(options_after(&conf, settings, COUNT_OF(settings)).needs_expect, i >= 2);
+    }
+}
+
 /* A node of those options starts, and goes through a round of gossip. */
 static void expect_start(struct node_options o)
 {
