@@ -32,6 +32,7 @@
 
 /* Stages, checkpoints, commits and groups. */
 #define NODE_SINKS_KEY "weft:sinks" /* The node's sinks, continued in `weft:sinks:2` and so on. */
+#define NODE_PEER_ENDS_KEY "weft:peer_ends" /* See shuffle/tables/peer_ends.h. */
 #define NODE_PLACE_PREFIX "weft:place:"
 #define NODE_EPOCH_FLOOR_KEY "weft:epoch"
 /* Present if the node takes part in commits. The value lists its exactly-once sinks. */

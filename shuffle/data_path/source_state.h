@@ -183,6 +183,10 @@ struct shuffle_source {
     struct shuffle_source_name *name; /* Private to the exactly-once layer. NULL without a name. */
     uint64_t reported_positions; /* How many positions the client has reported in total. */
 
+    /* Written by ends.c. */
+    bool is_abandoned; /* The source's own handle has been abandoned. */
+    uint32_t receiver_flags; /* The flags of SHUFFLE_GRANT_RECEIVER_ENDS that have arrived. */
+
     /* Written by leave.c. */
     struct shuffle_source_leave leave;
 

@@ -11,6 +11,7 @@
  *  - Streams from the same sending node are delivered one after another, in the order in which
  *    their sources attached (shuffle/data_path/sink_state.h).
  *  - Each sender has its own credit (credit.h), and the sink can leave gracefully (leave.h).
+ *  - If the sink ends abnormally, its senders are told even after a flush (ends.h).
  *
  * Other nodes recognize a handle's sink by its number (SHUFFLE_SINK_HANDLE), and a handle's source
  * by the placement id in its OPEN (SHUFFLE_PLACEMENT_HANDLE). */

@@ -166,7 +166,7 @@ static bool has_layout(uint8_t tag)
     return tag == SHUFFLE_TAG_BARRIER || tag == SHUFFLE_TAG_HELLO || tag == SHUFFLE_TAG_GREET ||
            tag == SHUFFLE_TAG_INTRODUCE || tag == SHUFFLE_TAG_CONTROL || tag == SHUFFLE_TAG_PING ||
            (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_GROUP_FAIL) ||
-           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_PROGRESS);
+           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_RESET);
 }
 
 static void try_tagged(struct bytes input)

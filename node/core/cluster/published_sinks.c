@@ -5,6 +5,7 @@
 
 #include "base/sort.h"
 #include "node/core/cluster/member_view.h"
+#include "shuffle/peers/ends.h"
 #include "shuffle/sources_sinks/spare.h"
 
 static const char *const KEYS[NODE_SINK_LISTS] = {
@@ -49,6 +50,10 @@ void node_publish_sinks(struct node *n)
     uint64_t numbers[SHUFFLE_STAGES_MAX];
     size_t count = shuffle_streams_list_sinks(&n->streams, false, sinks, SHUFFLE_STAGES_MAX);
 
+    /* A node that sees a peer's sink appear or disappear must already have this entry. */
+    if (shuffle_ends_write(&n->streams, n->scratch->value, sizeof(n->scratch->value))) {
+        node_publish(n, NODE_PEER_ENDS_KEY, n->scratch->value);
+    }
     offer_to_checkpoints(n, sinks, count);
     node_note_placement_changed(n);
     for (size_t i = 0; i < count; i++) {

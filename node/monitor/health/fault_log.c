@@ -141,9 +141,23 @@ static void log_losses(struct node *n, const char *stage, struct shuffle_pair *p
     pair->next_log_ms = n->now_ms + LOSS_LOG_MS;
 }
 
+/* A program may have no use for its remaining records, so this is not a warning. */
+static void log_unread_records(struct node *n, struct shuffle_stage *stage)
+{
+    char count[FORMAT_TEXT_BYTES];
+
+    if (stage->new_unread_records > 0) {
+        node_log(n, LOG_INFO, "the peer of stage %s on this node has discarded %s unread record%s",
+                stage->name, format_count(stage->new_unread_records, count),
+                stage->new_unread_records == 1 ? "" : "s");
+        stage->new_unread_records = 0;
+    }
+}
+
 void node_log_losses(struct node *n)
 {
     for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
+        log_unread_records(n, stage);
         for (size_t i = 0; i < stage->pairs.count; i++) {
             log_losses(n, stage->name, &stage->pairs.items[i]);
         }

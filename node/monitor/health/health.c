@@ -597,7 +597,7 @@ bool node_is_peer_healthy(const struct node *n, struct bytes stage, struct error
         (void)error_set(reason, 0, "no program on this node has the stage open as a peer");
         return false;
     }
-    if (found->sink->departure != SHUFFLE_DEPARTURE_NONE) {
+    if (shuffle_sink_is_departing(found->sink)) {
         (void)error_set(reason, 0, "the peer on this node is leaving the stage");
         return false;
     }

@@ -577,6 +577,8 @@ static void put_peer_facts(struct page *p, const struct node *n)
 {
     const struct shuffle_stage *first = n->streams.stages;
 
+    put_value(p, "unread_records_total", "Records that local peers have discarded without reading.",
+            n->streams.unread_records);
     put_family(p, "stage_peers", "1 if this node has a peer of the stage, and otherwise 0.");
     for (const struct shuffle_stage *s = first; s != NULL; s = s->next) {
         if (has_had_peer(s)) {

@@ -375,7 +375,8 @@ bool node_stage_is_finished(const struct node *n, const struct shuffle_stage *st
     if (stage->sink != NULL || stage->sources_count > 0 || run->has_other_sink) {
         return false;
     }
-    if (run->closed_ms == 0 || run->state == SHUFFLE_RUN_REPORTED) {
+    if (run->closed_ms == 0 || run->state == SHUFFLE_RUN_REPORTED ||
+            stage->new_unread_records > 0) {
         return false;
     }
     for (size_t i = 0; i < stage->pairs.count; i++) {

@@ -234,6 +234,7 @@ static bool on_sink_frame(struct handle *h, uint8_t tag, const union message *m)
 {
     switch (tag) {
     case SHUFFLE_TAG_ROSTER:
+    case SHUFFLE_TAG_RESET:
     case SHUFFLE_TAG_PROGRESS:
         return true;
     case SHUFFLE_TAG_PEERS:

@@ -267,6 +267,8 @@ static void on_frame(struct script *s, const struct frame *frame)
     case SHUFFLE_TAG_ROSTER:
         assert_int_equal(frame->payload.size % 24, 0);
         break;
+    case SHUFFLE_TAG_RESET:
+        break;
     case SHUFFLE_TAG_PEERS:
         assert_int_equal(m.peers.self, s->program->node);
         break;

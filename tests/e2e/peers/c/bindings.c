@@ -80,6 +80,41 @@ PEERS_TEST(shutting_down_ends_the_calls_of_other_threads)
     (void)expect(2, WEFT_MESSAGE_LOST, 1);
 }
 
+/* The later records are large enough to arrive in shared memory. */
+PEERS_TEST(message_stays_valid_after_a_shut_down)
+{
+    static char record[100000];
+    struct weft_message message;
+
+    for (int i = 0; i < 100; i++) {
+        memset(record, i, sizeof(record));
+        assert_ok(1, weft_peers_send_to(peer[1], 2, record, sizeof(record)));
+        message = expect(2, WEFT_MESSAGE_RECORD, 1);
+    }
+    weft_peers_shut_down(peer[2], 0);
+    (void)expect(1, WEFT_MESSAGE_RESET, 2);
+    assert_memory_equal(message.record.data, record, sizeof(record));
+}
+
+PEERS_TEST(abandoning_ends_the_calls_of_other_threads)
+{
+    pthread_t thread;
+    void *result;
+
+    assert_int_equal(sem_init(&is_asleep, 0, 0), 0);
+    weft_peers_on_sleep(peer[1], announce_and_sleep, NULL);
+    assert_int_equal(pthread_create(&thread, NULL, wait_for_four, peer[1]), 0);
+    assert_int_equal(sem_wait(&is_asleep), 0);
+    say(1, 2, "unflushed");
+    weft_peers_push(peer[1]);
+    expect_text(2, 1, "unflushed");
+    weft_peers_abandon(peer[1]);
+    assert_int_equal(pthread_join(thread, &result), 0);
+    assert_non_null(result);
+    assert_int_equal(weft_peers_send_to(peer[1], 2, "x", 1), WEFT_ERROR);
+    (void)expect(2, WEFT_MESSAGE_LOST, 1);
+}
+
 PEERS_TEST(each_peer_that_a_failure_concerns_is_named)
 {
     static const uint64_t nodes[] = {4, 2};

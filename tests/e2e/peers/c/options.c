@@ -119,7 +119,7 @@ OPTIONS_TEST(errno_has_the_kind_of_each_error)
     assert_error(weft_peers_id(peer[2], &id), ESHUTDOWN);
 
     weft_peers_close(peer[2]);
-    options = 64;
+    options = 128;
     peer[2] = open_on(2);
     assert_error(weft_peers_id(peer[2], &id), EINVAL);
 }
