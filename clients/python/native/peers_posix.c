@@ -641,7 +641,7 @@ static PyObject *close_peers(struct peers *p, PyObject *arguments)
         end_task(p);
     } else {
         p->base.is_closed = true;
-        weft_peers_shut_down(p->c, ending);
+        weft_peers_shut_down(p->c, ending | WEFT_ENDING_FREE_MESSAGES);
     }
     Py_RETURN_NONE;
 }
@@ -726,6 +726,7 @@ static void leave_if_possible(struct weft_peers *peers)
     }
 
 QUIET_METHOD(leave, leave_if_possible)
+QUIET_METHOD(abandon, weft_peers_abandon)
 QUIET_METHOD(push, weft_peers_push)
 QUIET_METHOD(cancel, weft_peers_cancel)
 QUIET_METHOD(forget_losses, weft_peers_forget_losses)
@@ -741,6 +742,7 @@ static PyMethodDef methods[] = {
         {"resume", (PyCFunction)resume, METH_O, NULL},
         {"prepare_exit", (PyCFunction)prepare_exit, METH_O, NULL},
         {"leave", (PyCFunction)leave, METH_NOARGS, NULL},
+        {"abandon", (PyCFunction)abandon, METH_NOARGS, NULL},
         {"push", (PyCFunction)push, METH_NOARGS, NULL},
         {"cancel", (PyCFunction)cancel, METH_NOARGS, NULL},
         {"forget_losses", (PyCFunction)forget_losses, METH_NOARGS, NULL},

@@ -76,10 +76,15 @@ def _explain(path: str, pid: int, handle: _native.Peers, result: int, kind: int,
     return error
 
 
+def options_of(align: bool, watch: bool, pace: bool, send_only: bool) -> int:
+    return (_native.ALIGN * bool(align) | _native.WATCH * bool(watch) | _native.PACE * bool(pace)
+            | _native.SEND_ONLY * bool(send_only))
+
+
 class Handle(BoundToProcess):
     native: _native.Peers  # This exists only once the handle is being connected.
 
-    def __init__(self, path: str, stage: str, align: bool, watch: bool, pace: bool) -> None:
+    def __init__(self, path: str, stage: str, options: int) -> None:
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", check_text(stage)) or stage == "laminar":
             raise ValueError(f"the stage is {stage!r}, but its name must have 1 to 64 characters "
                              "from A-Z a-z 0-9 . _ - and must not be laminar")
@@ -87,8 +92,7 @@ class Handle(BoundToProcess):
             raise WeftError("peers need select.epoll(), which gevent and eventlet remove; use "
                             "threads or asyncio instead")
         self._path, self._stage = path, stage
-        self._options = (_native.ALIGN * bool(align) | _native.WATCH * bool(watch)
-                         | _native.PACE * bool(pace))
+        self._options = options
         self._pid = 0  # The process that has connected the handle.
         self.is_closed = False
 
@@ -126,7 +130,15 @@ class Handle(BoundToProcess):
         status = self.status()
         is_stopping = status.is_leaving or status.is_node_stopping
         has_crashed = isinstance(error, Exception) and not is_stopping
-        self.close(_native.ENDING_ABORT | _native.ENDING_CRASH * has_crashed)
+        # Cancelling a task or closing a generator is often the normal way to end its handle.
+        is_unfinished = isinstance(error, (KeyboardInterrupt, SystemExit)) and not is_stopping
+        self.close(_native.ENDING_ABORT | _native.ENDING_CRASH * has_crashed
+                   | _native.ENDING_UNFINISHED * is_unfinished)
+
+    def abandon(self) -> None:
+        if self._pid:
+            self.native.abandon()
+        self.close()
 
     def close(self, ending: int = 0) -> None:
         self.is_closed = True
