@@ -34,6 +34,12 @@ impl Node {
         let sender = Sender { handle: handle.clone(), id };
         Ok((sender, Receiver { handle, inbox }))
     }
+
+    /// Works like [`open`](Node::open) for a program that only sends. It is in no list of peers,
+    /// not even its own, and nobody can send to it.
+    pub fn open_sender(&self, stage: &str, options: Options) -> io::Result<Sender> {
+        Ok(self.open(stage, options.send_only())?.0)
+    }
 }
 
 /// The half of a peer that does everything but receive. Threads can share it or clone it.
@@ -112,13 +118,21 @@ impl Sender {
     pub fn leave(&self) -> io::Result<()> {
         finished(self.handle.caller().leave())
     }
+
+    /// Gives up the exchange on purpose, as a query does that has enough rows. The other peers get
+    /// [`Message::Lost`] and [`Message::Reset`] as after a crash, but the nodes report neither a
+    /// crash nor lost messages. Waiting and later calls of all clones and of the receiver fail.
+    pub fn abandon(&self) {
+        self.handle.caller().abandon();
+    }
 }
 
 /// The half of a peer that receives.
 ///
 /// If it is dropped while a sender is kept, the peer leaves about a second later, so that sends to
 /// it fail instead of waiting forever. A peer that has never tried to receive stays in the list
-/// until a message is sent to it.
+/// until a message is sent to it, so open a program that only sends with [`Node::open_sender`].
+/// The senders of unread records get [`Message::Reset`], and the flush of any later record fails.
 #[derive(Debug)]
 pub struct Receiver {
     handle: Arc<Handle>,

@@ -160,11 +160,36 @@ fn peer_without_a_receiver_leaves_unless_it_only_sends() {
     drop(used);
     eventually(|| (tx.list(1).unwrap() == [1, 3]).then_some(()));
 
-    let error = eventually(|| tx.send_to(3, &[0; 1 << 20]).err());
-    assert_eq!(error.kind(), ErrorKind::NotFound);
-    tx.flush().unwrap();
+    tx.send_to(3, b"unreadable").unwrap();
+    assert_eq!(tx.flush().unwrap_err().kind(), ErrorKind::ConnectionReset);
+    eventually(|| (tx.list(1).unwrap() == [1]).then_some(()));
     mere_sender.send_to(1, b"still sending").unwrap();
     mere_sender.flush().unwrap();
+}
+
+#[test]
+fn peer_that_only_sends_is_not_listed() {
+    let cluster = start_either(2);
+    let (tx, mut rx) = open(&cluster, 1, options());
+    let loader = Node::at(cluster.socket(2)).open_sender("stage", options()).unwrap();
+
+    assert_eq!(loader.list(1).unwrap(), [1]);
+    loader.send_to(1, b"row").unwrap();
+    loader.flush().unwrap();
+    assert_eq!(next(&mut rx), (2, Message::Record(b"row")));
+    assert_eq!(tx.list(1).unwrap(), [1]);
+}
+
+#[test]
+fn drained_record_that_was_never_taken_causes_reset() {
+    let cluster = start_either(2);
+    let [(tx, mut notices), (_kept, mut rx)] = open_all(&cluster, options());
+    tx.send_to(2, b"unread").unwrap();
+    eventually(|| (rx.drain_available().unwrap().len() == 1).then_some(()));
+    tx.flush().unwrap();
+
+    drop(rx);
+    assert!(matches!(next(&mut notices), (2, Message::Reset(why)) if why.contains("unread")));
 }
 
 #[test]

@@ -46,6 +46,22 @@ async fn next(rx: &mut Receiver) -> (u64, Message<'_>) {
     rx.recv().await.unwrap().unwrap()
 }
 
+#[test]
+fn abandoning_ends_a_waiting_receive_and_tells_the_sender() {
+    let cluster = start_either(2);
+    runtime().block_on(async {
+        let [(mut tx, mut notices), (query, mut rx)] = open_all(&cluster, "query", options()).await;
+        tx.send_to(2, b"row").await.unwrap();
+        next(&mut rx).await;
+        tx.flush().await.unwrap();
+
+        let (result, ()) = tokio::join!(biased; rx.recv(), async { query.abandon() });
+        assert_eq!(result.unwrap_err().kind(), ErrorKind::InvalidInput);
+        let notice = next(&mut notices).await;
+        assert!(matches!(notice, (2, Message::Reset(why)) if why.contains("abandoned")));
+    });
+}
+
 async fn send_records(tx: &mut Sender, node: u64, count: usize) {
     for _ in 0..count {
         tx.send_to(node, &FILLER).await.unwrap();
