@@ -35,6 +35,18 @@ class Binding(HostsTest):
             'seed "far:7741" has not answered; tried UDP to 10.77.0.2:7741' in node.log()))
         self.assertEqual(node.log().count('loopback address, from which the seed "far"'), 1)
 
+    def test_an_ipv4_shuffle_beside_ipv6_gossip_follows_its_own_address(self):
+        self.hosts.add(4)
+        self.hosts.take_address(4)
+        ip("addr", "add", "2001:db8::4/64", "dev", "eth0", "nodad", where=self.hosts.names[4])
+        node = self.node(4, seeds=[], **{"gossip.bind": "[2001:db8::4]:7741"})
+        self.assertIn("only over IPv6; bind to [::]:7742", node.log())
+        self.hosts.give_address(4)
+        wait_until("the address is found", lambda: node.get("shuffle:addr") == "10.77.0.4:7742")
+        self.hosts.move(4, 9)
+        wait_until("the change is found", lambda: node.get("shuffle:addr") == "10.77.0.9:7742")
+        self.assertEqual(node.gossip_addr(), "[2001:db8::4]:7741")
+
     def test_an_ipv4_bind_on_an_ipv6_host_is_reported(self):
         self.hosts.add(4)
         self.hosts.take_address(4)
