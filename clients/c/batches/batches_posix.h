@@ -1,4 +1,4 @@
-/* Batch functions that `weft pipe` and the Python library use, and that libweft does not export. */
+/* Batch functions that `weft pipe` uses and that libweft does not export. */
 #pragma once
 
 #include <stdbool.h>
@@ -21,14 +21,6 @@ bool batches_need_operator(const struct weft_batches *b);
 
 /* True after the last batch, even if a source was lost. */
 bool batches_are_over(const struct weft_batches *b);
-
-/* Releases the current batch, and waits until the program must confirm it by its stored number.
- * That is when the next batch or the end has arrived, or the sink needs room or the number. Reading
- * the number any earlier may begin a transaction, which would then stay idle during the wait.
- *
- * After WEFT_AGAIN, the batch is still in the directory, but is no backlog and does not keep the
- * lease busy. After WEFT_OK, the program has the batch again. */
-int weft_batches_await_next(struct weft_batches *b);
 
 /* Returns WEFT_OK once the directory has passed the partition check, or if its job is complete and
  * no sink attaches. Otherwise returns WEFT_AGAIN or WEFT_ERROR with the reason. Does not wait. */

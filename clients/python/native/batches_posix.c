@@ -6,9 +6,6 @@
 
 #include "base/files/descriptor_posix.h"
 
-/* batches_posix.h of the C library describes this function. */
-int weft_batches_await_next(struct weft_batches *b);
-
 struct native_batches {
     /* Its descriptor is a copy, for which a thread may wait while the batches are stopped. */
     struct native_object base;
