@@ -14,6 +14,7 @@
 
 enum {
     UNFINISHED_WAIT_MS = 10000, /* How long a source that was not finished awaits its commit. */
+    UNDIVIDED_LINGER_MS = 50,
 };
 
 /* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): the exit has no context. */
@@ -71,6 +72,17 @@ static bool flush_lingering(struct weft_source *s)
     return stream_result(&s->stream) != WEFT_OK || client_queued_bytes(&s->stream.client) == 0;
 }
 
+/* A repetition shows only in several records. On a busy machine, an interpreter may need more than
+ * LINGER_MS to send them, and the first would then be duplicated. */
+static int linger_ms(const struct weft_source *s)
+{
+    if ((s->options & WEFT_SOURCE_BACKGROUND) != 0 &&
+            source_beginning_may_repeat(&s->state.beginning)) {
+        return UNDIVIDED_LINGER_MS;
+    }
+    return LINGER_MS;
+}
+
 static void *run_linger_thread(void *context)
 {
     struct weft_source *s = context;
@@ -82,7 +94,7 @@ static void *run_linger_thread(void *context)
             (void)pthread_cond_wait(&l->changed, &l->mutex);
             continue;
         }
-        (void)thread_wait(&l->changed, &l->mutex, LINGER_MS);
+        (void)thread_wait(&l->changed, &l->mutex, linger_ms(s));
         if (!l->is_closing) {
             l->is_due = !flush_lingering(s);
         }

@@ -14,6 +14,7 @@ enum {
     SLICE_RECORDS = 256, /* The most records that one call adds. They must fit on a small stack. */
     ROOM_BYTES = 256 << 10, /* How much a source accepts before Python must advance it. */
     HEAD_BYTES = 12, /* Each record counts as this much longer, so that empty ones count too. */
+    UNDIVIDED_ROOM_MS = 50,
 };
 
 struct native_source {
@@ -24,6 +25,9 @@ struct native_source {
     /* The room expires with the next tick of the system's clock, so that a slow sender also handles
      * the node's frames, and lets other tasks run. */
     struct timespec tick;
+    /* The source may be about to repeat committed records, which the C library can tell only from
+     * several of them. Its first room therefore lasts for UNDIVIDED_ROOM_MS. */
+    bool may_repeat;
 
     /* These copies outlive the C object. */
     unsigned flags;
@@ -220,9 +224,12 @@ static PyObject *queue(struct native_source *n, const struct weft_record *record
 static bool has_room(const struct native_source *n)
 {
     struct timespec now;
+    int64_t age_ns;
 
     (void)clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
-    return n->room_bytes > 0 && now.tv_nsec == n->tick.tv_nsec && now.tv_sec == n->tick.tv_sec;
+    age_ns = (int64_t)(now.tv_sec - n->tick.tv_sec) * 1000000000 + now.tv_nsec - n->tick.tv_nsec;
+    return n->room_bytes > 0 &&
+           (age_ns == 0 || (n->may_repeat && age_ns / 1000000 < UNDIVIDED_ROOM_MS));
 }
 
 static PyObject *check_room(struct native_source *n, PyObject *Py_UNUSED(nothing))
@@ -237,6 +244,7 @@ static PyObject *renew_room(struct native_source *n, PyObject *Py_UNUSED(nothing
     NATIVE_EXCLUSIVE(n);
 
     n->room_bytes = weft_source_is_ready(n->source) ? ROOM_BYTES : 0;
+    n->may_repeat &= n->sent == 0;
     (void)clock_gettime(CLOCK_MONOTONIC_COARSE, &n->tick);
     return PyBool_FromLong(n->room_bytes > 0);
 }
@@ -361,9 +369,20 @@ static PyObject *resumption(struct native_source *n, PyObject *Py_UNUSED(nothing
 
     (void)weft_source_committed(n->source, &committed);
     (void)weft_source_position(n->source, &position, &skip);
+    weft_source_set_resuming(n->source, false); /* The program has not seen these values yet. */
+    n->may_repeat = committed > 0;
     return Py_BuildValue("KNK", (unsigned long long)committed,
             PyBytes_FromStringAndSize(position.data, (Py_ssize_t)position.size),
             (unsigned long long)skip);
+}
+
+static PyObject *note_resuming(struct native_source *n, PyObject *Py_UNUSED(nothing))
+{
+    NATIVE_EXCLUSIVE(n);
+
+    weft_source_set_resuming(n->source, true);
+    n->may_repeat = false;
+    return Py_NewRef(Py_None);
 }
 
 static PyObject *has_event(struct native_source *n, PyObject *Py_UNUSED(nothing))
@@ -423,6 +442,7 @@ static PyMethodDef methods[] = {{"open", (PyCFunction)open_source, METH_VARARGS,
         {"abandon", (PyCFunction)abandon, METH_O, NULL},
         {"poll", (PyCFunction)poll_source, METH_NOARGS, NULL},
         {"resumption", (PyCFunction)resumption, METH_NOARGS, NULL},
+        {"note_resuming", (PyCFunction)note_resuming, METH_NOARGS, NULL},
         {"has_event", (PyCFunction)has_event, METH_NOARGS, NULL},
         {"take_event", (PyCFunction)take_event, METH_NOARGS, NULL},
         {"error", (PyCFunction)error_text, METH_NOARGS, NULL},

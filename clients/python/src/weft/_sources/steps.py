@@ -49,13 +49,23 @@ class SourceSteps:
         self.native = _native.Source()
         self.link: Optional[Connection[_native.Source]] = None
         # The values of `committed`, `position` and `skip`, once the source has begun.
-        self.resumption: Optional[tuple[int, bytes, int]] = None
+        self._resumption: Optional[tuple[int, bytes, int]] = None
+        self._is_resuming = False  # The program has read one of them.
         # A wake-up function for each thread or task that is waiting for a commit.
         self.commit_waiters: set[Callable[[], None]] = set()
         self._is_reporting = False  # A callback that sends must not begin the next callback.
         self._announced = (0, 0)  # The state of which all waiters have been told.
 
     # --- state ---
+
+    @property
+    def resumption(self) -> Optional[tuple[int, bytes, int]]:
+        """Only the program's questions may read this. A source whose program never asks is
+        refused if it repeats committed records."""
+        if self._resumption is not None and not self._is_resuming:
+            self.native.note_resuming()
+            self._is_resuming = True
+        return self._resumption
 
     def has(self, flags: int) -> bool:
         return bool(self.native.flags & flags)
@@ -208,7 +218,7 @@ class SourceSteps:
     def begin(self) -> Steps[None]:
         """Waits until the source has started, or until it learns that an earlier source with its
         name has ended, in which case the sinks may have exited too."""
-        while self.resumption is None:
+        while self._resumption is None:
             if self.link is None:
                 yield from self._connect()
             self.check_process()
@@ -219,7 +229,7 @@ class SourceSteps:
                 continue
             self.check()
             if self.has(STARTED) or self.native.has_ended:
-                self.resumption = self.native.resumption()
+                self._resumption = self.native.resumption()
             else:
                 yield self.link
 
