@@ -34,6 +34,8 @@
     X(REQUEST_BARRIER, "barrier", request_barrier, WRITE("POST", "/v1/checkpoints", 409))          \
     /* Asks for the outcome of `epoch` and `checkpoint`. Epoch 0 asks only for the node's id. */   \
     X(REQUEST_OUTCOME, "outcome", request_outcome, SOCKET_ONLY)                                    \
+    /* Asks whether the pipes of `stage`, except that in the directory `value`, passed `epoch`. */ \
+    X(REQUEST_HANDOVER, "handover", request_handover, SOCKET_ONLY)                                 \
     /* `value` describes what a program of the stage `key` is doing. */                            \
     X(REQUEST_STATUS, "status", request_status, SOCKET_ONLY)                                       \
     /* The source `name` of `stage` is running, has stopped or has failed. */                      \

@@ -43,6 +43,8 @@
 /* Present while the node runs a sink of an unfinished job that lists its sources by name. */
 #define NODE_JOB_PREFIX "weft:job:"
 /* Present while a program on this node is waiting for the named group to start. */
+#define NODE_SERVED_KEY "weft:served" /* The listed jobs that have just ended on the node. */
+#define NODE_PIPES_PREFIX "weft:pipes:"
 #define NODE_GROUP_PREFIX "weft:group:"
 
 /* Entries about a stage's *destination*, which is the set of PostgreSQL tables that its workers

@@ -68,9 +68,21 @@ uint64_t handover_find_passed(struct handover *h, uint64_t settled_epoch)
 
 /* --- the other pipes --- */
 
-/* Returns the report of another running pipe that has not passed `epoch`, or NULL. */
+static bool is_unanswered(struct json_object *answer, struct bytes node)
+{
+    struct json_object *ids = json_field(answer, "unanswered");
+
+    for (size_t i = 0; i < json_count(ids); i++) {
+        if (bytes_equal(json_string(json_item(ids, i)), node)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the row of another running sink that is not known to have passed `epoch`, or NULL. */
 static struct json_object *find_lagging(
-        struct json_object *answer, uint64_t epoch, const char *own_directory)
+        struct json_object *answer, uint64_t epoch, struct bytes own_directory)
 {
     struct json_object *rows = json_field(json_item(json_field(answer, "stages"), 0), "sink_rows");
 
@@ -78,26 +90,67 @@ static struct json_object *find_lagging(
         struct json_object *row = json_item(rows, i);
 
         if (bytes_equal(json_text(row, "node"), json_text(answer, "node")) &&
-                bytes_equal_text(json_text(row, "directory"), own_directory)) {
+                bytes_equal(json_text(row, "directory"), own_directory)) {
             continue;
         }
-        if (json_field(row, "passed_epoch") != NULL && json_number(row, "passed_epoch") < epoch &&
-                json_flag(row, "live") && !json_flag(row, "is_stale")) {
+        if (!json_flag(row, "live") || json_flag(row, "is_stale")) {
+            continue;
+        }
+        if (is_unanswered(answer, json_text(row, "node")) ||
+                (json_field(row, "passed_epoch") != NULL &&
+                        json_number(row, "passed_epoch") < epoch)) {
             return row;
         }
     }
     return NULL;
 }
 
+/* Returns NULL, and explains why, if the node does not answer. */
+static struct json_object *query(
+        const struct pipe_options *options, const struct request *request, struct error *why)
+{
+    struct json_object *answer = cmd_query(options->send.socket, request, ANSWER_MS);
+
+    if (answer == NULL) {
+        (void)error_set(
+                why, 0, "waiting for the node to report the other pipes of %s", options->stage);
+    }
+    return answer;
+}
+
+/* Nodes of release 0.16 reveal their pipes only in the request `pipeline`, so that request decides
+ * until the whole cluster has been upgraded. */
+static bool is_complete_during_upgrade(
+        const struct pipe_options *options, const struct request *handover, struct error *why)
+{
+    const struct request request = {.command = REQUEST_PIPELINE, .stage = handover->stage};
+    struct json_object *answer = query(options, &request, why);
+    struct json_object *lagging;
+
+    if (answer == NULL) {
+        return false;
+    }
+    lagging = find_lagging(answer, handover->epoch, handover->value);
+    if (lagging != NULL) {
+        struct bytes id = json_text(lagging, "node");
+
+        (void)error_set(why, 0,
+                "waiting for the pipe on node %.*s to pass on its earlier records, which may have "
+                "the same keys",
+                (int)id.size, (const char *)id.data);
+    }
+    json_close(answer);
+    return lagging == NULL;
+}
+
 bool handover_is_complete(const struct handover *h, struct error *why)
 {
     const struct pipe_options *options = h->dir->options;
-    const struct request request = {
-            .command = REQUEST_PIPELINE, .stage = bytes_text(options->stage)};
+    struct request request = {.command = REQUEST_HANDOVER, .stage = bytes_text(options->stage)};
     char directory[PATH_MAX];
-    struct json_object *document;
-    struct json_object *lagging;
+    struct json_object *answer;
     struct batch_usage input;
+    bool is_complete;
 
     /* If the directory cannot be read, let the run begin, because it will report that error. */
     if (realpath(h->dir->path, directory) == NULL ||
@@ -105,22 +158,20 @@ bool handover_is_complete(const struct handover *h, struct error *why)
             input.files == 0) {
         return true;
     }
-    document = cmd_query(options->send.socket, &request, ANSWER_MS);
-    if (document == NULL) {
-        (void)error_set(
-                why, 0, "waiting for the node to report the other pipes of %s", options->stage);
+    request.epoch = input.oldest_epoch - 1;
+    request.value = bytes_text(directory);
+    answer = query(options, &request, why);
+    if (answer == NULL) {
         return false;
     }
-    lagging = find_lagging(document, input.oldest_epoch - 1, directory);
-    if (lagging != NULL) {
-        struct bytes path = json_text(lagging, "directory");
-        struct bytes id = json_text(lagging, "node");
+    if (json_field(answer, "error") != NULL) {
+        is_complete = is_complete_during_upgrade(options, &request, why);
+    } else {
+        struct bytes reason = json_text(answer, "reason");
 
-        (void)error_set(why, 0,
-                "waiting for the pipe on node %.*s to pass on its earlier records, which may have "
-                "the same keys; its directory is %.*s",
-                (int)id.size, (const char *)id.data, (int)path.size, (const char *)path.data);
+        is_complete = json_flag(answer, "is_complete");
+        (void)error_set(why, 0, "%.*s", (int)reason.size, (const char *)reason.data);
     }
-    json_close(document);
-    return lagging == NULL;
+    json_close(answer);
+    return is_complete;
 }

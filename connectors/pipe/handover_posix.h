@@ -4,7 +4,8 @@
  * these keys. Each pipe therefore reports its *passed epoch*: it has passed on all its input up to
  * that epoch. Before its first run, a pipe waits until the other running pipes have passed all
  * epochs before its own first batch. A pipe waits only for earlier epochs than its own, so pipes
- * cannot wait for each other.
+ * cannot wait for each other. The pipe's node decides when the wait ends
+ * (node/admission/handover.h).
  *
  * Pipes with fixed partitions take no part in this, because their keys never move. */
 #pragma once

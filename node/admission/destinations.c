@@ -7,8 +7,8 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "agreement/commit/policy/quorum.h"
+#include "node/admission/workers.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/programs/sink_reports.h"
 #include "shuffle/sources_sinks/sink.h"
 
 /* The epoch of a claim that a node has made while it was cut off. Any other claim is older. */
@@ -17,7 +17,6 @@
 enum {
     CHECK_MS = 500,
     CONFIRM_MS = 50, /* The interval at which a planned change looks for its epoch. */
-    FAILING_MS = 1000, /* A worker that still runs this long after an error is retrying. */
     GOSSIP_LAG_MS =
             3000, /* A worker on another node may seem to run for this long after it exits. */
     QUOTED_STAGE_MAX = 20, /* A message has no room to repeat a longer name of a stage. */
@@ -113,12 +112,6 @@ static void evict_other_sinks(struct node *n, const struct node_destination *d)
     }
 }
 
-static bool is_of_running_worker(const struct node_report *report)
-{
-    return node_report_is_of_database(report) && report->client != LOCAL_NO_CLIENT &&
-           !report->is_final;
-}
-
 static struct local_use read_local_use(const struct node *n, const struct node_destination *d)
 {
     struct local_use use = {.workers = NODE_WORKERS_NONE};
@@ -142,17 +135,7 @@ static struct local_use read_local_use(const struct node *n, const struct node_d
         }
         use.has_others |= program->is_source || !admits(&d->claim, program);
     }
-    for (size_t i = 0; i < n->programs.count; i++) {
-        const struct node_report *report = &n->programs.reports[i];
-        bool is_current =
-                !node_report_is_stale(n, report) && report->progress.batches != ROW_UNKNOWN;
-
-        if (strcmp(report->stage, d->stage) == 0 && is_of_running_worker(report) &&
-                node_may_be_same_tables(report->tables, d->claim.tables)) {
-            use.workers =
-                    MAX(use.workers, is_current ? NODE_WORKERS_REPORTING : NODE_WORKERS_RUNNING);
-        }
-    }
+    use.workers = MAX(use.workers, node_workers_state(n, d->stage, d->claim.tables));
     return use;
 }
 
@@ -276,9 +259,7 @@ static void update(struct node *n, struct node_destination *d)
     if (d->claim.epoch == EPOCH_UNKNOWN && !is_cut_off(n)) {
         d->claim.epoch = commit_head(&n->commit);
     }
-    if (MAX(local.workers, remote.workers) == NODE_WORKERS_REPORTING) {
-        node_supersede_reports(n, d->stage, d->claim.tables, NODE_REPORT_STALE_MS);
-    }
+    d->has_reporting_worker = MAX(local.workers, remote.workers) == NODE_WORKERS_REPORTING;
     evict_other_sinks(n, d);
     /* A move or a replacement passes the contest on to the new generation. */
     node_publish_observations(n, d, remote.is_contested, local.location);
@@ -388,13 +369,11 @@ struct node_last_commit node_exchange_last_commit(
 
 static void update_all(struct node *n)
 {
-    for (size_t i = 0; i < n->programs.count; i++) {
-        const struct node_report *report = &n->programs.reports[i];
+    for (size_t i = 0; i < n->workers.count; i++) {
+        const struct node_worker *worker = &n->workers.items[i];
 
-        if (is_of_running_worker(report) &&
-                (report->error[0] == '\0' ||
-                        node_report_now(n, report).progress.error_ms >= FAILING_MS)) {
-            acquire(n, bytes_text(report->stage), report->tables);
+        if (!worker->is_pipe && n->now_ms >= worker->steady_ms) {
+            acquire(n, bytes_text(worker->stage), worker->tables);
         }
     }
     for (size_t i = 0; i < n->destinations.count; i++) {

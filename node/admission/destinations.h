@@ -33,7 +33,7 @@ bool node_admit_program(struct node *n, uint32_t client, const struct shuffle_wi
 /* Handles the disconnection of any client. */
 void node_dismiss_program(struct node *n, uint32_t client);
 
-/* Handles a report that has just been stored. */
+/* Handles a report, after node_workers_read_report. */
 void node_destinations_read_report(struct node *n, const struct request *r);
 
 /* Applies what a request `outcome` says about its stage, and returns the stage's last commit

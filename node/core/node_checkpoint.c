@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/admission/handover.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/named_text.h"
@@ -122,6 +123,8 @@ void node_receive_control(struct node *n, const struct shuffle_pool_action *acti
         node_answer_query(n, action->node, control.text);
     } else if (control.kind == SHUFFLE_CONTROL_INFO) {
         node_receive_query_answer(n, action->node, control.text);
+    } else if (control.kind == SHUFFLE_CONTROL_HANDOVER) {
+        node_handover_receive(n, action->node, control.text);
     } else if (control.kind < SHUFFLE_CONTROL_ANNOUNCEMENT ||
                /* This kind of message belongs to a later release. */
                control.kind > SHUFFLE_CONTROL_REQUEST) {

@@ -75,9 +75,10 @@ ARROWS = {
                         "gossip", "shuffle", "shuffle/group", "shuffle/link"],
     "node/core/cluster": ["node/core/state"],
     "node/monitor/health": ["node/core/cluster"],
-    "node/monitor/programs": ["node/core/cluster"],
-    "node/admission": ["node/monitor/programs"],
-    "node/monitor/pipeline": ["node/admission", "node/monitor/health"],
+    # No guarantee may depend on the monitor, so admission lies below it.
+    "node/admission": ["node/core/cluster"],
+    "node/monitor/programs": ["node/admission"],
+    "node/monitor/pipeline": ["node/monitor/programs", "node/monitor/health"],
     "node/monitor/sampling": ["node/monitor/pipeline"],
     "node/monitor/metrics": ["node/monitor/sampling"],
     "node/monitor/answers": ["node/monitor/metrics"],

@@ -120,6 +120,9 @@ class Layers(unittest.TestCase):
                 forbidden = users.get(folder.split("/")[0], set())
                 self.assertEqual([end for end in allowed if end.split("/")[0] in forbidden], [])
 
+    def test_admission_cannot_include_the_monitor(self):
+        self.assertEqual([end for end in layers.ALLOWED["node/admission"] if "monitor" in end], [])
+
     def test_connectors_reach_a_node_only_through_the_library(self):
         for folder, allowed in layers.ALLOWED.items():
             if folder.startswith("connectors/"):

@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "shuffle/report.h"
+
 enum {
     OLDEST_MINOR_VERSION = 16,
     VERSION_BYTES = 32,
@@ -254,6 +256,18 @@ bool node_has_remote_sink(const struct node *n, struct bytes name)
         }
     }
     return false;
+}
+
+bool node_stage_has_sink(const struct node *n, const char *stage)
+{
+    struct shuffle_stage_info own = {.stage = NULL};
+
+    while (shuffle_streams_next_stage(&n->streams, &own)) {
+        if (own.sinks > 0 && bytes_equal_text(own.name, stage)) {
+            return true;
+        }
+    }
+    return node_has_remote_sink(n, bytes_text(stage));
 }
 
 /* --- sessions --- */

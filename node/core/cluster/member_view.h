@@ -102,6 +102,9 @@ size_t node_dead_count(const struct node *n);
  * placement yet. */
 bool node_has_remote_sink(const struct node *n, struct bytes name);
 
+/* Returns true if any live node has a sink of the stage, including this node. */
+bool node_stage_has_sink(const struct node *n, const char *stage);
+
 /* Sessions, which identify a node across changes of its address (see node/core/node.h).
  *
  * The address is part of a member's identity, so gossip sees a node that moves as a new member

@@ -6,7 +6,10 @@
 
 #include "api/request.h"
 #include "api/request_json.h"
+#include "base/text/write_json.h"
 #include "node/admission/destinations.h"
+#include "node/admission/handover.h"
+#include "node/admission/workers.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/introductions.h"
 #include "node/core/cluster/member_view.h"
@@ -276,6 +279,31 @@ static void request_outcome(struct node *n, uint32_t client, uint32_t call, cons
     node_answer_report(n, client, call, 0, report_epoch_outcome(n, outcome, &last));
 }
 
+static void request_handover(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    char json[6 * sizeof(struct error) + 64]; /* There is room to escape every byte. */
+    struct writer w = writer_of(json, sizeof(json));
+    struct error why;
+
+    if (!node_check_requested_stage(n, client, call, r)) {
+        return;
+    }
+    if (!shuffle_members_have_level(&n->streams.members, NODE_HANDOVER_LEVEL)) {
+        node_refuse_request(n, client, call, 1,
+                "a member runs an earlier release, which cannot answer this request; upgrade it");
+        return;
+    }
+    if (node_handover_is_complete(n, r->stage, r->epoch, r->value, &why)) {
+        json_write(&w, "{\"is_complete\":true}");
+    } else {
+        json_write(&w, "{\"is_complete\":false,\"reason\":");
+        json_write_text(&w, bytes_trim_partial_utf8(bytes_text(why.text)));
+        json_write(&w, "}");
+    }
+    node_answer(n, client, call, 0, true, writer_bytes(&w));
+}
+
 /* Records a program's status, which `weft info` shows until the program disconnects. A status with
  * a directory is a report, which goes to the table of reports instead and may outlive its program. */
 static void request_status(struct node *n, uint32_t client, uint32_t call, const struct request *r)
@@ -296,10 +324,11 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
     }
     if (r->report.directory.size > 0) {
         c->wait_text_bytes = 0;
+        node_workers_read_report(n, client, r);
+        node_destinations_read_report(n, r);
         if (node_store_report(n, client, r, &err) != 0) {
             node_refuse_request(n, client, call, 1, "%s", err.text);
         } else {
-            node_destinations_read_report(n, r);
             node_answer_report(n, client, call, 0, report_ended_sources(n, r->key));
         }
         return;

@@ -9,7 +9,7 @@
 #include "base/sort.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
-#include "node/monitor/programs/sink_reports.h"
+#include "node/admission/workers.h"
 #include "shuffle/wire/reason.h"
 
 struct pipeline_view *pipeline_view_new(uint64_t now_ms)

@@ -9,10 +9,10 @@
 #include "base/text/build_json.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
+#include "node/admission/workers.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/source_reports_json.h"
-#include "shuffle/report.h"
 
 enum {
     LOGGED_DIRECTORY_BYTES = 128, /* A longer path is truncated, to leave room for the error. */
@@ -34,11 +34,6 @@ bool node_report_is_stale(const struct node *n, const struct node_report *report
 bool node_report_is_of_database(const struct node_report *report)
 {
     return request_report_kind_is_database(bytes_text(report->kind));
-}
-
-bool node_may_be_same_tables(uint64_t a, uint64_t b)
-{
-    return a == b || a == 0 || b == 0;
 }
 
 static bool holds_records(const struct node_report *report)
@@ -328,7 +323,10 @@ static uint64_t new_failures(
     return failures > counted ? failures - counted : 0;
 }
 
-void node_supersede_reports(struct node *n, const char *stage, uint64_t tables, uint64_t age_min_ms)
+/* Removes the backlog from the stale reports about these tables that are at least `age_min_ms` old,
+ * because a running worker reports it. */
+static void supersede_reports(
+        struct node *n, const char *stage, uint64_t tables, uint64_t age_min_ms)
 {
     for (size_t i = 0; i < n->programs.count; i++) {
         struct node_report *report = &n->programs.reports[i];
@@ -374,7 +372,7 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
     report->is_final = latest->is_final;
     log_change(n, report);
     if (node_report_is_of_database(report) && latest->progress.batches != ROW_UNKNOWN) {
-        node_supersede_reports(n, report->stage, report->tables, 0);
+        supersede_reports(n, report->stage, report->tables, 0);
         if (latest->is_final) {
             report->error[0] = '\0'; /* The worker was stopped, and has not died of its error. */
         }
@@ -435,18 +433,6 @@ uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_
     return all[partition].holder.node;
 }
 
-bool node_stage_has_sink(const struct node *n, const char *stage)
-{
-    struct shuffle_stage_info own = {.stage = NULL};
-
-    while (shuffle_streams_next_stage(&n->streams, &own)) {
-        if (own.sinks > 0 && bytes_equal_text(own.name, stage)) {
-            return true;
-        }
-    }
-    return node_has_remote_sink(n, bytes_text(stage));
-}
-
 static bool is_outdated(const struct node *n, const struct node_report *report)
 {
     struct bytes stage = bytes_text(report->stage);
@@ -466,6 +452,13 @@ static bool is_outdated(const struct node *n, const struct node_report *report)
 
 void node_drop_outdated_reports(struct node *n)
 {
+    for (size_t i = 0; i < n->destinations.count; i++) {
+        const struct node_destination *d = &n->destinations.items[i];
+
+        if (d->claim.is_held && d->has_reporting_worker) {
+            supersede_reports(n, d->stage, d->claim.tables, NODE_REPORT_STALE_MS);
+        }
+    }
     for (size_t i = n->programs.count; i-- > 0;) {
         const struct node_report *report = &n->programs.reports[i];
 

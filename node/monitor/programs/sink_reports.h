@@ -31,17 +31,6 @@ enum {
  * no room. */
 int node_store_report(struct node *n, uint32_t client, const struct request *r, struct error *err);
 
-/* Removes the backlog from the stale reports about these tables that are at least `age_min_ms` old,
- * because a running worker reports it. */
-void node_supersede_reports(
-        struct node *n, const char *stage, uint64_t tables, uint64_t age_min_ms);
-
-/* Compares the ids of two workers' tables. The id 0 is unknown, and matches every id. */
-bool node_may_be_same_tables(uint64_t a, uint64_t b);
-
-/* Returns true if any live node has a sink of the stage. */
-bool node_stage_has_sink(const struct node *n, const char *stage);
-
 /* Adds to the stage's count of failures, which its sources and sinks share. */
 void node_count_failures(struct node *n, const char *stage, uint64_t failures);
 
@@ -55,7 +44,8 @@ void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partit
 /* Returns the node whose sink holds the partition in the decided table, or 0 if there is none. */
 uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_t partition);
 
-/* Drops the stale reports that no longer describe a fault:
+/* Removes the backlog from stale reports about tables whose backlog a running worker reports, and
+ * drops the stale reports that no longer describe a fault:
  *   - Another node now holds the partition. A partition moves together with its directory, so the
  *     new holder reports whatever backlog is left.
  *   - The program failed more than NODE_REPORT_EXPIRY_MS ago without having stored anything, for

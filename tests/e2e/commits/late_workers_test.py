@@ -2,10 +2,12 @@
 
 import os
 
-from support.cluster import ClusterTest, wait_until
+from support.cluster import ClusterTest, agree, wait_until
 from support.files import lines_in
+from support.machine import needs
 from support.pipes import Piped
 from support.programs import FAST, NO, Program, Stories, joined
+from support.released import V0_16, released_weft
 
 KEYS = [b"key%02d" % n for n in range(40)]
 NO_KEYS = "gets no keys"
@@ -75,7 +77,7 @@ class Jobs(ClusterTest, Stories):
 
 
 class Pipes(Piped):
-    def check_order(self, late_node):
+    def check_order(self, late_node, is_paused=False):
         self.output()
         flags = ["--follow", "--delimiter", " ", "--key-field", "1"]
         busy, go = self.path("busy"), self.path("go")
@@ -95,6 +97,11 @@ class Pipes(Piped):
             return "to pass on its earlier records" in late.said()
 
         wait_until("the late pipe has records and waits", is_waiting)
+        if is_paused:
+            self.nodes[1].freeze()
+            wait_until("the late pipe misses an answer",
+                       lambda: any("node 2 to answer" in text for text in self.status(late_node)))
+            self.nodes[1].thaw()
         self.assertEqual(self.lines(), [])
         with open(go, "wb"):
             pass
@@ -107,4 +114,13 @@ class Pipes(Piped):
         self.check_order(2)
 
     def test_pipe_on_another_node_does_not_overtake(self):
+        self.check_order(3)
+
+    def test_pipe_does_not_overtake_one_whose_node_is_paused(self):
+        self.check_order(3, is_paused=True)
+
+    @needs(V0_16)
+    def test_pipe_does_not_overtake_while_a_member_is_old(self):
+        self.nodes.append(self.start_node(4, weft=released_weft(V0_16), **self.settings))
+        agree(self.nodes, (1, 2, 3, 4))
         self.check_order(3)

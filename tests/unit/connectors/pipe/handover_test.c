@@ -98,6 +98,7 @@ TEST(reports_that_span_several_frames_complete_the_handover)
     assert_int_equal(bind(listener, (struct sockaddr *)&address, sizeof(address)), 0);
     assert_int_equal(listen(listener, 2), 0);
     peer_start(&p, check_handover, &f.handover);
+    answer_in_pieces(&p, listener, "{\"error\":", "\"a member runs an earlier release\"}");
     answer_in_pieces(&p, listener, "{\"node\":\"1\",\"stages\":[{\"sink_rows\":", "[]}]}");
     assert_int_equal(peer_end(&p), 0);
     (void)close(listener);
