@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "node/core/cluster/member_view.h"
+#include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/job.h"
 #include "shuffle/sources_sinks/sink.h"
 
@@ -178,6 +179,52 @@ static bool has_sink_to_retry(const struct node *n)
     return false;
 }
 
+/* --- served lists --- */
+
+static void publish_served_lists(struct node *n)
+{
+    char text[SHUFFLE_SERVED_TEXT_BYTES];
+
+    if (!shuffle_served_lists_format(&n->streams.commit->served_lists, n->now_ms, text) ||
+            bytes_equal_text(node_member_value(n->gossip.self, NODE_SERVED_KEY), text)) {
+        return;
+    }
+    if (text[0] == '\0') {
+        node_unpublish(n, NODE_SERVED_KEY);
+    } else {
+        node_publish(n, NODE_SERVED_KEY, text);
+    }
+}
+
+/* A node that has stopped cannot withdraw its lists, so they expire with its silence. */
+static bool has_recently_served(const struct node *n, const struct gossip_member *m, uint64_t id)
+{
+    uint64_t silence_ms;
+
+    return gossip_member_silence_ms(m, n->now_ms, &silence_ms) &&
+           silence_ms < SHUFFLE_SERVED_RECENT_MS &&
+           shuffle_served_lists_text_contains(node_member_value(m, NODE_SERVED_KEY), id);
+}
+
+bool node_was_list_served_elsewhere(const void *node, uint64_t id)
+{
+    const struct node *n = node;
+    bool was_served = false;
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if (!has_recently_served(n, m, id)) {
+            continue;
+        }
+        if (node_member_id(m) == n->options.id) {
+            return false;
+        }
+        was_served = true;
+    }
+    return was_served;
+}
+
 /* --- events --- */
 
 bool node_check_job_turns(struct node *n)
@@ -198,12 +245,14 @@ bool node_check_job_turns(struct node *n)
         }
     }
     withdraw_stale_bids(n);
+    publish_served_lists(n);
     return !n->checkpoint.is_fenced && has_sink_to_retry(n);
 }
 
 void node_job_turns_read_entry(struct node *n, const struct kv_entry *entry)
 {
-    if (bytes_starts_with(entry->node.key, bytes_text(NODE_JOB_PREFIX))) {
+    if (bytes_starts_with(entry->node.key, bytes_text(NODE_JOB_PREFIX)) ||
+            bytes_equal_text(entry->node.key, NODE_SERVED_KEY)) {
         shuffle_streams_arm(&n->streams, n->now_ms);
     }
 }

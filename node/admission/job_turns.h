@@ -18,8 +18,8 @@
 bool node_admit_job(struct node *n, uint32_t client, const struct shuffle_wire_attach *attach,
         struct shuffle_reason *why);
 
-/* Updates this node's bids, and evicts the sinks that have lost their turn. Call this on every
- * tick. Returns true if the waiting sinks should try again. */
+/* Updates this node's bids and served lists, and evicts the sinks that have lost their turn. Call
+ * this on every tick. Returns true if the waiting sinks should try again. */
 bool node_check_job_turns(struct node *n);
 
 /* Handles a changed KV entry of another node. */
@@ -28,3 +28,7 @@ void node_job_turns_read_entry(struct node *n, const struct kv_entry *entry);
 /* Returns the title of the job that has the turn at the stage, or no bytes if none is known. `node`
  * is a struct node. The result is valid until a KV entry changes. */
 struct bytes node_find_job_title(const void *node, const char *stage);
+
+/* Returns true if another node has recently served the list with that id, and no earlier process of
+ * this node has (shuffle/exactly_once/served_lists.h). `node` is a struct node. */
+bool node_was_list_served_elsewhere(const void *node, uint64_t id);

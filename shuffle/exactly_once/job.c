@@ -21,6 +21,8 @@ enum {
     /* The limit on the new sources that a sink records in one cut. Later cuts record the rest. */
     NEW_SOURCES_MAX = 128,
     KEEP_TURN_MS = 3000,
+    /* How long a sink waits for the news that its job has just ended on another node. */
+    SERVED_NEWS_MS = 1500,
     /* If more sources than this are interrupted, the node no longer counts as having watched the
      * job from its start. */
     INTERRUPTED_MAX = 4096,
@@ -166,15 +168,16 @@ static bool restore_earlier_ends(const struct shuffle_streams *st,
     return has_any;
 }
 
-/* A client rejects an end that its directory was not waiting for. One that joins a running job is
- * therefore first told to wait for all names, as the job's other sinks did. Any other client first
- * hears of the ends that reruns hide. */
+/* A client rejects an end that its directory was not waiting for. One that joins a running job, or
+ * is late for it, is therefore first told to wait for all names, as the job's other sinks did. Any
+ * other client first hears of the ends that reruns hide. */
 static void send_listed(struct shuffle_streams *st, const struct shuffle_stage *stage,
         uint32_t client, bool is_joining)
 {
     const struct shuffle_job *job = &stage->commit->job;
     struct shuffle_job_names first = *job->listed;
 
+    is_joining |= job->arrival == SHUFFLE_ARRIVAL_LATE;
     if (is_joining && job->missing_count < job->listed->count) {
         shuffle_job_names_clear_states(&first);
         send_names(st, &first, client);
@@ -780,6 +783,69 @@ struct shuffle_job_survey shuffle_job_survey(
     return survey;
 }
 
+static bool has_other_committing_node(const struct shuffle_streams *st)
+{
+    for (size_t i = 0; i < st->members.count; i++) {
+        if (shuffle_members_is_usable(&st->members.items[i]) &&
+                st->members.items[i].facts.can_commit) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Classifies a sink whose listed sources had all ended when it first learned their states. Returns
+ * SHUFFLE_ARRIVAL_UNKNOWN while gossip may still bring the answer. */
+static enum shuffle_job_arrival classify_late_arrival(
+        struct shuffle_streams *st, const struct shuffle_sink *sink, uint64_t id)
+{
+    if (sink->stage->commit->job.is_joining) {
+        return SHUFFLE_ARRIVAL_LATE;
+    }
+    /* No job can end without one of its fixed partitions. */
+    if (shuffle_sink_has_partitions(sink) || st->commit->was_served_elsewhere == NULL ||
+            shuffle_served_lists_contain(&st->commit->served_lists, id)) {
+        return SHUFFLE_ARRIVAL_AFTER_END;
+    }
+    if (st->commit->was_served_elsewhere(st->options.owner, id)) {
+        return SHUFFLE_ARRIVAL_LATE;
+    }
+    if (has_other_committing_node(st) &&
+            !shuffle_streams_has_expired(st, sink->attached_ms + SERVED_NEWS_MS)) {
+        return SHUFFLE_ARRIVAL_UNKNOWN;
+    }
+    return SHUFFLE_ARRIVAL_AFTER_END;
+}
+
+static void update_arrival(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    struct shuffle_job *job = &sink->stage->commit->job;
+    uint64_t id = shuffle_served_lists_id(sink->stage->name, job->list_hash);
+
+    if (job->missing_count > 0) {
+        job->arrival = SHUFFLE_ARRIVAL_IN_TIME;
+    } else if (job->arrival == SHUFFLE_ARRIVAL_IN_TIME) {
+        job->arrival = SHUFFLE_ARRIVAL_SERVED;
+        shuffle_served_lists_add(&st->commit->served_lists, st->now_ms, id);
+        request_turn_review(st, job);
+    } else if (job->arrival == SHUFFLE_ARRIVAL_UNKNOWN) {
+        job->arrival = classify_late_arrival(st, sink, id);
+    }
+}
+
+static void report_listed(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    struct shuffle_job *job = &sink->stage->commit->job;
+
+    read_listed(st, sink->stage);
+    update_arrival(st, sink);
+    if (job->arrival != SHUFFLE_ARRIVAL_UNKNOWN) {
+        job->is_list_reported = true;
+        send_listed(st, sink->stage, sink->program.client, job->is_joining);
+        job->is_joining = false;
+    }
+}
+
 static void update_from_tables(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const struct shuffle_job_survey survey = shuffle_job_survey(st, sink);
@@ -789,10 +855,7 @@ static void update_from_tables(struct shuffle_streams *st, struct shuffle_sink *
         job->is_joining |= (sink->number & SHUFFLE_SINK_SPARE) != 0;
     }
     if (job->listed != NULL && !job->is_list_reported && !job->may_lack_sources) {
-        read_listed(st, sink->stage);
-        job->is_list_reported = true;
-        send_listed(st, sink->stage, sink->program.client, job->is_joining);
-        job->is_joining = false;
+        report_listed(st, sink);
     }
     if (job->awaits_name != (survey.awaited != NULL) ||
             job->has_forgotten_name != (survey.forgotten != NULL)) {
@@ -816,6 +879,9 @@ static enum shuffle_job_obstacle find_listed_obstacle(const struct shuffle_sink 
     }
     if (sink->stage->commit->job.missing_count > 0) {
         return SHUFFLE_JOB_MISSING_NAMES;
+    }
+    if (sink->stage->commit->job.arrival == SHUFFLE_ARRIVAL_UNKNOWN) {
+        return SHUFFLE_JOB_UNCONFIRMED;
     }
     if (shuffle_sink_has_open_stream(sink)) {
         return SHUFFLE_JOB_OTHER_SOURCES;
@@ -993,7 +1059,7 @@ void shuffle_job_repeat_status(struct shuffle_streams *st, const struct shuffle_
     uint32_t client = worker->program.client;
     const struct shuffle_job *job = &sink->stage->commit->job;
 
-    if (job->listed == NULL || job->may_lack_sources) {
+    if (job->listed == NULL || job->may_lack_sources || job->arrival == SHUFFLE_ARRIVAL_UNKNOWN) {
         return;
     }
     send_listed(st, sink->stage, client,

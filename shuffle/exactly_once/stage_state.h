@@ -29,6 +29,20 @@ struct shuffle_job_watch {
     struct shuffle_names interrupted;
 };
 
+/* When the sink of a listed job has arrived, relative to the end of its sources.
+ *
+ *   UNKNOWN ─┬─► IN_TIME ──► SERVED
+ *            ├─► LATE
+ *            └─► AFTER_END
+ */
+enum shuffle_job_arrival {
+    SHUFFLE_ARRIVAL_UNKNOWN,
+    SHUFFLE_ARRIVAL_IN_TIME, /* The sink has found a source that had not ended. */
+    SHUFFLE_ARRIVAL_SERVED, /* It has then seen all sources end. */
+    SHUFFLE_ARRIVAL_LATE, /* The job has just ended on other nodes (served_lists.h). */
+    SHUFFLE_ARRIVAL_AFTER_END, /* Only a directory that has taken part in the job may succeed. */
+};
+
 struct shuffle_job {
     /* Written by job.c. */
 
@@ -41,6 +55,7 @@ struct shuffle_job {
     struct shuffle_job_names *listed;
     size_t missing_count; /* The number of listed sources that have not ended. */
     bool is_list_reported; /* The current states in `listed` have been sent to the sink. */
+    enum shuffle_job_arrival arrival;
     uint64_t list_hash;
     char title[SHUFFLE_JOB_TITLE_BYTES]; /* The first listed names, for messages about the job. */
     bool seemed_finished; /* All listed sources appeared to have ended when the sink attached. */
