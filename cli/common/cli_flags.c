@@ -45,7 +45,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         .min = 1, .max = UINT32_MAX, .excludes = {CLI_FOLLOW}},
     [CLI_FOLLOW] = {.name = "follow"},
     [CLI_WORKERS] = {.name = "workers", .value = "N", .kind = CLI_NUMBER, .min = 1, .max = 256,
-        .excludes = {CLI_COMMIT_TO, CLI_RAW}},
+        .excludes = {CLI_PARTITION, CLI_RAW}},
     [CLI_NULL] = {.name = "null", .letter = '0', .excludes = {CLI_RAW, CLI_CSV}},
     [CLI_SKIP_LONG] = {.name = "skip-long", .excludes = {CLI_RAW}},
     [CLI_BINARY] = {.name = "binary"},

@@ -969,8 +969,23 @@ static bool leave_other_sources(struct shuffle_streams *st, struct shuffle_sink 
     return true;
 }
 
+/* True if the job needs no further source, as far as this node knows. */
+static bool seems_complete(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    const struct shuffle_job *job = &stage->commit->job;
+
+    if (job->listed == NULL) {
+        return has_enough_sources(job);
+    }
+    return shuffle_job_seems_finished(st, bytes_text(stage->name), job->listed);
+}
+
 bool shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
+    /* A worker that is restarted only to publish its files cannot wait for those that are done. */
+    if (sink->state == SHUFFLE_SINK_GATHERING && seems_complete(st, sink->stage)) {
+        shuffle_sink_start(st, sink);
+    }
     if (sink->stage->commit->job.may_lack_sources && needs_no_commit(st, sink)) {
         sink->stage->commit->job.may_lack_sources = false;
     }

@@ -16,9 +16,9 @@
  * exactly-once sink is evicted and all its workers attach again, whereas an at-most-once sink
  * fails the streams with unacknowledged records and keeps running.
  *
- * At-most-once workers may declare a fixed number, so that no key moves while a source is
- * running. The sink then accepts records only while all of them are attached. It refuses
- * additional workers, and fails its open streams when one leaves.
+ * Workers may declare a fixed number, so that no key moves between them. The sink then accepts
+ * records only while all of them are attached, and refuses additional workers. When one leaves, an
+ * exactly-once sink is evicted, and an at-most-once sink fails its open streams.
  *
  * Workers with fixed partitions never take over each other's keys. The mode decides when they
  * become active (shuffle/exactly_once/claims.h). */

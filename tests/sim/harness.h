@@ -76,6 +76,7 @@ struct world_sink_options {
     /* With `commits`, the worker's previous number, and otherwise the number of workers. 0 means
      * none. */
     uint32_t number;
+    uint32_t workers; /* With `commits`, the option --workers, or 0. */
     /* With `commits`, the worker claims this partition out of `partitions`, unless that is 0. */
     uint32_t partition;
     uint32_t partitions;

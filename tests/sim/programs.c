@@ -135,8 +135,9 @@ size_t world_sink(struct world *w, const struct world_sink_options *o)
 {
     struct world_program *c = world_add_program(w, WORLD_SINK, o->node, o->stage);
     uint8_t role = o->commits ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_SINK;
-    const struct shuffle_sink_options options = {.has_workers = !o->commits && o->number != 0,
-            .workers = o->number,
+    uint32_t workers = o->commits ? o->workers : o->number;
+    const struct shuffle_sink_options options = {.has_workers = workers != 0,
+            .workers = workers,
             .has_since = o->commits && o->sources != 0,
             .number = o->commits && o->partitions == 0 ? o->number : 0,
             .destination = o->destination,

@@ -60,6 +60,30 @@ class Jobs(ClusterTest, Stories):
         self.assertEqual(self.stored("first"), sorted(2 * KEYS))
         self.end_well(self.committing(self.nodes[1], "late2", "--sources", "a,b"))
 
+    def test_sink_that_misses_its_job_succeeds_only_on_another_node(self):
+        first = self.committing(self.nodes[0], "first", "--sources", "a,")
+        self.send_well(self.nodes[0], joined(KEYS), "--name", "a")
+        self.end_well(first)
+        self.end_well(self.committing(self.nodes[1], "late", "--sources", "a,"))
+        self.assertEqual((self.stored("first"), self.stored("late")), (KEYS, []))
+        again = self.committing(self.nodes[0], "again", "--sources", "a,")
+        self.assertEqual(again.wait(), NO)
+        self.assertIn("had already finished", again.said())
+
+    def test_committing_sinks_of_one_node_wait_for_their_number(self):
+        def start(number):
+            return self.committing(self.nodes[1], f"out{number}", "--workers", "3")
+
+        sinks = [start(0)]
+        source = self.source(self.nodes[0], "--name", "a")
+        source.write(KEYS)
+        wait_until("the first sink waits", lambda: "2 more of the 3 workers" in sinks[0].said())
+        sinks += [start(1), start(2)]
+        self.end_input(source, *sinks)
+        shares = [self.stored(f"out{number}") for number in range(3)]
+        self.assertTrue(all(shares), shares)
+        self.assertEqual(sorted(key for share in shares for key in share), KEYS)
+
     def test_sink_that_resumes_its_directory_gets_keys_again(self):
         sinks = [self.committing(node, f"out{node.number}") for node in self.nodes]
         source = self.source(self.nodes[0], "--sinks", "2", "--name", "a")

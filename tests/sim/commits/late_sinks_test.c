@@ -297,3 +297,97 @@ TEST(job_waits_for_a_named_source_that_was_lost_before_its_first_commit)
         cluster_close(&c);
     }
 }
+
+/* --- sinks that arrive after their job --- */
+
+static struct world_recv *start_listing_sink(struct world *w, uint64_t node, uint32_t workers)
+{
+    struct world_recv *r = world_recv_add(w, "job", 0, 0);
+
+    world_recv_list(r, "a,");
+    r->workers = workers;
+    world_recv_start(w, r, node);
+    return r;
+}
+
+/* Runs a sink with a new directory, and returns whether it would accept the job's result. */
+static bool counts_as_late(struct world *w, uint64_t node)
+{
+    const struct world_recv *r = start_listing_sink(w, node, 0);
+
+    assert_true(world_within(w, have_sinks_exited, 0, LIMIT_MS));
+    assert_true(r->has_list);
+    return !r->was_told_of_earlier_end;
+}
+
+TEST(sink_is_late_only_for_a_minute_and_only_on_another_node)
+{
+    for (struct seeds s = seeds_from(1, 6); seeds_next(&s);) {
+        struct cluster c;
+        struct world *w = open_world(&c, s.seed);
+
+        (void)start_listing_sink(w, FIRST, 0);
+        finish_source(w, start_source(w, "a"));
+        assert_true(counts_as_late(w, LATE));
+        assert_false(counts_as_late(w, FIRST));
+        if (s.seed % 3 == 0) {
+            world_apply(w, FIRST, WORLD_STOP);
+        } else if (s.seed % 3 == 1) {
+            world_apply(w, LATE, WORLD_KILL);
+            world_run(w, 500);
+            world_restart(w, LATE, true);
+        }
+        world_run(w, 40000);
+        assert_true(counts_as_late(w, LATE));
+        world_run(w, 25000);
+        assert_false(counts_as_late(w, LATE));
+        cluster_close(&c);
+    }
+}
+
+/* --- a fixed number of workers --- */
+
+static size_t count_all_records(struct world_recv *const sinks[static 3])
+{
+    return count_records(sinks[0]) + count_records(sinks[1]) + count_records(sinks[2]);
+}
+
+TEST(fixed_number_of_workers_get_records_only_while_all_are_attached)
+{
+    for (struct seeds s = seeds_from(1, 6); seeds_next(&s);) {
+        struct cluster c;
+        struct world *w = open_world(&c, s.seed);
+        const struct world_source_options options = source_options("a");
+        size_t source = world_checked_source(w, &options);
+        struct world_recv *sinks[3];
+        size_t count;
+
+        for (size_t i = 0; i < 3; i++) {
+            world_run(w, 3000);
+            assert_false(world_is_running(w, source));
+            sinks[i] = start_listing_sink(w, FIRST, 3);
+        }
+        world_run(w, 5000 + 170 * s.seed % 1000);
+        for (size_t i = 0; i < 3; i++) {
+            assert_true(count_records(sinks[i]) > 0);
+        }
+        world_recv_kill(w, sinks[s.seed % 3]);
+        world_run(w, 3000);
+        count = count_all_records(sinks);
+        world_run(w, 5000);
+        assert_int_equal(count_all_records(sinks), count);
+
+        world_recv_start(w, sinks[s.seed % 3], FIRST);
+        finish_source(w, source);
+        assert_true(world_within(w, have_sinks_exited, 0, LIMIT_MS));
+        assert_true(count_all_records(sinks) > count);
+
+        /* The job is complete, so a worker that is run again does not wait for the others. */
+        world_recv_start(w, sinks[0], FIRST);
+        assert_true(world_within(w, have_sinks_exited, 0, LIMIT_MS));
+        for (size_t i = 0; i < 3; i++) {
+            assert_true(world_recv_has_succeeded(sinks[i]));
+        }
+        cluster_finish(&c, 1000);
+    }
+}

@@ -245,6 +245,10 @@ static void on_sources(struct world *w, struct world_program *c, struct bytes li
     if (r->listed[0] == '\0' || listed.size >= sizeof(r->listed)) {
         world_fail(w, r->node, "reports sources that the sink has not listed");
     }
+    if (!r->has_list) {
+        r->has_list = true;
+        r->was_told_of_earlier_end = memchr(listed.data, '+', listed.size) != NULL;
+    }
     (void)snprintf(
             r->listed, sizeof(r->listed), "%.*s", (int)listed.size, (const char *)listed.data);
 }
@@ -272,6 +276,7 @@ static void attach(struct world *w, struct world_recv *r)
                                                      .listed = listed,
                                                      .commits = true,
                                                      .number = r->number,
+                                                     .workers = r->workers,
                                                      .partition = r->partition,
                                                      .partitions = r->partitions,
                                                      .interval_ms = r->interval_ms}));

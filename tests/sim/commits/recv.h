@@ -41,6 +41,10 @@ struct world_recv {
     uint32_t sources; /* The option --sources, or 0 for --follow. The run begins at epoch 0. */
     /* The listed sources with the states that the directory remembers, or an empty string. */
     char listed[WORLD_LISTED_MAX * (SHUFFLE_STAGE_MAX + 2)];
+    uint32_t workers; /* The option --workers, or 0. */
+    /* The node has first sent the list with a finished source, which a new directory rejects. */
+    bool was_told_of_earlier_end;
+    bool has_list; /* The node has sent the list at least once. */
     uint32_t interval_ms; /* The option --commit-interval, or 0. It applies from the next attach. */
     /* Set by a test that will not use the directory again. It may keep unfinished files. */
     bool is_abandoned;
