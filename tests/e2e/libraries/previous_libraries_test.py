@@ -46,7 +46,8 @@ class PreviousLibraries(ClusterTest, Stories):
                    "node, stage = weft.connect(sys.argv[1]), sys.argv[2]\n")
         return self.start_process(
             [sys.executable, "-c", prelude + code, node.socket, self.stage(), *args],
-            {"PYTHONPATH": self.library}, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            {"PYTHONPATH": self.library, "WEFT_JOB": "test"},
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def output_of(self, program, data=b""):
         output, _ = program.communicate(data, timeout=LIMIT_S)
