@@ -366,16 +366,12 @@ TEST(outcome_comes_with_the_latest_decided_epoch)
             "{\"cmd\":\"outcome\",\"epoch\":\"7\",\"checkpoint\":\"%" PRIu64 "\"}",
             commit_cut_id(1, 1, 1));
     assert_string_equal(ask(w, 1, json, &result),
-            "{\"outcome\":\"committed\",\"decided\":\"7\",\"history\":null,\"node\":\"1\","
-            "\"sinks\":\"shared\",\"partitions\":true,\"reports\":true,\"destinations\":true,"
-            "\"locations\":true,\"level\":\"14\"}");
+            "{\"outcome\":\"committed\",\"decided\":\"7\",\"history\":null,\"node\":\"1\"}");
     assert_string_equal(ask(w, 1,
                                 "{\"cmd\":\"outcome\",\"epoch\":\"6\","
                                 "\"checkpoint\":\"5\"}",
                                 &result),
-            "{\"outcome\":\"unknown\",\"decided\":\"7\",\"history\":null,\"node\":\"1\","
-            "\"sinks\":\"shared\",\"partitions\":true,\"reports\":true,\"destinations\":true,"
-            "\"locations\":true,\"level\":\"14\"}");
+            "{\"outcome\":\"unknown\",\"decided\":\"7\",\"history\":null,\"node\":\"1\"}");
     story_end(w);
 }
 
