@@ -270,6 +270,7 @@ STORY(no_flush_confirms_a_record_after_the_program_has_stopped_receiving)
     assert_int_equal(peer[1]->handle.sink.peers.count, NODES);
     send_record(1, 2);
     assert_int_equal(flush(1), PEER_LOSS);
+    assert_int_equal(try_send(1, 2, SHUFFLE_ENVELOPE_RECORD), PEER_ABSENT);
     expect_reset(SETTLE_MS, "has stopped receiving");
     assert_int_equal(peer[1]->handle.sink.peers.count, NODES - 1);
     send_record(2, 1);
