@@ -247,10 +247,15 @@ static void begin_scenario(
     s->value_bytes = 64;
     s->every_ms = 10000;
     for (size_t i = 0; i < CONF_SETTINGS; i++) {
-        if (!is_simulated(&conf_table[i])) {
-            (void)conf_value_parse(
-                    conf, &conf_table[i], bytes_text(conf_table[i].initial), 0, NULL);
+        const struct conf_setting *setting = &conf_table[i];
+
+        if (is_simulated(setting)) {
+            continue;
         }
+        if (conf_is_list(setting)) {
+            conf_value_clear(conf, setting);
+        }
+        (void)conf_value_parse(conf, setting, bytes_text(setting->initial), 0, NULL);
     }
     *copy = *conf;
     conf_check(copy, report);
