@@ -128,6 +128,7 @@ TEST(records_of_a_name_are_preceded_by_a_position_that_covers_them)
 {
     struct send_options options = USUAL;
     struct shuffle_wire_position position;
+    struct shuffle_wire_grant grant;
     struct shuffle_wire_data data;
     struct peer p;
 
@@ -141,12 +142,16 @@ TEST(records_of_a_name_are_preceded_by_a_position_that_covers_them)
     assert_int_equal(position.records, 0);
     assert_int_equal(position.position.size, RESUME_POSITION_BYTES + RESUME_COVER_BYTES);
     peer_expect(&p, SHUFFLE_TAG_DATA, &data);
+    peer_expect(&p, SHUFFLE_TAG_GRANT, &grant);
+    assert_int_not_equal(grant.beginning, 0);
     peer_expect(&p, SHUFFLE_TAG_POSITION, &position);
     assert_int_equal(position.records, 1);
     peer_expect(&p, SHUFFLE_TAG_POSITION, &position);
     assert_int_equal(position.records, 1);
     assert_int_equal(position.position.size, RESUME_POSITION_BYTES + RESUME_COVER_BYTES);
     peer_expect(&p, SHUFFLE_TAG_DATA, &data);
+    peer_expect(&p, SHUFFLE_TAG_GRANT, &grant);
+    assert_int_not_equal(grant.beginning, 0);
     peer_expect(&p, SHUFFLE_TAG_POSITION, &position);
     assert_int_equal(position.records, 3);
     peer_close_in(&p);
