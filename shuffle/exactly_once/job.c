@@ -199,9 +199,20 @@ uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names)
     return sum;
 }
 
+/* True if the sink's listed sources have ended, and it waits only to learn whether it was late. */
+static bool awaits_only_news(const struct shuffle_job *job)
+{
+    return job->listed != NULL && !job->may_lack_sources && job->missing_count == 0 &&
+           job->arrival == SHUFFLE_ARRIVAL_UNKNOWN;
+}
+
 enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_source_id *source)
 {
+    /* Such a sink would have to roll the records back, attach again, and wait anew. */
+    if (awaits_only_news(&sink->stage->commit->job)) {
+        return SHUFFLE_OPENED_FULL;
+    }
     if (sink->stage->commit->job.listed == NULL || !shuffle_source_has_name(source)) {
         return SHUFFLE_OPENED_OK;
     }
@@ -880,11 +891,11 @@ static enum shuffle_job_obstacle find_listed_obstacle(const struct shuffle_sink 
     if (sink->stage->commit->job.missing_count > 0) {
         return SHUFFLE_JOB_MISSING_NAMES;
     }
-    if (sink->stage->commit->job.arrival == SHUFFLE_ARRIVAL_UNKNOWN) {
-        return SHUFFLE_JOB_UNCONFIRMED;
-    }
     if (shuffle_sink_has_open_stream(sink)) {
         return SHUFFLE_JOB_OTHER_SOURCES;
+    }
+    if (sink->stage->commit->job.arrival == SHUFFLE_ARRIVAL_UNKNOWN) {
+        return SHUFFLE_JOB_UNCONFIRMED;
     }
     return SHUFFLE_JOB_NO_OBSTACLE;
 }

@@ -345,6 +345,26 @@ TEST(sink_is_late_only_for_a_minute_and_only_on_another_node)
     }
 }
 
+/* The sink waits for news of its job, because its node has not served the list. */
+TEST(sink_that_is_too_late_ends_beside_an_endless_source_and_takes_no_record)
+{
+    for (struct seeds s = seeds_from(1, 4); seeds_next(&s);) {
+        struct cluster c;
+        struct world *w = open_world(&c, s.seed);
+        const struct world_source_options endless = source_options(NULL);
+        const struct world_recv *late;
+
+        (void)start_listing_sink(w, FIRST, 0);
+        finish_source(w, start_source(w, "a"));
+        world_run(w, 65000);
+        (void)world_checked_source(w, &endless);
+        late = start_listing_sink(w, LATE, 0);
+        assert_true(world_within(w, have_sinks_exited, 0, 10000));
+        assert_int_equal(count_records(late), 0);
+        cluster_close(&c);
+    }
+}
+
 /* --- a fixed number of workers --- */
 
 static size_t count_all_records(struct world_recv *const sinks[static 3])
