@@ -21,6 +21,9 @@ class Stores(Recordings, Auctions):
 
     @recorded("auctions/*")
     def check_each_result_is_published_once(self, _):
+        """A rebuilt query takes over a store once the marker of its executable is deleted."""
+        for marker in self.store.glob("job/program-*"):
+            marker.unlink()
         self.assertTrue(self.consume())
         self.assert_fails(self.start(self.nodes[0], "--follow"), "began without --follow")
         self.assert_finishes()
