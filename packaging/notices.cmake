@@ -1,4 +1,4 @@
-# Writes NOTICES.txt into the build directory: the text that `weft version --licenses` prints.
+# License notices. NOTICES.txt in the build directory is what `weft version --licenses` prints.
 # For the static executable, the notices come from the files that packaging/static/build has fetched,
 # so they always match the libraries that are linked in.
 
@@ -19,6 +19,37 @@ function(write_notices name)
     file(WRITE ${PROJECT_BINARY_DIR}/${name}.new "${notices}")
     file(COPY_FILE ${PROJECT_BINARY_DIR}/${name}.new ${PROJECT_BINARY_DIR}/${name}
         ONLY_IF_DIFFERENT)
+endfunction()
+
+find_file(WEFT_BSD_TREE bsd/sys/tree.h HINTS ${WEFT_BSD_INCLUDE_DIRS} ${WEFT_BSD_INCLUDEDIR}
+    REQUIRED)
+file(READ ${WEFT_BSD_TREE} tree)
+string(REGEX MATCH " \\* Copyright.*SUCH DAMAGE\\.\n" tree_license "${tree}")
+file(CONFIGURE OUTPUT tree-license.txt CONTENT "${tree_license}" @ONLY)
+
+# write_embedded_notices(NAME LIBRARY...): writes the notices of an embedded node that contains
+# these libraries.
+function(write_embedded_notices name)
+    set(notices "\
+Weft's embedded node contains the software listed below. Where Zstandard is listed, it is
+used under its BSD license. The node does not contain GNU libmicrohttpd.
+
+A program that is linked statically also contains the C library, which is not listed. The
+GNU C library is covered by the GNU Lesser General Public License, version 2.1 or later,
+which entitles the program's recipients to relink it with a modified library.
+")
+    add_notice(Weft ${PROJECT_SOURCE_DIR}/LICENSE)
+    set(libraries ${ARGN} XXHASH) # libweft contains inline functions of xxHash.
+    list(REMOVE_DUPLICATES libraries)
+    foreach(library ${libraries})
+        add_notice(${WEFT_${library}_TITLE} ${WEFT_${library}_LICENSES})
+        if(NOT WEFT_${library}_LICENSES)
+            string(APPEND notices "\nThe system that built this node lacks the library's license "
+                "file.\nTake the notice from the library's source.\n")
+        endif()
+    endforeach()
+    add_notice("sys/tree.h of libbsd" ${PROJECT_BINARY_DIR}/tree-license.txt)
+    write_notices(${name})
 endfunction()
 
 set(system_libraries_notice "\
@@ -65,9 +96,6 @@ if(WEFT_STATIC)
         endif()
     endforeach()
 else()
-    file(READ ${WEFT_BSD_INCLUDEDIR}/bsd/sys/tree.h tree)
-    string(REGEX MATCH " \\* Copyright.*SUCH DAMAGE\\.\n" tree_license "${tree}")
-    file(CONFIGURE OUTPUT tree-license.txt CONTENT "${tree_license}" @ONLY)
     add_notice("sys/tree.h of libbsd" ${PROJECT_BINARY_DIR}/tree-license.txt)
 endif()
 

@@ -43,9 +43,32 @@ set(CPACK_DEBIAN_LIBWEFT-DEV_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_LIBWEFT-DEV_DESCRIPTION
 "library for programs that use a Weft node, development files
 This package contains the headers, which document all functions, the static
-library and a pkg-config file.")
+library, and files for pkg-config and CMake.")
 set(CPACK_COMPONENT_LIBWEFT-DEV_DEPENDS libweft0)
 set(CPACK_DEBIAN_ENABLE_COMPONENT_DEPENDS ON)
+
+if(TARGET libweft_embedded)
+    list(APPEND CPACK_COMPONENTS_ALL libweft-embedded0 libweft-embedded-dev)
+    set(CPACK_WEFT_EMBEDDED_NOTICES ${PROJECT_BINARY_DIR}/libweft-embedded.txt)
+endif()
+set(CPACK_DEBIAN_LIBWEFT-EMBEDDED0_PACKAGE_NAME libweft-embedded0)
+set(CPACK_DEBIAN_LIBWEFT-EMBEDDED0_PACKAGE_SECTION libs)
+set(CPACK_DEBIAN_LIBWEFT-EMBEDDED0_PACKAGE_SUGGESTS libmicrohttpd12)
+set(CPACK_DEBIAN_LIBWEFT-EMBEDDED0_PACKAGE_CONTROL_EXTRA ${debian}/libweft0/triggers)
+set(CPACK_DEBIAN_LIBWEFT-EMBEDDED0_DESCRIPTION
+"library that runs a Weft node inside a program
+With this library, a C program is itself a member of a Weft cluster, and needs
+no separate node.")
+set(CPACK_COMPONENT_LIBWEFT-EMBEDDED0_DEPENDS libweft0)
+set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS_PRIVATE_DIRS ${PROJECT_BINARY_DIR}) # It has libweft.so.
+
+set(CPACK_DEBIAN_LIBWEFT-EMBEDDED-DEV_PACKAGE_NAME libweft-embedded-dev)
+set(CPACK_DEBIAN_LIBWEFT-EMBEDDED-DEV_PACKAGE_SECTION libdevel)
+set(CPACK_DEBIAN_LIBWEFT-EMBEDDED-DEV_DESCRIPTION
+"library that runs a Weft node inside a program, development files
+This package contains the header, a pkg-config file, and the static library,
+which includes all the libraries that the node uses.")
+set(CPACK_COMPONENT_LIBWEFT-EMBEDDED-DEV_DEPENDS libweft-embedded0 libweft-dev)
 
 # The Python library is only part of its package, for which the target `python` must be built.
 if(TARGET weft_python AND python_suffix STREQUAL .abi3.so)

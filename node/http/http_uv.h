@@ -29,12 +29,16 @@
 
 #include "base/addr.h"
 #include "base/error.h"
-#include "base/http/http_posix.h"
 #include "base/trust_posix.h"
 #include "conf/conf.h"
 #include "node/core/node.h"
 #include "node/http/resource.h"
 #include "shuffle/link/accept_uv.h"
+
+/* An embedded node can be built without the server. See absent_uv.c. */
+#ifndef WEFT_WITHOUT_HTTP
+#include "base/http/http_posix.h"
+#endif
 
 enum {
     ADMIN_CONNECTIONS_MAX = 48,
@@ -65,7 +69,9 @@ struct admin_http {
     uint64_t next_failure_ms; /* `on_failed` is not called again before this time. */
 
     /* The remaining fields are set up when the first connection arrives. */
+#ifndef WEFT_WITHOUT_HTTP
     struct http_server server;
+#endif
     size_t streams_count;
     uv_poll_t poll;
     uv_timer_t timer;

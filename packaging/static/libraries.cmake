@@ -33,6 +33,10 @@ function(library name folder)
     target_compile_definitions(${target} PRIVATE _GNU_SOURCE ${has} ${ARG_DEFINE})
     target_compile_options(${target} PRIVATE -w -fno-strict-aliasing)
     add_library(PkgConfig::WEFT_${name} ALIAS ${target})
+    file(GLOB licenses ${sources}/${folder}/debian/copyright)
+    set(WEFT_${name}_ARCHIVE $<TARGET_FILE:${target}> PARENT_SCOPE)
+    set(WEFT_${name}_LICENSES ${licenses} PARENT_SCOPE)
+    set(WEFT_${name}_TITLE ${folder} PARENT_SCOPE)
 endfunction()
 
 enable_language(ASM)
@@ -102,6 +106,17 @@ endforeach()
 set(archives ${root}/usr/lib/${CMAKE_SYSTEM_PROCESSOR}-linux-gnu)
 set_target_properties(PkgConfig::WEFT_ZSTD PROPERTIES IMPORTED_LOCATION ${archives}/libzstd.a)
 set_target_properties(PkgConfig::WEFT_ZLIB PROPERTIES IMPORTED_LOCATION ${archives}/libz.a)
+set(WEFT_BSD_INCLUDEDIR ${root}/usr/include)
+
+# With WEFT_LIBRARIES_ONLY, the result is an embedded node for musl. It has no HTTP server, because
+# a user's program must not contain libmicrohttpd.
+set(WEFT_ZSTD_ARCHIVE ${archives}/libzstd.a)
+set(WEFT_ZSTD_LICENSES ${root}/usr/share/doc/libzstd-dev/copyright)
+set(WEFT_ZSTD_TITLE libzstd)
+if(NOT WEFT_LIBRARIES_ONLY)
+    set(WEFT_HAS_HTTP TRUE)
+endif()
+
 file(READ ${WEFT_STATIC}/versions WEFT_LIBRARIES)
 string(REPLACE "\n" "\\n" WEFT_LIBRARIES "${WEFT_LIBRARIES}")
 target_compile_definitions(static_http INTERFACE WEFT_STATIC)

@@ -109,8 +109,10 @@ class Mesh:
         self.compile("zeromq", "mesh.c", "over_zeromq.c", "-lzmq")
         self.compile("peers", "mesh.c", "over_peers.c", f"-L{library}", "-lweft",
                      f"-Wl,-rpath,{library}")
+        # Only the bare archive uses the libsodium that LD_PRELOAD names.
+        flags = pathlib.Path(library, "libweft-embedded-bare.flags").read_text(encoding="utf-8")
         self.compile("embedded", "mesh.c", "over_peers.c", ROOT / "tests/e2e/embedded/embed.c",
-                     f"-L{library}", "-lweft-embedded", "-lweft", f"-Wl,-rpath,{library}")
+                     f"{library}/libweft-embedded-bare.a", *flags.split())
 
     def compile(self, name, *arguments):
         subprocess.run(["cc", "-O2", "-flto", "-pthread", f"-I{ROOT}", f"-DPROGRAMS={self.size}",

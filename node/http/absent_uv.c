@@ -1,0 +1,34 @@
+/* Replaces http_uv.c in an embedded node that is built without libmicrohttpd or zlib. */
+#include "node/http/http_uv.h"
+
+int admin_http_init(
+        struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err)
+{
+    (void)self;
+    (void)loop;
+    (void)at;
+    return error_set(err, ERR_INVALID,
+            "this program was built without the HTTP server; leave the setting empty, or install "
+            "libmicrohttpd-dev and zlib1g-dev and build the program from scratch");
+}
+
+void admin_http_perform(struct admin_http *self, const struct local_action *action)
+{
+    (void)self;
+    (void)action;
+}
+
+void admin_http_flush(struct admin_http *self)
+{
+    (void)self;
+}
+
+void admin_http_close(struct admin_http *self)
+{
+    (void)self;
+}
+
+void admin_http_abandon(const struct admin_http *self)
+{
+    (void)self;
+}
