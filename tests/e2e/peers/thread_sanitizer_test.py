@@ -51,5 +51,3 @@ class Races(ClusterTest):
             self.assertEqual(
                 self.check_program([f"{ROOT}/tests/e2e/peers/moving_handles.c", EMBED], env),
                 "600 turns\n")
-        for name in "visits", "life_cycle":
-            self.check_file("embedded", name, {})

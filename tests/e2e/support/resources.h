@@ -28,4 +28,8 @@ static inline size_t count_entries(const char *path)
 
 #define DESCRIPTORS count_entries("/proc/self/fd")
 #define THREADS_OF_PROCESS count_entries("/proc/self/task")
+#ifdef __GLIBC__
 #define HEAP_BYTES (mallinfo2().uordblks + mallinfo2().hblkhd)
+#else
+#define HEAP_BYTES ((size_t)0) /* musl does not report the size of its heap. */
+#endif
