@@ -9,8 +9,10 @@ endif()
 # those that Debian installs for its architecture.
 set(package_suffix "")
 if(CMAKE_CROSSCOMPILING AND PROJECT_IS_TOP_LEVEL AND CMAKE_LIBRARY_ARCHITECTURE)
+    set(root "$ENV{PKG_CONFIG_SYSROOT_DIR}/usr")
+    # Debian 12's libzstd.pc names the wrong directory.
+    list(APPEND CMAKE_LIBRARY_PATH ${root}/lib/${CMAKE_LIBRARY_ARCHITECTURE})
     if(NOT DEFINED ENV{PKG_CONFIG_LIBDIR} AND NOT DEFINED ENV{PKG_CONFIG})
-        set(root "$ENV{PKG_CONFIG_SYSROOT_DIR}/usr")
         set(ENV{PKG_CONFIG_LIBDIR}
             ${root}/lib/${CMAKE_LIBRARY_ARCHITECTURE}/pkgconfig:${root}/share/pkgconfig)
     endif()
