@@ -13,6 +13,10 @@ use std::sync::Arc;
 
 use crate::{blocking, sys};
 
+/// The license notices of the node and of the libraries that it contains. Pass them on with your
+/// program, for example through an option `--licenses`.
+pub const LICENSES: &str = include_str!(concat!(env!("OUT_DIR"), "/licenses.txt"));
+
 /// The settings of an [`Embedded`] node, which are those of `weft run`.
 ///
 /// The node reads its INI file first, then the `WEFT_` variables of the environment, and finally

@@ -43,7 +43,7 @@ fn items<'a>(source: &'a str, start: &'a str, end: char) -> impl Iterator<Item =
 fn declarations_agree_with_the_header() {
     let rust = include_str!("../src/sys.rs");
     let mut c = String::from("#include <pthread.h>\n#include <weft.h>\n");
-    c += concat!("#include \"", env!("CARGO_MANIFEST_DIR"), "/../../embedded/weft_embedded.h\"\n");
+    c += concat!("#include \"", env!("CARGO_MANIFEST_DIR"), "/tree/embedded/weft_embedded.h\"\n");
     let mut conditions = Vec::new();
     let same = |a: &str, b: &str| format!("__builtin_types_compatible_p({a}, {b})");
 
