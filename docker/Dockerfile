@@ -30,21 +30,24 @@ STOPSIGNAL SIGTERM
 ENTRYPOINT ["weft"]
 CMD ["run"]
 
-# The executable above uses musl. The C library is compiled for glibc instead, so that a program
+# The executable above uses musl. The libraries are compiled for glibc instead, so that a program
 # can also use Debian's other libraries.
 FROM tools AS library
 RUN apt-get update && apt-get install -y --no-install-recommends pkg-config libbsd-dev libinih-dev \
         libjson-c-dev libmicrohttpd-dev libsodium-dev libuv1-dev libxxhash-dev libzstd-dev zlib1g-dev
 WORKDIR /weft
 COPY . .
-RUN cmake -B build/library -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE=-O2 \
-    && cmake --build build/library --target libweft \
-    && cmake --install build/library --prefix /library --component libweft0 \
-    && cmake --install build/library --prefix /library --component libweft-dev
+RUN packaging/libsodium /libsodium \
+    && cmake -B build/library -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE=-O2 \
+        -DWEFT_LIBRARIES_ONLY=ON -DWEFT_BUNDLED_SODIUM="$(test ! -d /libsodium || echo /libsodium)" \
+    && cmake --build build/library --target libweft_embedded \
+    && cmake --install build/library --prefix /library
 
-# The image in which users compile their programs has gcc, weft.h, libweft and the executable.
+# The image in which users compile their programs has gcc, libweft, libweft-embedded and the
+# executable.
 #   docker build -t weft-sdk --target sdk -f docker/Dockerfile .
 FROM tools AS sdk
+RUN apt-get update && apt-get install -y --no-install-recommends libuv1 pkg-config
 COPY --from=build /image/usr/ /usr/
 COPY --from=library /library/ /usr/local/
 RUN ldconfig

@@ -35,8 +35,9 @@ Weft's embedded node contains the software listed below. Where Zstandard is list
 used under its BSD license. The node does not contain GNU libmicrohttpd.
 
 A program that is linked statically also contains the C library, which is not listed. The
-GNU C library is covered by the GNU Lesser General Public License, version 2.1 or later,
-which entitles the program's recipients to relink it with a modified library.
+GNU C library is covered by the GNU Lesser General Public License, version 2.1 or later
+(on Debian, see /usr/share/common-licenses/LGPL-2.1), which entitles the program's
+recipients to relink it with a modified library.
 ")
     add_notice(Weft ${PROJECT_SOURCE_DIR}/LICENSE)
     set(libraries ${ARGN} XXHASH) # libweft contains inline functions of xxHash.

@@ -33,11 +33,17 @@ foreach(package ${CPACK_COMPONENTS_ALL})
     execute_process(COMMAND gzip -9n ${folder}/changelog COMMAND_ERROR_IS_FATAL ANY)
 endforeach()
 if(CPACK_WEFT_EMBEDDED_NOTICES)
-    foreach(package libweft-embedded0 libweft-embedded-dev)
-        file(READ ${CPACK_WEFT_EMBEDDED_NOTICES} text)
-        file(WRITE ${CPACK_TEMPORARY_INSTALL_DIRECTORY}/${package}/usr/share/doc/${package}/copyright
-            "${text}")
+    file(READ ${CPACK_WEFT_EMBEDDED_NOTICES} text)
+    foreach(package libweft-embedded-dev libweft-embedded0)
+        set(share ${CPACK_TEMPORARY_INSTALL_DIRECTORY}/${package}/usr/share)
+        file(WRITE ${share}/doc/${package}/copyright "${text}")
     endforeach()
+    file(CONFIGURE OUTPUT ${share}/lintian/overrides/libweft-embedded0 CONTENT "\
+# The node's libraries are private, so that a program's own copies cannot replace them.
+libweft-embedded0: embedded-library *
+")
+    file(CHMOD ${share}/lintian/overrides/libweft-embedded0
+        PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
 endif()
 if(CPACK_WEFT_BUNDLED_SODIUM)
     file(STRINGS ${CPACK_WEFT_BUNDLED_SODIUM}/version version)

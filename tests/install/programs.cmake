@@ -1,0 +1,10 @@
+# A program for each target that Weft gives to other projects.
+set(examples ${CMAKE_CURRENT_LIST_DIR}/../../docs/examples)
+set(client_source ${examples}/peers/count.c)
+set(embedded_source ${examples}/embedded.c)
+foreach(kind client embedded)
+    add_executable(${kind} ${${kind}_source})
+    target_link_libraries(${kind} PRIVATE weft::${kind})
+    add_executable(${kind}_static ${${kind}_source})
+    target_link_libraries(${kind}_static PRIVATE weft::${kind}_static -static)
+endforeach()
