@@ -1,26 +1,11 @@
 #include "clients/c/thread_posix.h"
 
-#include <signal.h>
-
 #include "base/clock_posix.h"
 
 enum {
     MS_PER_S = 1000,
     US_PER_S = 1000000,
 };
-
-bool thread_start(pthread_t *thread, void *(*run)(void *), void *context)
-{
-    sigset_t all;
-    sigset_t before;
-    bool is_started;
-
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    is_started = pthread_create(thread, NULL, run, context) == 0;
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return is_started;
-}
 
 void thread_init_mutex(pthread_mutex_t *mutex, int type)
 {

@@ -6,13 +6,11 @@
 #include <stdint.h>
 #include <time.h>
 
+#include "base/thread_start_posix.h"
+
 enum {
     LINGER_MS = 2, /* A thread sends the records that a program has left unsent for this long. */
 };
-
-/* Starts a thread with all signals blocked, because signals are meant for the program's own
- * threads. */
-bool thread_start(pthread_t *thread, void *(*run)(void *), void *context);
 
 /* `type` is a type of pthread_mutexattr_settype. */
 void thread_init_mutex(pthread_mutex_t *mutex, int type);
