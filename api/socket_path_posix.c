@@ -1,8 +1,11 @@
+#define _GNU_SOURCE /* struct ucred */
+
 #include "api/socket_path_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <inttypes.h>
 #include <libgen.h>
 #include <poll.h>
 #include <stdio.h>
@@ -20,6 +23,7 @@ enum {
 };
 
 static const char root_directory[] = "/run/weft";
+static const char abstract_prefix[] = "@weft-";
 
 /* Formats the path /tmp/weft-UID for this user. */
 static void tmp_directory(char directory[static SOCKET_PATH_BYTES])
@@ -54,25 +58,81 @@ int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES], str
     return 0;
 }
 
-int socket_path_probe(const char *path)
+void socket_path_abstract(uint64_t name, char path[static SOCKET_PATH_BYTES])
 {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    int reason = 0;
-    int fd;
+    (void)snprintf(path, SOCKET_PATH_BYTES, "%s%lu-%016" PRIx64, abstract_prefix,
+            (unsigned long)geteuid(), name);
+}
 
-    if (strlen(path) >= sizeof(address.sun_path)) {
+bool socket_path_is_abstract(const char *path)
+{
+    return bytes_starts_with(bytes_text(path), bytes_text(abstract_prefix));
+}
+
+/* Returns the size of the address, or 0 if the path is too long. */
+static socklen_t make_address(const char *path, struct sockaddr_un *address)
+{
+    size_t size = strlen(path);
+
+    *address = (struct sockaddr_un){.sun_family = AF_UNIX};
+    if (size >= sizeof(address->sun_path)) {
+        return 0;
+    }
+    memcpy(address->sun_path, path, size);
+    if (!socket_path_is_abstract(path)) {
+        return sizeof(*address);
+    }
+    address->sun_path[0] = '\0';
+    return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size);
+}
+
+static bool has_named_user(int fd, const char *abstract_path)
+{
+    struct bytes rest = bytes_text(abstract_path + strlen(abstract_prefix));
+    struct ucred peer;
+    socklen_t size = sizeof(peer);
+    uint64_t user;
+
+    return bytes_to_u64(bytes_cut(&rest, '-'), &user) &&
+           getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == user;
+}
+
+int socket_path_connect(int fd, const char *path)
+{
+    struct sockaddr_un address;
+    socklen_t size = make_address(path, &address);
+
+    if (size == 0) {
         return ENAMETOOLONG;
     }
-    memcpy(address.sun_path, path, strlen(path) + 1);
-    fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (connect(fd, (struct sockaddr *)&address, size) != 0) {
+        return errno;
+    }
+    return socket_path_is_abstract(path) && !has_named_user(fd, path) ? ECONNREFUSED : 0;
+}
+
+int socket_path_bind(int fd, const char *path)
+{
+    struct sockaddr_un address;
+    socklen_t size = make_address(path, &address);
+
+    if (size == 0) {
+        return ENAMETOOLONG;
+    }
+    return bind(fd, (struct sockaddr *)&address, size) == 0 ? 0 : errno;
+}
+
+int socket_path_probe(const char *path)
+{
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int reason;
+
     if (fd < 0) {
         return errno;
     }
-    if (connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0 && errno != EAGAIN) {
-        reason = errno;
-    }
+    reason = socket_path_connect(fd, path);
     (void)close(fd);
-    return reason;
+    return reason == EAGAIN ? 0 : reason;
 }
 
 bool socket_path_is_listening(const char *path)
@@ -270,6 +330,10 @@ int socket_path_prepare(const char *path, gid_t group, struct error *err)
     mode_t mode = 0700;
     int code;
 
+    if (socket_path_is_abstract(path) && group != SOCKET_GROUP_NONE) {
+        return error_set(err, ERR_INVALID,
+                "node.socket_group needs a socket in the file system; set node.socket to a path");
+    }
     tmp_directory(directory);
     if (is_directly_in(path, root_directory)) {
         (void)snprintf(directory, sizeof(directory), "%s", root_directory);

@@ -4,7 +4,12 @@
  * $XDG_RUNTIME_DIR/weft.sock for other users, or /tmp/weft-UID/weft.sock if that variable is not
  * set. Every user can write to /tmp and could impersonate the node there, so /tmp/weft-UID is used
  * only if it belongs to this user and is closed to others. The setting `[node] socket_group` lets
- * the programs of a group connect. */
+ * the programs of a group connect.
+ *
+ * A path of the form @weft-UID-NAME stands for a socket in Linux's abstract namespace, which an
+ * embedded node uses if it cannot create a file. Such a socket has no mode, and anybody may take a
+ * free name. So the node admits only its own user and root, and a client accepts only a node of the
+ * user UID. */
 #pragma once
 
 #include <sys/types.h>
@@ -28,6 +33,14 @@ int socket_path(const char *configured, char path[static SOCKET_PATH_BYTES], str
  * socket exists and belongs to this user, unless a node is listening in /tmp/weft-UID. */
 int socket_path_find(
         const char *configured, char path[static SOCKET_PATH_BYTES], struct error *err);
+
+/* Formats the path of an abstract socket of this user. */
+void socket_path_abstract(uint64_t name, char path[static SOCKET_PATH_BYTES]);
+bool socket_path_is_abstract(const char *path);
+
+/* These work like connect and bind, and return 0 or an errno. */
+int socket_path_connect(int fd, const char *path);
+int socket_path_bind(int fd, const char *path);
 
 /* Tries to connect. Returns 0 if a process is listening, and otherwise an errno: ECONNREFUSED if
  * that process has exited, and EACCES if the socket belongs to another user. */
