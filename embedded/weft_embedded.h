@@ -41,10 +41,10 @@ enum weft_log_level {
     WEFT_LOG_ERROR
 };
 
-/* Receives one message of the node's log, without a time or a line feed. It is called on the node's
- * own thread, from the start until weft_embedded_stop returns. It must return quickly, and must not
- * call Weft. The start and the stop wait for it, so it must not need a lock that their caller
- * holds. */
+/* Receives one message of the node's log, without a time or a line feed. It is called on a thread
+ * of its own, from the start until weft_embedded_stop returns, and must not call Weft. While it
+ * blocks, the node keeps running, and drops and counts the messages beyond 1,024. The start and the
+ * stop wait for it, so it must not need a lock that their caller holds. */
 typedef void weft_log_function(void *context, enum weft_log_level level, const char *message);
 
 /* Starts a node, and returns once its sockets are open. That normally takes a millisecond, but
@@ -77,9 +77,9 @@ struct weft_embedded *weft_embedded_start_with(
  * The text is valid until weft_embedded_stop. */
 const char *weft_embedded_error(const struct weft_embedded *node);
 
-/* These return the path of the node's local socket, its id, and the addresses to which it is bound,
- * such as "127.0.0.1:7741". The gossip address can be the seed of other nodes. If the node has not
- * started, the results are "" and 0. The texts are valid until weft_embedded_stop. */
+/* These return the path of the node's local socket, its id, and the addresses that it advertised at
+ * its start, such as "10.0.0.5:7741". The gossip address can be the seed of other nodes. If the node
+ * has not started, the results are "" and 0. The texts are valid until weft_embedded_stop. */
 const char *weft_embedded_path(const struct weft_embedded *node);
 uint64_t weft_embedded_id(const struct weft_embedded *node);
 const char *weft_embedded_gossip_address(const struct weft_embedded *node);
@@ -87,8 +87,9 @@ const char *weft_embedded_shuffle_address(const struct weft_embedded *node);
 
 /* Makes the node leave its cluster, as SIGTERM does with `weft run`, and frees it. This waits for
  * at most node.stop_timeout and one second, and is quick if all handles have been closed. A handle
- * that is still open fails as it does when a separate node stops, and must still be closed. In a
- * forked child, this function does nothing. */
+ * that is still open fails as it does when a separate node stops, and must still be closed. If a
+ * signal handler has interrupted a call of a peer, this function does not wait, and frees nothing.
+ * In a forked child, it does nothing. */
 void weft_embedded_stop(struct weft_embedded *node);
 
 #ifdef __GNUC__

@@ -100,7 +100,7 @@ static bool write_to_file(
 static void write_line(struct log *log, const struct log_repeat *message)
 {
     bool is_written = log->divert != NULL
-                              ? log->divert(log->owner, message)
+                              ? log->divert(log->owner, message, log->dropped)
                               : write_to_file(log, message, terminal_line_prefix(log->fd));
 
     log->dropped = is_written ? 0 : log->dropped + 1;

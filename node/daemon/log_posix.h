@@ -33,8 +33,9 @@ struct log {
     enum log_level level; /* Messages below this level are not written. */
     bool json;
     int fd;
-    /* If set, this function receives the messages instead of `fd`. It returns false to drop one. */
-    bool (*divert)(void *owner, const struct log_repeat *message);
+    /* If set, this function receives the messages instead of `fd`, each with the number of messages
+     * that were dropped directly before it. It returns false to drop one. */
+    bool (*divert)(void *owner, const struct log_repeat *message, uint64_t dropped);
     void *owner;
     uint64_t dropped; /* The number of lines dropped since the last successful write. */
     uint64_t now_ms; /* The time that was passed to the latest log_tick. */
