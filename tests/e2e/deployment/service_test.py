@@ -185,9 +185,9 @@ class OtherUsers(ClusterTest):
             self.assertEqual(b"/etc/weft/weft.ini" in result.stdout, code == CONFIG)
 
     def test_a_limit_that_allows_no_threads_ends_the_start(self):
-        node = self.start(f"/tmp/weft-{OWNER}/s")
+        node = self.start(f"/tmp/weft-{OWNER}/s", **{"node.data_dir": f"/tmp/weft-{OWNER}/data"})
         self.addCleanup(shutil.rmtree, f"/tmp/weft-{OWNER}", True)
-        node.launcher += ["prlimit", "--nproc=2", "--core=0"]
+        node.launcher += ["prlimit", "--nproc=1", "--core=0"]
         self.assertEqual(node.start(wait=False).process.wait(30), NO)
         self.assertIn("cannot start threads, because the limit", node.log())
 

@@ -1,5 +1,9 @@
 /* Seeds: numeric addresses are known at once, names after a lookup. A failed lookup
  * is reported, with advice only if the failures last. */
+#define _GNU_SOURCE /* EAI_NODATA */
+
+#include <netdb.h>
+
 #include "base/macros.h"
 #include "node/core/cluster/lookups.h"
 #include "node/daemon/seeds_uv.h"
@@ -18,8 +22,6 @@ struct fixture {
     unsigned failed;
     char sentence[CONF_HOST_BYTES + 300];
     bool is_late;
-    uv_getaddrinfo_cb callback; /* The callback that replace_answer stands in for. */
-    int status; /* The result that replace_answer reports. */
 };
 
 static void on_resolved(void *owner, const char *failure)
@@ -203,32 +205,25 @@ FIXTURE_TEST(name_that_has_resolved_before_gets_no_advice)
     assert_null(strstr(f->sentence, "cluster.seed"));
 }
 
-static void replace_answer(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
-{
-    const struct seeds_uv_name *name = request->data;
-    const struct fixture *f = name->owner->owner;
+static int failure;
 
-    uv_freeaddrinfo(found);
-    f->callback(request, f->status, NULL);
+static int resolve_nothing(const char *host, const char *service, const struct addrinfo *hints,
+        struct addrinfo **found)
+{
+    return failure;
 }
 
-/* Completes the pending lookup of the first name, as if the resolver had returned this error. */
 static void fail_lookup(struct fixture *f, int status)
 {
-    uv_getaddrinfo_t *request = &f->seeds.names[0].requests[0];
-
-    f->callback = request->cb;
-    f->status = status;
-    request->cb = replace_answer;
-    while (f->seeds.names[0].pending_count > 0) {
-        assert_false(f->is_late);
-        (void)uv_run(&f->loop, UV_RUN_ONCE);
-    }
+    failure = status;
+    f->seeds.resolver = resolve_nothing;
+    look_up_again(f);
+    f->seeds.resolver = getaddrinfo;
 }
 
 FIXTURE_TEST(addresses_are_dropped_only_if_the_name_does_not_exist)
 {
-    const int statuses[] = {UV_EAI_AGAIN, UV_EAI_FAIL, UV_EMFILE, UV_EAI_NONAME, UV_EAI_NODATA};
+    const int statuses[] = {EAI_AGAIN, EAI_FAIL, EAI_SYSTEM, EAI_NONAME, EAI_NODATA};
     struct fixture *f = *state;
     struct addr addrs[SEEDS_ADDRS_MAX];
 
@@ -237,36 +232,54 @@ FIXTURE_TEST(addresses_are_dropped_only_if_the_name_does_not_exist)
     for (size_t i = 0; i < COUNT_OF(statuses); i++) {
         look_up_again(f);
         assert_true(seeds_uv_addrs(&f->seeds, addrs) > 0);
-        begin_lookup(f);
         fail_lookup(f, statuses[i]);
         assert_int_equal(f->failed, i + 1);
         assert_int_equal(seeds_uv_addrs(&f->seeds, addrs) > 0, i < 3);
     }
 }
 
-static void on_hold(uv_work_t *work)
+static uv_sem_t asked;
+static uv_sem_t released;
+
+static int resolve_when_released(const char *host, const char *service,
+        const struct addrinfo *hints, struct addrinfo **found)
 {
-    uv_sem_wait(work->data);
+    uv_sem_post(&asked);
+    uv_sem_wait(&released);
+    return getaddrinfo(host, service, hints, found);
 }
 
-/* main gives the pool one thread: while something else has it, a lookup is as
- * silent as with a name server that does not answer. */
+static void begin_silent_lookup(struct fixture *f)
+{
+    add(f, "localhost", 7741);
+    init(f);
+    f->seeds.resolver = resolve_when_released;
+    seeds_uv_start(&f->seeds);
+    uv_sem_wait(&asked);
+    f->seeds.resolver = getaddrinfo;
+}
+
+FIXTURE_TEST(closing_does_not_wait_for_a_lookup)
+{
+    struct fixture *f = *state;
+
+    begin_silent_lookup(f);
+    seeds_uv_close(&f->seeds);
+    uv_timer_stop(&f->patience);
+    assert_int_equal(uv_run(&f->loop, UV_RUN_DEFAULT), 0);
+    assert_int_equal(f->resolved + f->failed, 0);
+    uv_sem_post(&released);
+}
+
 FIXTURE_TEST(an_unanswered_lookup_does_not_block)
 {
     struct fixture *f = *state;
-    uv_work_t holder;
-    uv_sem_t held;
 
-    assert_int_equal(uv_sem_init(&held, 0), 0);
-    holder.data = &held;
-    assert_int_equal(uv_queue_work(&f->loop, &holder, on_hold, NULL), 0);
-    add(f, "localhost", 7741);
-    init(f);
-    seeds_uv_start(&f->seeds);
+    begin_silent_lookup(f);
     while (!seeds_uv_all_attempted(&f->seeds) && !f->is_late) {
         (void)uv_run(&f->loop, UV_RUN_ONCE);
     }
-    uv_sem_post(&held);
+    uv_sem_post(&released);
     assert_false(f->is_late);
     assert_int_equal(f->resolved, 0);
     assert_contains(f->sentence, "\"localhost:7741\"");
@@ -276,11 +289,11 @@ FIXTURE_TEST(an_unanswered_lookup_does_not_block)
         (void)uv_run(&f->loop, UV_RUN_ONCE);
     }
     assert_int_equal(f->failed, 1);
-    uv_sem_destroy(&held);
 }
 
 int main(void)
 {
-    (void)setenv("UV_THREADPOOL_SIZE", "1", 1);
+    (void)uv_sem_init(&asked, 0);
+    (void)uv_sem_init(&released, 0);
     return tests_run(NULL, NULL);
 }

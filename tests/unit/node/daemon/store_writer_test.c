@@ -99,7 +99,7 @@ static int setup(void **context)
     uv_timer_start(&f->patience, on_patience, WAIT_MIN_MS, 0);
     f->keeper.owner = f;
     f->keeper.on_stored = on_stored;
-    store_writer_init(&f->keeper, &f->loop, &f->store);
+    assert_true(store_writer_init(&f->keeper, &f->loop, &f->store));
     *context = f;
     return 0;
 }
@@ -260,7 +260,7 @@ FIXTURE_TEST(closing_waits_for_the_running_one_and_drops_the_others)
     keep(f, 1);
     keep(f, 2);
     uv_timer_start(&f->ticks, on_tick, 1, 1);
-    while (f->ticked < 50) { /* by then it is on the pool */
+    while (f->ticked < 50) { /* The first job has begun by then. */
         (void)uv_run(&f->loop, UV_RUN_ONCE);
     }
     uv_timer_stop(&f->ticks);
@@ -272,45 +272,4 @@ FIXTURE_TEST(closing_waits_for_the_running_one_and_drops_the_others)
     }
     (void)close(fd);
     assert_int_equal(f->answered, 0);
-}
-
-static void on_hold(uv_work_t *work)
-{
-    uv_sem_wait(work->data);
-}
-
-static void on_held(uv_work_t *work, int status)
-{
-    (void)work;
-    assert_int_equal(status, 0);
-}
-
-/* main gives the pool one thread, and something else has it. */
-FIXTURE_TEST(closing_cancels_jobs_that_have_not_started)
-{
-    struct fixture *f = *state;
-    uv_work_t holder;
-    uv_sem_t held;
-
-    assert_int_equal(uv_sem_init(&held, 0), 0);
-    holder.data = &held;
-    assert_int_equal(uv_queue_work(&f->loop, &holder, on_hold, on_held), 0);
-    keep(f, 1);
-    store_writer_close(&f->keeper);
-    while (f->keeper.count > 0) {
-        assert_false(f->is_late);
-        (void)uv_run(&f->loop, UV_RUN_ONCE);
-    }
-    uv_sem_post(&held);
-    assert_int_equal(f->answered, 0);
-    assert_on_disk(f, 0);
-    uv_timer_stop(&f->patience);
-    (void)uv_run(&f->loop, UV_RUN_DEFAULT);
-    uv_sem_destroy(&held);
-}
-
-int main(void)
-{
-    (void)setenv("UV_THREADPOOL_SIZE", "1", 1);
-    return tests_run(NULL, NULL);
 }
