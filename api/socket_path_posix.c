@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <grp.h>
 #include <inttypes.h>
 #include <libgen.h>
 #include <poll.h>
@@ -251,32 +250,6 @@ int socket_path_check(const char *path, struct error *err)
                 "the node; remove the directory, or set node.socket",
                 directory);
     }
-    return 0;
-}
-
-int socket_group(const char *configured, gid_t *group, struct error *err)
-{
-    const struct group *found;
-    uint64_t number;
-
-    *group = SOCKET_GROUP_NONE;
-    if (*configured == '\0') {
-        return 0;
-    }
-    if (bytes_to_u64(bytes_text(configured), &number)) {
-        *group = (gid_t)number;
-        return number < SOCKET_GROUP_NONE
-                       ? 0
-                       : error_set(err, ERR_INVALID, "\"%s\" is not a valid group number",
-                                 configured);
-    }
-    found = getgrnam(configured);
-    if (found == NULL) {
-        return error_set(err, ERR_NOT_FOUND,
-                "there is no group \"%s\" on this machine; create it, or use a group number",
-                configured);
-    }
-    *group = found->gr_gid;
     return 0;
 }
 

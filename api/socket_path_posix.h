@@ -63,10 +63,6 @@ void socket_path_await(const char *first, const char *path);
  * can be searched by users outside its group. A missing directory is not an error. */
 int socket_path_check(const char *path, struct error *err);
 
-/* Resolves `[node] socket_group`, which is a name or a number, to a group id. An empty setting
- * yields SOCKET_GROUP_NONE. Returns ERR_NOT_FOUND if there is no such group. */
-int socket_group(const char *configured, gid_t *group, struct error *err);
-
 /* Call this before the node binds the socket. For a default path, it creates the directory, checks
  * it with socket_path_check, and lets the group search it. The directory of any other path must
  * already exist. */

@@ -1,12 +1,10 @@
 #include "base/trust_posix.h"
 
-#include <grp.h>
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <pwd.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -15,11 +13,11 @@
 #include "base/addr_posix.h"
 #include "base/clock_posix.h"
 #include "base/macros.h"
+#include "base/users_posix.h"
 
 enum {
     LOOPBACK_INTERFACE = 1, /* It has this index in every network namespace. */
     OVERFLOW_USER = 65534, /* The kernel reports this id for every unmapped user. */
-    GROUPS_MAX = 1024,
 };
 
 static uint64_t now_ms(void)
@@ -89,26 +87,6 @@ static bool is_unmapped(const struct trust *t, uid_t user)
     return t->has_unmapped_users && user == OVERFLOW_USER;
 }
 
-static bool is_listed_in_group(uid_t user, gid_t group)
-{
-    char text[4096];
-    struct passwd entry;
-    struct passwd *found = NULL;
-    gid_t groups[GROUPS_MAX];
-    int count = GROUPS_MAX;
-
-    if (getpwuid_r(user, &entry, text, sizeof(text), &found) != 0 || found == NULL ||
-            getgrouplist(entry.pw_name, entry.pw_gid, groups, &count) < 0) {
-        return false;
-    }
-    for (int i = 0; i < count; i++) {
-        if (groups[i] == group) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool is_member(struct trust *t, uid_t user, gid_t group)
 {
     struct trust_member *cached = &t->members[user % TRUST_MEMBERS_MAX];
@@ -116,7 +94,7 @@ static bool is_member(struct trust *t, uid_t user, gid_t group)
     if (cached->user != user || cached->group != group || now_ms() >= cached->until_ms) {
         cached->user = user;
         cached->group = group;
-        cached->is_member = is_listed_in_group(user, group);
+        cached->is_member = users_is_in_group(user, group);
         cached->until_ms = now_ms() + TRUST_MEMBER_MS;
     }
     return cached->is_member;

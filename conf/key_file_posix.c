@@ -2,14 +2,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <grp.h>
-#include <pwd.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/users_posix.h"
 #include "conf/ini.h"
 #include "conf/table.h"
 #include "conf/text.h"
@@ -67,13 +66,10 @@ static int read_text(
  * another user. */
 static int explain_access_error(int dir_fd, const char *name, struct error *err)
 {
-    const struct passwd *user = getpwuid(geteuid());
-    const struct group *group = getgrgid(getegid());
-    char names[2][64];
+    char user[USERS_NAME_BYTES];
+    char group[USERS_NAME_BYTES];
     struct stat st;
 
-    (void)snprintf(names[0], sizeof(names[0]), "%lu", (unsigned long)geteuid());
-    (void)snprintf(names[1], sizeof(names[1]), "%lu", (unsigned long)getegid());
     if (geteuid() >= DYNAMIC_UID_MIN && geteuid() <= DYNAMIC_UID_MAX) {
         return error_set(err, ERR_IO,
                 "cannot be read by the service, which runs as a different user each time it "
@@ -83,11 +79,11 @@ static int explain_access_error(int dir_fd, const char *name, struct error *err)
     if (fstatat(dir_fd, name, &st, 0) != 0) {
         return error_set(err, ERR_IO,
                 "is in a directory that user %s cannot access; move it to another directory",
-                user == NULL ? names[0] : user->pw_name);
+                users_user_name(geteuid(), user));
     }
     return error_set(err, ERR_IO,
             "cannot be read by user %s; as root, run chgrp %s and chmod g+r on it",
-            user == NULL ? names[0] : user->pw_name, group == NULL ? names[1] : group->gr_name);
+            users_user_name(geteuid(), user), users_group_name(getegid(), group));
 }
 
 /* A key or a generated token is long and has digits. A path usually has a slash or a dot. */

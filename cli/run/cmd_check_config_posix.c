@@ -21,6 +21,7 @@
 #include "node/daemon/bare_address_posix.h"
 #include "conf/table.h"
 #include "node/daemon/cgroup_posix.h"
+#include "node/daemon/socket_group_posix.h"
 
 /* Where systemd finds the credentials of the installed service. */
 #define CHECK_CREDENTIALS "/etc/credstore"
