@@ -285,7 +285,7 @@ static void check_open(const struct conf *conf, const char *section, const struc
 {
     char text[ADDR_TEXT_BYTES];
 
-    if (conf->security.insecure || conf->security.key_file[0] != '\0' || addr_is_loopback(bind)) {
+    if (conf->security.insecure || conf_has_key(conf) || addr_is_loopback(bind)) {
         return;
     }
     conf_report_setting(report, conf, conf_find(section, "bind"), 0,

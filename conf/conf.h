@@ -148,7 +148,10 @@ struct conf {
         uint64_t max_remote_bytes;
     } kv;
     struct {
-        char key_file[CONF_DIR_BYTES]; /* If empty, traffic is not encrypted. */
+        char key_file[CONF_DIR_BYTES];
+        /* The text of a key file, which a program has passed to its embedded node, or NULL. It is
+         * no setting, so that nothing can print it, and is borrowed until the node has started. */
+        const char *key;
         enum conf_yesno insecure;
         enum conf_yesno aegis;
     } security;
@@ -225,11 +228,17 @@ void conf_read_env(struct conf *conf, char *const variables[], struct conf_repor
  * use it or report it as an error. */
 bool conf_env_has_effect(const char *variable);
 
+/* Returns true if traffic is encrypted. */
+static inline bool conf_has_key(const struct conf *conf)
+{
+    return conf->security.key != NULL || conf->security.key_file[0] != '\0';
+}
+
 /* Returns the path of the settings file that $WEFT_CONFIG names, or NULL. */
-const char *conf_env_file(char *path, size_t size);
+const char *conf_env_file(char *const variables[], char *path, size_t size);
 
 /* Unless they are set, takes the files of the key and the token from systemd's credentials. */
-void conf_use_credentials(struct conf *conf);
+void conf_use_credentials(struct conf *conf, char *const variables[]);
 
 /* Prints a warning for each unknown WEFT_ variable that conf_read_env ignores. */
 void conf_env_warn(char *const variables[], FILE *out);

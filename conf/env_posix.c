@@ -62,14 +62,15 @@ static bool is_kubernetes(const char *variable)
                           : *port == '_' && port[1] >= '0' && port[1] <= '9';
 }
 
-static bool is_set(char *const variables[], const char *name)
+/* Returns the value of a variable, or NULL if it is not set. */
+static const char *value_of(char *const variables[], const char *name)
 {
-    size_t i = 0;
-
-    while (variables[i] != NULL && !is_named(variables[i], name, "")) {
-        i++;
+    for (size_t i = 0; variables[i] != NULL; i++) {
+        if (is_named(variables[i], name, "")) {
+            return variables[i] + strlen(name) + 1;
+        }
     }
-    return variables[i] != NULL;
+    return NULL;
 }
 
 static void assign_file(struct conf *conf, const struct conf_setting *setting, const char *path,
@@ -80,7 +81,7 @@ static void assign_file(struct conf *conf, const struct conf_setting *setting, c
     struct bytes value;
     struct error err;
 
-    if (is_set(variables, conf_variable(setting, name))) {
+    if (value_of(variables, conf_variable(setting, name)) != NULL) {
         conf_report_add(report,
                 "env %s_FILE: %s.%s: %s is also set; unset one of the two variables", name,
                 setting->section, setting->key, name);
@@ -154,9 +155,9 @@ void conf_read_env(struct conf *conf, char *const variables[], struct conf_repor
     }
 }
 
-const char *conf_env_file(char *path, size_t size)
+const char *conf_env_file(char *const variables[], char *path, size_t size)
 {
-    const char *variable = getenv("WEFT_CONFIG");
+    const char *variable = value_of(variables, "WEFT_CONFIG");
     struct bytes text = bytes_text(variable == NULL ? "" : variable);
 
     (void)conf_text_unquote(&text, NULL); /* If unquoting fails, the quotes are part of the path. */
@@ -168,9 +169,9 @@ const char *conf_env_file(char *path, size_t size)
 }
 
 /* systemd passes the files of LoadCredential= in a directory of its own. */
-static void use_credential(const char *name, char file[static CONF_DIR_BYTES])
+static void use_credential(
+        const char *directory, const char *name, char file[static CONF_DIR_BYTES])
 {
-    const char *directory = getenv("CREDENTIALS_DIRECTORY");
     char path[PATH_MAX];
 
     if (file[0] != '\0' || directory == NULL) {
@@ -182,8 +183,10 @@ static void use_credential(const char *name, char file[static CONF_DIR_BYTES])
     }
 }
 
-void conf_use_credentials(struct conf *conf)
+void conf_use_credentials(struct conf *conf, char *const variables[])
 {
-    use_credential("weft.key", conf->security.key_file);
-    use_credential("weft.token", conf->admin.token_file);
+    const char *directory = value_of(variables, "CREDENTIALS_DIRECTORY");
+
+    use_credential(directory, "weft.key", conf->security.key_file);
+    use_credential(directory, "weft.token", conf->admin.token_file);
 }

@@ -135,22 +135,42 @@ int key_file_read(int dir_fd, const char *name, struct keyring *ring, struct err
     return code;
 }
 
-int key_file_read_stream(int fd, struct keyring *ring, struct error *err)
+static int parse_keys(struct bytes text, struct keyring *ring, struct error *err)
 {
-    uint8_t data[KEYRING_FILE_MAX_BYTES];
     size_t before = ring->count;
-    struct bytes text;
-    int code = read_text(fd, data, &text, err);
+    int code = keyring_parse(ring, text, err);
 
-    if (code == 0) {
-        code = keyring_parse(ring, text, err);
-    }
     if (code == 0 && ring->count == before) {
         code = error_set(err, ERR_INVALID,
                 "does not contain a cluster key; create one with \"weft keys gen\"");
     }
+    return code;
+}
+
+int key_file_read_stream(int fd, struct keyring *ring, struct error *err)
+{
+    uint8_t data[KEYRING_FILE_MAX_BYTES];
+    struct bytes text;
+    int code = read_text(fd, data, &text, err);
+
+    if (code == 0) {
+        code = parse_keys(text, ring, err);
+    }
     keyring_wipe(data, sizeof(data));
     return code;
+}
+
+int key_file_read_configured(const struct conf *conf, struct keyring *ring, struct error *err)
+{
+    const char *file = conf->security.key_file;
+    int code;
+
+    if (conf->security.key != NULL) {
+        code = parse_keys(bytes_text(conf->security.key), ring, err);
+        return code == 0 ? 0 : error_prefix(err, code, "the key that the program has passed ");
+    }
+    code = key_file_read(AT_FDCWD, file, ring, err);
+    return code == 0 ? 0 : error_prefix(err, code, "\"%s\" ", key_file_shown_name(file));
 }
 
 static bool is_token(struct bytes text)
@@ -195,13 +215,12 @@ void key_file_check(const struct conf *conf, struct conf_report *report)
     struct keyring ring;
     struct error err;
 
-    if (conf->security.key_file[0] == '\0') {
+    if (!conf_has_key(conf)) {
         return;
     }
     if (keyring_init(&ring, bytes_text(conf->cluster.name), &err) != 0 ||
-            key_file_read(AT_FDCWD, conf->security.key_file, &ring, &err) != 0) {
-        conf_report_setting(report, conf, conf_find("security", "key_file"), 0, "\"%s\" %s",
-                key_file_shown_name(conf->security.key_file), err.text);
+            key_file_read_configured(conf, &ring, &err) != 0) {
+        conf_report_setting(report, conf, conf_find("security", "key_file"), 0, "%s", err.text);
     }
     keyring_close(&ring);
 }

@@ -18,11 +18,14 @@ int key_file_read(int dir_fd, const char *name, struct keyring *ring, struct err
  * its mode. */
 int key_file_read_stream(int fd, struct keyring *ring, struct error *err);
 
+/* Reads the keys of a configuration for which conf_has_key is true. The message names the file. */
+int key_file_read_configured(const struct conf *conf, struct keyring *ring, struct error *err);
+
 /* Returns the name to print for a file with a secret. That is `name`, unless no such file exists
  * and the name looks like the secret itself. */
 const char *key_file_shown_name(const char *name);
 
-/* Adds an error to the report if security.key_file is set but cannot be used. */
+/* Adds an error to the report if the configuration has a key that cannot be used. */
 void key_file_check(const struct conf *conf, struct conf_report *report);
 
 /* Reads a token, which is one line of visible ASCII characters. Fails like key_file_read. */

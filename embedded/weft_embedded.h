@@ -55,7 +55,7 @@ typedef void weft_log_function(void *context, enum weft_log_level level, const c
  * `settings`, each of which overrides the sources before it. If `file` is NULL, the file is the one
  * that $WEFT_CONFIG names, if any. `settings` is NULL, or an array of strings like
  * "gossip.bind=127.0.0.1:0" that ends with NULL. By default, the node has a unique name, a private
- * socket and no console.
+ * socket and no console. It ignores $WEFT_NODE_SOCKET, which names the socket of another node.
  *
  * Check the result with weft_embedded_error, and stop it even if it has failed. It is NULL only if
  * there is no memory, and every function accepts that NULL. */
@@ -64,6 +64,23 @@ struct weft_embedded *weft_embedded_start(const char *file, const char *const *s
 /* Works like weft_embedded_start, but passes the log to a function, unless that is NULL. */
 struct weft_embedded *weft_embedded_start_with(
         const char *file, const char *const *settings, weft_log_function *log, void *context);
+
+/* Every field may be NULL, and is needed only during the start. */
+struct weft_embedded_options {
+    const char *file;
+    const char *const *settings;
+    /* Strings like "WEFT_NODE_ID=1", and then NULL, which the node reads instead of the process's
+     * environment. A test should pass an empty list, so that it cannot join a live cluster. */
+    char *const *environment;
+    /* The cluster key, in the form of a key file's text. It takes the place of security.key_file,
+     * and reaches no log or error. */
+    const char *key;
+    weft_log_function *log;
+    void *log_context;
+};
+
+/* Works like weft_embedded_start_with, and has further options. */
+struct weft_embedded *weft_embedded_start_from(const struct weft_embedded_options *options);
 
 /* Returns NULL while the node runs. Otherwise returns why it has not started or has stopped, with
  * one line for each mistake in the settings, and sets errno to the kind of the error:
