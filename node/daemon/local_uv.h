@@ -93,8 +93,8 @@ void local_uv_read_before_timeout(struct local_uv *self);
 /* Checks the path now. */
 void local_uv_check(struct local_uv *self);
 
-/* Removes the path if it still belongs to this node. */
-void local_uv_remove_path(const struct local_uv *self);
+/* Removes the path if it still belongs to this node, and does not create it again. */
+void local_uv_remove_path(struct local_uv *self);
 
 /* Removes the path, and closes all handles. */
 void local_uv_close(struct local_uv *self);

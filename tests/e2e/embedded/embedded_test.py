@@ -9,6 +9,7 @@ import time
 import weft
 from support import BUILD
 from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
+from support.machine import needs
 from support.peers import records
 from support.ports import free_port
 
@@ -60,6 +61,15 @@ class InC(Programs):
             stdout=subprocess.PIPE) for number, address in ((1, seed), (2, "127.0.0.1:0"))]
         self.assertEqual([(copy.communicate(timeout=LIMIT_S)[0], copy.wait()) for copy in copies],
                          [(b"hello from node 2\n", 0), (b"hello from node 1\n", 0)])
+
+
+@needs("locales", "users", "network")
+class InAnyProcess(Programs):
+    def test_host(self):
+        os.mkdir(self.path("locales"))
+        subprocess.run(["localedef", "-i", "de_DE", "-f", "ISO-8859-1", self.path("locales/de_DE")],
+                       check=True)
+        self.run_file("embedded_c", "host", LOCPATH=self.path("locales"))
 
 
 class ManyStarts(Programs):
@@ -191,6 +201,14 @@ class BesideSeparateNode(ClusterTest):
         self.order(b"exit")
         self.assertEqual([self.peers.recv(LIMIT_S).record for _ in range(10)], [b"last"] * 10)
         self.assertEqual(self.embedded.process.wait(LIMIT_S), 0)
+        self.assertFalse(os.path.exists(self.embedded.socket))
+
+    def test_source_that_is_open_at_the_exit_commits_its_records(self):
+        self.start_pair({"EXIT_WITHOUT_STOP": "1"}, **{"checkpoint.expect": 1})
+        sink = self.spawn(self.embedded, "recv", "rows", "--commit-to", self.path("rows"), "--follow")
+        self.order(b"commit")
+        self.assertEqual(self.embedded.process.wait(LIMIT_S), 0, self.embedded.log())
+        sink.communicate(timeout=LIMIT_S)
         self.assertFalse(os.path.exists(self.embedded.socket))
 
     def test_exit_in_the_middle_of_a_call_does_not_hang(self):

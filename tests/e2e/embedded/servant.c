@@ -7,6 +7,7 @@
  *   fill      Sends until it is held back, prints the number of records, and then computes.
  *   flood     Sends until its receiver is lost, and prints the number of the error.
  *   exit      Sends ten records, and exits with an open handle.
+ *   commit    Sends a record to the stage "rows", and exits with an open source.
  *   die       Exits in the middle of the node's next write, as a signal handler might.
  *   fork      Prints the status of a child that calls exit(). */
 #include <assert.h>
@@ -93,6 +94,10 @@ static void obey(struct weft_peers *peers, const struct weft_message *m)
     } else if (is_order(m, "die")) {
         must_die = true;
         flood(peers, m->from);
+    } else if (is_order(m, "commit")) {
+        assert(weft_peers_flush(peers) == WEFT_OK);
+        assert(weft_source_send(weft_source_open(NULL, "rows", 1), "row", 3) == WEFT_OK);
+        exit(0);
     } else if (is_order(m, "exit")) {
         for (int i = 0; i < 10; i++) {
             assert(weft_peers_send_to(peers, m->from, "last", 4) == WEFT_OK);

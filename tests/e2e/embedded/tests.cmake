@@ -5,7 +5,7 @@ endif()
 set(folder ${CMAKE_CURRENT_LIST_DIR})
 add_executable(embedded_c tests.c)
 set(sources "")
-foreach(name life_cycle visits)
+foreach(name host life_cycle visits)
     string(APPEND sources "TEST_SOURCE(${name})\n")
     target_sources(embedded_c PRIVATE ${folder}/${name}.c)
     set_source_files_properties(${folder}/${name}.c PROPERTIES

@@ -2,11 +2,15 @@
 #include "tests/e2e/embedded/fixture.h"
 
 #include <pthread.h>
+#include <semaphore.h>
+#include <signal.h>
 #include <sys/epoll.h>
+#include <ucontext.h>
 
 enum {
     PAIRS = 4,
     TRIPS = 300,
+    PAINT = 0xa5,
 };
 
 static struct weft_embedded *nodes[2];
@@ -145,17 +149,40 @@ static void *use_new_stage(void *unused)
     return unused;
 }
 
-/* The node's largest frames alone exceed this stack. */
-NODES_TEST(caller_may_have_a_small_stack)
-{
-    pthread_attr_t attributes;
-    pthread_t thread;
+#ifndef __SANITIZE_ADDRESS__ /* The sanitizer enlarges every frame. */
+static ucontext_t coroutine;
 
-    assert_int_equal(pthread_attr_init(&attributes), 0);
-    assert_int_equal(pthread_attr_setstacksize(&attributes, 64 << 10), 0);
-    assert_int_equal(pthread_create(&thread, &attributes, use_new_stage, NULL), 0);
-    assert_int_equal(pthread_join(thread, NULL) | pthread_attr_destroy(&attributes), 0);
+static void run_coroutine(void)
+{
+    (void)use_new_stage(NULL);
 }
+
+static size_t count_used(const uint8_t *stack, size_t size)
+{
+    size_t unused = 0;
+
+    while (stack[unused] == PAINT) {
+        unused++;
+    }
+    return size - unused;
+}
+
+/* The first run lets the dynamic linker resolve its symbols, for which it needs a large frame. */
+NODES_TEST(calls_of_peers_need_at_most_16_kib_of_the_stack)
+{
+    static uint8_t stack[1 << 20];
+    ucontext_t caller;
+
+    (void)use_new_stage(NULL);
+    memset(stack, PAINT, sizeof(stack));
+    assert_int_equal(getcontext(&coroutine), 0);
+    coroutine.uc_stack = (stack_t){.ss_sp = stack, .ss_size = sizeof(stack)};
+    coroutine.uc_link = &caller;
+    makecontext(&coroutine, run_coroutine, 0);
+    assert_int_equal(swapcontext(&caller, &coroutine), 0);
+    assert_in_range(count_used(stack, sizeof(stack)), 1 << 10, 16 << 10);
+}
+#endif
 
 static int64_t now_us(void)
 {
@@ -185,6 +212,69 @@ NODES_TEST(request_after_a_visit_does_not_wait_for_the_stand_in)
     assert_int_equal(quick, 100);
     weft_node_close(client);
     close_pair(&pair);
+}
+
+static uint64_t processor_ns(pthread_t thread)
+{
+    struct timespec used;
+    clockid_t clock;
+
+    assert_int_equal(pthread_getcpuclockid(thread, &clock), 0);
+    assert_int_equal(clock_gettime(clock, &used), 0);
+    return (uint64_t)used.tv_sec * 1000000000 + (uint64_t)used.tv_nsec;
+}
+
+static bool is_asleep(pthread_t thread)
+{
+    uint64_t before_ns = processor_ns(thread);
+
+    (void)poll(NULL, 0, 10);
+    return before_ns > 0 && processor_ns(thread) == before_ns;
+}
+
+static sem_t held;
+static sem_t released;
+
+static void hold(int number)
+{
+    (void)sem_post(&held);
+    (void)sem_wait(&released);
+}
+
+static void *await_end(void *peers)
+{
+    expect_text(peers, "end");
+    return NULL;
+}
+
+/* If the held thread still watched the node, each reply would wait for one of the node's timers. */
+NODES_TEST(sleeper_that_is_held_up_delays_no_other_handle)
+{
+    struct pair idle = open_pair(0);
+    struct pair busy = open_pair(2);
+    pthread_t sleeper;
+    pthread_t answerer;
+    int quick = 0;
+
+    assert_int_equal(sem_init(&held, 0, 0) | sem_init(&released, 0, 0), 0);
+    assert_int_equal(sigaction(SIGUSR1, &(struct sigaction){.sa_handler = hold}, NULL), 0);
+    assert_int_equal(pthread_create(&sleeper, NULL, await_end, idle.ends[0]), 0);
+    assert_int_equal(pthread_create(&answerer, NULL, answer, &busy), 0);
+    await(is_asleep(sleeper));
+    assert_int_equal(pthread_kill(sleeper, SIGUSR1) | sem_wait(&held), 0);
+    for (int i = 0; i < TRIPS; i++) {
+        int64_t began_us = now_us();
+
+        say(busy.ends[0], nodes[1], "ping");
+        expect_text(busy.ends[0], "ping");
+        quick += now_us() - began_us < 5000;
+    }
+    assert_in_range(quick, TRIPS / 10, TRIPS);
+    assert_int_equal(sem_post(&released), 0);
+    say(idle.ends[1], nodes[0], "end");
+    assert_int_equal(pthread_join(sleeper, NULL) | pthread_join(answerer, NULL), 0);
+    close_pair(&idle);
+    close_pair(&busy);
 }
 
 NODES_TEST(handles_need_no_socket)

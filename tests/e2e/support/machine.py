@@ -74,6 +74,7 @@ NEEDS = {
     "orms": Need("SQLAlchemy, Alembic and Django", "test -d build/orms", "orms"),
     "readers": Need("polars, pyarrow, pandas and DuckDB", "test -d build/readers", "readers"),
     "nodejs": Need("Node.js 18 or newer", "node --eval fetch", "nodejs"),
+    "locales": Need("the sources of locales", "test -e /usr/share/i18n/locales/de_DE", "locales"),
     "libsqlite3": Need("the headers of SQLite", "pkg-config --exists sqlite3"),
     **{name: Need(f"the program {name}", f"command -v {name}", name)
        for name in ("curl", "duckdb", "g++", "logrotate", "nginx", "pv", "sqlite3")},
