@@ -95,8 +95,8 @@ struct weft_embedded *weft_embedded_start_from(const struct weft_embedded_option
 const char *weft_embedded_error(const struct weft_embedded *node);
 
 /* These return the path of the node's local socket, its id, and the addresses that it advertised at
- * its start, such as "10.0.0.5:7741". The gossip address can be the seed of other nodes. If the node
- * has not started, the results are "" and 0. The texts are valid until weft_embedded_stop. */
+ * its start, such as "10.0.0.5:7741". The gossip address can be the seed of other nodes. If the
+ * node has not started, the results are "" and 0. The texts are valid until weft_embedded_stop. */
 const char *weft_embedded_path(const struct weft_embedded *node);
 uint64_t weft_embedded_id(const struct weft_embedded *node);
 const char *weft_embedded_gossip_address(const struct weft_embedded *node);
