@@ -9,14 +9,11 @@ list(TRANSFORM archive_parts REPLACE "(.+)" "$<TARGET_FILE:\\1>" OUTPUT_VARIABLE
 
 weft_compile_with("${WEFT_KEEP_CODE}" base api clients/c shuffle/wire)
 
-# Unused functions are dropped. One of them calls getgrnam, about which each static link would warn.
-target_compile_options(weft_api_adaptors PRIVATE -ffunction-sections)
-
 add_custom_command(OUTPUT ${archive} BYPRODUCTS libweft.o
     COMMAND ${link_object} -fno-lto -Wl,--gc-sections,--gc-keep-exported
         -o libweft.o ${archive_objects} ${archive_files}
     COMMAND ${hide_symbols} libweft.o
-    COMMAND ${CMAKE_OBJCOPY} --strip-debug --strip-unneeded-symbol=getgrnam libweft.o
+    COMMAND ${CMAKE_OBJCOPY} --strip-debug libweft.o
     COMMAND ${CMAKE_AR} rcsD ${archive} libweft.o
     DEPENDS weft_clients_c weft_clients_c_adaptors ${archive_parts}
     COMMAND_EXPAND_LISTS VERBATIM)

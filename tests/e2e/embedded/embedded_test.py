@@ -205,7 +205,8 @@ class BesideSeparateNode(ClusterTest):
 
     def test_source_that_is_open_at_the_exit_commits_its_records(self):
         self.start_pair({"EXIT_WITHOUT_STOP": "1"}, **{"checkpoint.expect": 1})
-        sink = self.spawn(self.embedded, "recv", "rows", "--commit-to", self.path("rows"), "--follow")
+        sink = self.spawn(self.embedded, "recv", "rows", "--commit-to", self.path("rows"),
+                          "--follow")
         self.order(b"commit")
         self.assertEqual(self.embedded.process.wait(LIMIT_S), 0, self.embedded.log())
         sink.communicate(timeout=LIMIT_S)
