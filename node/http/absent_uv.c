@@ -1,15 +1,20 @@
 /* Replaces http_uv.c in an embedded node that is built without libmicrohttpd or zlib. */
 #include "node/http/http_uv.h"
 
+int admin_http_load(struct error *err)
+{
+    return error_set(err, ERR_IO,
+            "this program was built without the HTTP server; install libmicrohttpd-dev and "
+            "zlib1g-dev and build it from scratch");
+}
+
 int admin_http_init(
         struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err)
 {
     (void)self;
     (void)loop;
     (void)at;
-    return error_set(err, ERR_INVALID,
-            "this program was built without the HTTP server; leave the setting empty, or install "
-            "libmicrohttpd-dev and zlib1g-dev and build the program from scratch");
+    return admin_http_load(err);
 }
 
 void admin_http_perform(struct admin_http *self, const struct local_action *action)

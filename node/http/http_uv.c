@@ -681,6 +681,17 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     run_server(self);
 }
 
+int admin_http_load(struct error *err)
+{
+    struct microhttpd library;
+    int code = microhttpd_load(&library, err);
+
+    if (code != 0) {
+        error_append(err, "; install libmicrohttpd");
+    }
+    return code;
+}
+
 int admin_http_init(
         struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err)
 {

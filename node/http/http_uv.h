@@ -77,6 +77,9 @@ struct admin_http {
     uv_timer_t timer;
 };
 
+/* Loads libmicrohttpd before the first connection needs it. An error ends with the remedy. */
+int admin_http_load(struct error *err);
+
 /* Listens at `at`. The caller sets the callbacks, `owner`, `token` and `trust`. */
 int admin_http_init(
         struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err);
