@@ -93,12 +93,13 @@ static void assign_file(struct conf *conf, const struct conf_setting *setting, c
     }
 }
 
-/* WEFT_GROUP_SIZE and WEFT_JOB are meant for the libraries, and are no settings of a node. */
+/* WEFT_GROUP_SIZE and WEFT_JOB are meant for the libraries, and WEFT_STATIC for the build of the
+ * Rust crate. They are no settings of a node. */
 static bool is_ours(const char *variable)
 {
     return strncmp(variable, "WEFT_", strlen("WEFT_")) == 0 && strchr(variable, '=') != NULL &&
            !is_kubernetes(variable) && !is_named(variable, "WEFT_GROUP_SIZE", "") &&
-           !is_named(variable, "WEFT_JOB", "");
+           !is_named(variable, "WEFT_JOB", "") && !is_named(variable, "WEFT_STATIC", "");
 }
 
 bool conf_env_has_effect(const char *variable)

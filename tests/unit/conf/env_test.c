@@ -116,6 +116,7 @@ TEST(the_size_of_a_group_is_neither_a_setting_nor_a_mistake)
 {
     assert_false(conf_env_has_effect("WEFT_GROUP_SIZE=3"));
     assert_int_equal(warning_bytes("WEFT_GROUP_SIZE=3"), 0);
+    assert_int_equal(warning_bytes("WEFT_STATIC=1"), 0);
     assert_int_equal(warning_bytes("WEFT_JOB=monday"), 0);
 }
 
