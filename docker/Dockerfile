@@ -39,7 +39,8 @@ WORKDIR /weft
 COPY . .
 RUN packaging/libsodium /libsodium \
     && cmake -B build/library -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE=-O2 \
-        -DWEFT_LIBRARIES_ONLY=ON -DWEFT_BUNDLED_SODIUM="$(test ! -d /libsodium || echo /libsodium)" \
+        -DWEFT_LIBRARIES_ONLY=ON \
+        -DWEFT_BUNDLED_SODIUM="$(test ! -d /libsodium || echo /libsodium)" \
     && cmake --build build/library --target libweft_embedded \
     && cmake --install build/library --prefix /library
 
