@@ -69,7 +69,7 @@ TEST(lack_of_descriptors_is_reported)
         has_started = weft_embedded_error(node) == NULL;
         if (!has_started) {
             assert_int_equal(errno, ENOMEM);
-            assert_contains(weft_embedded_error(node), "open files");
+            assert_contains(weft_embedded_error(node), strerror(EMFILE));
         }
         weft_embedded_stop(node);
     }

@@ -149,7 +149,8 @@ static void *use_new_stage(void *unused)
     return unused;
 }
 
-#ifndef __SANITIZE_ADDRESS__ /* The sanitizer enlarges every frame. */
+/* musl has no coroutines, and the sanitizers enlarge every frame. */
+#if defined(__GLIBC__) && !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 static ucontext_t coroutine;
 
 static void run_coroutine(void)
