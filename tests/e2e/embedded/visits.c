@@ -1,11 +1,14 @@
 /* The threads and event loops of a program share the work of its nodes. */
 #include "tests/e2e/embedded/fixture.h"
 
+#include <limits.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <signal.h>
 #include <sys/epoll.h>
 #include <ucontext.h>
+
+#include "base/macros.h"
 
 enum {
     PAIRS = 4,
@@ -147,6 +150,18 @@ static void *use_new_stage(void *unused)
     expect_text(pair.ends[1], "hello");
     close_pair(&pair);
     return unused;
+}
+
+/* The node's largest frames alone exceed this stack. */
+NODES_TEST(caller_may_have_a_small_stack)
+{
+    pthread_attr_t attributes;
+    pthread_t thread;
+
+    assert_int_equal(pthread_attr_init(&attributes), 0);
+    assert_int_equal(pthread_attr_setstacksize(&attributes, MAX(64 << 10, PTHREAD_STACK_MIN)), 0);
+    assert_int_equal(pthread_create(&thread, &attributes, use_new_stage, NULL), 0);
+    assert_int_equal(pthread_join(thread, NULL) | pthread_attr_destroy(&attributes), 0);
 }
 
 /* musl has no coroutines, and the sanitizers enlarge every frame. */
