@@ -1,6 +1,8 @@
 #include "shuffle/link/introduction.h"
 
 #include <assert.h>
+#include <stdio.h>
+#include <string.h>
 
 #include "base/macros.h"
 #include "shuffle/link/internal.h"
@@ -141,6 +143,18 @@ void shuffle_introduction_on_offer(
     shuffle_link_end(pool, link, &ending);
 }
 
+/* Returns true if the failure differs from the previous one. `text` is empty after a success. */
+static bool note_failure(
+        struct shuffle_remote_introduction *attempt, const struct addr *address, const char *text)
+{
+    bool is_new = strncmp(attempt->failure, text, sizeof(attempt->failure) - 1) != 0 ||
+                  !addr_equal(&attempt->failed_addr, address);
+
+    (void)snprintf(attempt->failure, sizeof(attempt->failure), "%s", text);
+    attempt->failed_addr = *address;
+    return is_new;
+}
+
 void shuffle_introduction_ended(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending)
 {
@@ -148,6 +162,7 @@ void shuffle_introduction_ended(
     bool is_accepted = ending->reason == SHUFFLE_CLOSE_INTRODUCED;
     bool is_silent = ending->reason == SHUFFLE_CLOSE_LOST &&
                      pool->now_ms - attempt->started_ms >= pool->options.connect_timeout_ms / 2;
+    bool is_new = note_failure(attempt, &link->address, is_accepted ? "" : ending->text);
 
     attempt->is_running = false;
     attempt->silent_addr = is_silent ? link->address : (struct addr){.family = ADDR_NONE};
@@ -157,7 +172,8 @@ void shuffle_introduction_ended(
     } else if (is_accepted && attempt->accepted_ms == 0) {
         attempt->accepted_ms = pool->now_ms;
     }
-    if (is_accepted || shuffle_close_reason_advice(ending->reason) != SHUFFLE_ADVICE_WAIT) {
+    if (is_accepted || is_new ||
+            shuffle_close_reason_advice(ending->reason) != SHUFFLE_ADVICE_WAIT) {
         (void)shuffle_link_emit(pool, link, SHUFFLE_POOL_ANSWERED, ending);
     }
 }

@@ -85,6 +85,10 @@ struct shuffle_remote_introduction {
     uint64_t started_ms;
     struct addr silent_addr; /* Its address if it has ended after a long silence, or ADDR_NONE. */
 
+    /* Why the latest attempt that has ended was not accepted, or "". */
+    char failure[160];
+    struct addr failed_addr;
+
     /* Since when the remote has been accepting introductions without becoming a member, or 0. */
     uint64_t accepted_ms;
     uint64_t pause_ms;

@@ -23,6 +23,10 @@ void node_introductions_request(struct node *n, uint64_t id);
 /* Repeats the introduction to each such node that is not a live member. */
 void node_introductions_retry(struct node *n);
 
+/* Returns true, and sets `why`, if the latest introduction to this node's registered address has
+ * failed. This is a callback of the streams, whose owner is the local node. */
+bool node_introductions_find_failure(const void *owner, uint64_t id, struct error *why);
+
 /* These handle the pool's actions INTRODUCED and ANSWERED. */
 void node_introductions_receive(struct node *n, const struct shuffle_pool_action *action);
 void node_introductions_on_answer(struct node *n, const struct shuffle_pool_action *action);

@@ -1,6 +1,7 @@
 /* Registered addresses introduce nodes that share no seed, but never join two commit histories. */
 #include <inttypes.h>
 
+#include "node/core/cluster/introductions.h"
 #include "node/core/cluster/member_view.h"
 #include "shuffle/link/introduction.h"
 #include "tests/sim/node/requests.h"
@@ -104,6 +105,22 @@ TEST(newcomer_that_meets_two_histories_at_once_joins_one)
         expect_newcomer_in_one_history(w);
         story_end(w);
     }
+}
+
+TEST(failure_of_a_registered_address_is_kept_until_a_success)
+{
+    struct world *w = begin_apart(3, 2);
+    struct error why;
+
+    assert_false(node_introductions_find_failure(world_node(w, 1), 2, &why));
+    register_at(w, 1, 2, 3);
+    world_run(w, MEET_MS);
+    assert_true(node_introductions_find_failure(world_node(w, 1), 2, &why));
+    assert_contains(why.text, "cannot join node 2 through its registered address");
+    introduce(w, 1, 2);
+    world_run(w, MEET_MS);
+    assert_false(node_introductions_find_failure(world_node(w, 1), 2, &why));
+    story_end(w);
 }
 
 TEST(late_answer_from_another_history_merges_nothing)
