@@ -18,6 +18,7 @@
 
 #define REQUEST_TABLE(X)                                                                           \
     X(REQUEST_MEMBERS, "members", request_members, READ("/v1/members", 500))                       \
+    X(REQUEST_MEMBERS_WATCH, "members_watch", node_members_watch, SOCKET_ONLY)                     \
     X(REQUEST_INFO, "info", request_info, READ("/v1/info", 503))                                   \
     X(REQUEST_HEALTH, "health", request_health, SOCKET_ONLY)                                       \
     X(REQUEST_STAGES, "stages", request_report, READ("/v1/stages", 500))                           \

@@ -15,10 +15,10 @@ enum {
     BACKLOG_BYTES = 1024 * 1024, /* A client with more unread events than this is disconnected. */
 };
 
-static bool has_listener(const struct node *n)
+static bool has_listener(const struct node *n, enum local_wait wait)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
-        if (node_is_waiting(n, i, LOCAL_WAIT_EVENTS)) {
+        if (node_is_waiting(n, i, wait)) {
             return true;
         }
     }
@@ -84,12 +84,42 @@ static bool note_member(struct node *n, const struct gossip_member *m)
     return true;
 }
 
+static void send_member(struct node *n, uint32_t client, const struct gossip_member *m)
+{
+    char *report = report_member(n, m);
+
+    node_answer(n, client, n->local.clients[client].wait_call, 0, false, bytes_text(report));
+    free(report);
+}
+
+void node_members_watch(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    const struct gossip_member *m;
+    size_t next = 0;
+
+    (void)r;
+    if (!node_begin_waiting(n, client, LOCAL_WAIT_MEMBER_CHANGES, call)) {
+        return;
+    }
+    while ((m = node_next_member(n, &next)) != NULL) {
+        send_member(n, client, m);
+    }
+}
+
 void node_event_member(struct node *n, const struct gossip_member *m)
 {
-    if (!has_listener(n)) {
+    if (!has_listener(n, LOCAL_WAIT_EVENTS) && !has_listener(n, LOCAL_WAIT_MEMBER_CHANGES)) {
         n->events.members_count = 0;
-    } else if (m != NULL && node_member_is_newest(n, m) && note_member(n, m)) {
-        send_event(n, "member", report_member(n, m));
+        return;
+    }
+    if (m == NULL || !node_member_is_newest(n, m) || !note_member(n, m)) {
+        return;
+    }
+    send_event(n, "member", report_member(n, m));
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        if (node_is_waiting(n, i, LOCAL_WAIT_MEMBER_CHANGES)) {
+            send_member(n, i, m);
+        }
     }
 }
 
@@ -105,7 +135,7 @@ void node_check_leader(struct node *n)
 
 void node_event_kv_entry(struct node *n, const struct report_kv_entry *entry)
 {
-    if (has_listener(n)) {
+    if (has_listener(n, LOCAL_WAIT_EVENTS)) {
         send_event(n, "key", report_kv_entry(entry));
     }
 }
@@ -119,7 +149,7 @@ void node_event_checkpoint(struct node *n, const struct shuffle_cut_outcome *out
 
         if (!entry->is_running && entry->epoch == outcome->epoch) {
             node_count_checkpoint(n, entry);
-            if (has_listener(n)) {
+            if (has_listener(n, LOCAL_WAIT_EVENTS)) {
                 send_event(n, "checkpoint", report_checkpoint(n, entry));
             }
             return;

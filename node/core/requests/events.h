@@ -2,7 +2,11 @@
  * events. A client that does not read its events is disconnected. */
 #pragma once
 
+#include "node/core/requests/answer.h"
 #include "node/core/state/state.h"
+
+/* Sends each member now, and again whenever node_event_member reports it. */
+node_handler node_members_watch;
 
 /* Reports a member, unless only its heartbeat or load has changed since the last event about it.
  * `m` may be NULL. */

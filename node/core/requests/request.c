@@ -13,6 +13,7 @@
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/introductions.h"
 #include "node/core/cluster/member_view.h"
+#include "node/core/requests/events.h"
 #include "node/core/requests/forget.h"
 #include "node/core/requests/kv.h"
 #include "node/core/requests/remote.h"

@@ -299,6 +299,46 @@ static void expect_impostor_to_be_refused(void)
     assert_contains(weft_node_error(client), "no node answers");
 }
 
+static void observe(const char *path)
+{
+    struct weft_node *client = weft_node_open(path);
+    struct weft_health health;
+    struct weft_member member;
+    const char *metrics;
+
+    weft_node_set_timeout(client, LIMIT_MS);
+    assert_int_equal(weft_node_health(client, NULL, &health), WEFT_OK);
+    assert_true(health.is_healthy && !health.is_alone);
+    assert_int_equal(weft_node_health(client, "absent", &health), WEFT_OK);
+    assert_false(health.is_healthy);
+    assert_contains(health.reason, "absent");
+    assert_int_equal(weft_node_metrics(client, &metrics), WEFT_OK);
+    assert_contains(metrics, "\nweft_node_healthy 1\n");
+    assert_int_equal(weft_node_watch_members(client), WEFT_OK);
+    do {
+        assert_int_equal(weft_node_next_member(client, &member), WEFT_OK);
+    } while (member.is_self);
+    weft_node_close(client);
+}
+
+/* The reason for an abort travels on a second connection to the node. */
+static void abort_a_group(struct weft_embedded *const nodes[static 2])
+{
+    struct weft_group *members[2];
+
+    assert_int_equal(setenv("WEFT_JOB", "without /proc", 1), 0);
+    for (size_t i = 0; i < 2; i++) {
+        members[i] = weft_group_open(weft_embedded_path(nodes[i]), "pair", 2, NULL, NULL);
+        weft_group_set_timeout(members[i], LIMIT_MS);
+    }
+    assert_int_equal(weft_group_join(members[0]) | weft_group_join(members[1]), WEFT_OK);
+    weft_group_abort(members[0], "the loom is broken");
+    assert_int_equal(weft_group_barrier(members[1], 1), WEFT_ERROR);
+    assert_contains(weft_group_error(members[1]), "the loom is broken");
+    weft_group_close(members[0]);
+    weft_group_close(members[1]);
+}
+
 static void start_in_an_empty_root(void)
 {
     struct weft_embedded *nodes[2];
@@ -324,6 +364,8 @@ static void start_in_an_empty_root(void)
     nodes[1] = start(nodes[0], NULL);
     greet(nodes[0], nodes[1]);
     assert_int_equal(weft_embedded_path(nodes[0])[0], '@');
+    observe(weft_embedded_path(nodes[0]));
+    abort_a_group(nodes);
     assert_true(dprintf(path[1], "%s", weft_embedded_path(nodes[0])) > 0);
     await(weft_embedded_error(nodes[0]) != NULL);
 }

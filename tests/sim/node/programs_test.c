@@ -43,6 +43,24 @@ TEST(members_wait_until_enough_are_active)
     story_end(w);
 }
 
+TEST(watch_of_members_reports_each_and_then_a_death)
+{
+    struct world *w = story_begin(2, NULL);
+    size_t watch = call(w, 1, "{\"cmd\":\"members_watch\"}");
+
+    world_run(w, 10);
+    expect_reply(w, watch, 0, "\"node-1\"");
+    expect_reply(w, watch, 0, "\"node-2\"");
+    world_set(w, 2, "colour", "madder");
+    world_run(w, 4 * INTERVAL_MS);
+    expect_silence(w, watch);
+    world_apply(w, 2, WORLD_KILL);
+    world_run(w, 20 * INTERVAL_MS);
+    assert_contains(expect_reply(w, watch, 0, "\"node-2\""), "\"live\":false");
+    expect_silence(w, watch);
+    story_end(w);
+}
+
 /* How many members an answer lists as active and live. */
 static size_t listed_as_active(const char *json)
 {
