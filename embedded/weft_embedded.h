@@ -23,6 +23,7 @@
 #ifndef WEFT_EMBEDDED_H
 #define WEFT_EMBEDDED_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 #ifdef __cplusplus
@@ -101,6 +102,10 @@ const char *weft_embedded_path(const struct weft_embedded *node);
 uint64_t weft_embedded_id(const struct weft_embedded *node);
 const char *weft_embedded_gossip_address(const struct weft_embedded *node);
 const char *weft_embedded_shuffle_address(const struct weft_embedded *node);
+
+/* Returns how many handles of peers this process has open on the node. A stop waits for them, so an
+ * event loop that serves any of them must stop the node on another thread. */
+size_t weft_embedded_count_peers(const struct weft_embedded *node);
 
 /* Makes the node leave its cluster, as SIGTERM does with `weft run`, and frees it. This waits for
  * at most node.stop_timeout and one second, and is quick if all handles have been closed. A handle
