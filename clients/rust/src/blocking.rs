@@ -16,6 +16,7 @@
 use std::io;
 use std::sync::Arc;
 
+pub use crate::monitor::Watch;
 use crate::peers::{Handle, Inbox, finished};
 pub use crate::request::Node;
 use crate::{Barrier, Message, Options};
@@ -77,7 +78,15 @@ impl Sender {
         finished(self.handle.caller().send_to(node, record))
     }
 
-    /// Sends a barrier to each node in `unsent`, after the records that were sent to that node.
+    /// Sends a barrier to each of the nodes, after the records that were sent to that node.
+    ///
+    /// After an error, only some of them may have been sent the barrier. If you want to try again,
+    /// use [`fan_out_barrier`](Sender::fan_out_barrier).
+    pub fn send_barrier(&self, nodes: &[u64], barrier: Barrier) -> io::Result<()> {
+        self.fan_out_barrier(&mut nodes.to_vec(), barrier)
+    }
+
+    /// Sends a barrier to each node in `unsent`, and keeps track of which have been sent it.
     ///
     /// **Each node is removed from `unsent` when its barrier has been sent**, so pass a copy of
     /// your list. After an error, `unsent` contains the nodes that still lack the barrier.

@@ -9,7 +9,8 @@ use std::ops::Deref;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::ptr;
-use std::sync::Arc;
+use std::sync::{Arc, Condvar, Mutex};
+use std::time::Duration;
 
 use crate::{blocking, sys};
 
@@ -28,6 +29,8 @@ pub const LICENSES: &str = include_str!(concat!(env!("OUT_DIR"), "/licenses.txt"
 pub struct Settings {
     file: Option<PathBuf>,
     values: Vec<String>,
+    key: Option<Arc<Key>>,
+    ignores_environment: bool,
     logger: Option<Arc<Logger>>,
 }
 
@@ -37,9 +40,11 @@ impl Settings {
         Settings::default()
     }
 
-    /// Returns settings with free ports of the loopback address, as tests need.
+    /// Returns settings for tests, with free ports of the loopback address. They ignore all `WEFT_`
+    /// variables, including `WEFT_CONFIG`, so that a test cannot join a live cluster.
     pub fn loopback() -> Settings {
-        Settings::new().set("gossip.bind", "127.0.0.1:0").set("shuffle.bind", "127.0.0.1:0")
+        let isolated = Settings { ignores_environment: true, ..Settings::new() };
+        isolated.set("gossip.bind", "127.0.0.1:0").set("shuffle.bind", "127.0.0.1:0")
     }
 
     /// Names the INI file.
@@ -53,15 +58,44 @@ impl Settings {
         self
     }
 
+    /// Sets the cluster key, in the form of a key file's text, for example from a secret store. It
+    /// takes the place of `security.key_file`, and appears in no log, error or debug output.
+    pub fn key(self, text: impl AsRef<str>) -> Settings {
+        Settings { key: Some(Arc::new(Key([text.as_ref().as_bytes(), &[0]].concat()))), ..self }
+    }
+
     /// Passes the node's log to a function instead of the standard error.
     ///
-    /// The function runs on the node's own thread. It must return quickly, and must not use Weft.
-    /// If it panics, the process aborts.
+    /// The function runs on a thread of its own, and must not use Weft. While it blocks, the node
+    /// keeps running, and drops the messages beyond 1,024. If it panics, the process aborts.
     ///
     /// Starting and stopping the node wait for the function, so it must not need a lock that their
     /// caller holds.
     pub fn log(self, function: impl Fn(LogLevel, &str) + Send + Sync + 'static) -> Settings {
         Settings { logger: Some(Arc::new(Logger(Box::new(function)))), ..self }
+    }
+}
+
+/// The text of a cluster key, and a NUL. It is wiped when the last copy of the settings is dropped.
+struct Key(Vec<u8>);
+
+impl Key {
+    fn text(&self) -> io::Result<&CStr> {
+        CStr::from_bytes_with_nul(&self.0)
+            .map_err(|_| io::Error::new(ErrorKind::InvalidInput, "the cluster key contains a NUL"))
+    }
+}
+
+impl fmt::Debug for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Key").finish_non_exhaustive()
+    }
+}
+
+impl Drop for Key {
+    fn drop(&mut self) {
+        // SAFETY: The vector has this many writable bytes.
+        unsafe { sys::explicit_bzero(self.0.as_mut_ptr().cast(), self.0.len()) }
     }
 }
 
@@ -128,7 +162,11 @@ unsafe extern "C" fn log(context: *mut c_void, level: c_uint, message: *const c_
 ///
 /// **Dropping the node makes it leave its cluster, and blocks until it has stopped.** That is quick
 /// if its peers have been dropped before. Otherwise it can take several seconds, and the calls of
-/// those peers then fail with [`NotConnected`](ErrorKind::NotConnected). In a task, call `stop`.
+/// those peers then fail with [`NotConnected`](ErrorKind::NotConnected).
+///
+/// In a task, call `stop`. If a task drops a tokio node whose peers are still open, the node stops
+/// in the background, so that those peers can finish. The runtime waits for that when it shuts
+/// down, and so does a new node that needs the same port or directory.
 #[derive(Debug)]
 #[must_use = "the node stops when it is dropped"]
 pub struct Embedded<N> {
@@ -143,19 +181,30 @@ impl<N> Embedded<N> {
         unsafe { sys::weft_embedded_id(self.running.raw) }
     }
 
-    /// Returns the address to which gossip is bound. Other nodes can use it as `cluster.seed`.
+    /// Returns the gossip address that the node advertised at its start. Other nodes can use it as
+    /// `cluster.seed`, even if the node is bound to `0.0.0.0`.
     pub fn gossip_address(&self) -> SocketAddr {
         self.running.address(sys::weft_embedded_gossip_address)
     }
 
-    /// Returns the address at which the node accepts records, as `register_peer` needs it.
+    /// Returns the address for records that the node advertised at its start, as `register_peer`
+    /// needs it.
     pub fn shuffle_address(&self) -> SocketAddr {
         self.running.address(sys::weft_embedded_shuffle_address)
     }
 
-    /// Returns the path of the node's local socket, for `Node::at` and for `weft --socket`.
+    /// Returns the path of the node's local socket, for `Node::at` and for `weft --socket`. If the
+    /// node could not create a file, the path begins with `@` and names an abstract socket.
     pub fn socket(&self) -> PathBuf {
         self.running.socket()
+    }
+
+    /// Returns why the node has stopped by itself, or `None` while it runs. The kind is
+    /// [`NotConnected`](ErrorKind::NotConnected) if it has left its cluster, as after `weft leave`.
+    ///
+    /// To wait for a stop, read `watch_members` until it fails.
+    pub fn stop_reason(&self) -> Option<io::Error> {
+        self.running.error()
     }
 }
 
@@ -182,26 +231,33 @@ impl blocking::Node {
 impl crate::tokio::Node {
     /// Starts a node inside this program, like [`blocking::Node::start`].
     pub async fn start(settings: Settings) -> io::Result<Embedded<Self>> {
-        let running = tokio::task::spawn_blocking(|| Running::start(settings)).await??;
+        let mut running = tokio::task::spawn_blocking(|| Running::start(settings)).await??;
+        running.may_stop_later = true;
         Ok(Embedded { node: Self::at(running.socket()), running })
     }
 }
 
 #[cfg(feature = "tokio")]
 impl Embedded<crate::tokio::Node> {
-    /// Works like dropping the node, but lets other tasks run meanwhile.
-    pub async fn stop(self) {
+    /// Stops the node and waits for that, but lets other tasks run meanwhile.
+    pub async fn stop(mut self) {
+        self.running.may_stop_later = false;
         // If the runtime is shutting down, it drops the closure, which stops the node too.
         let _ = tokio::task::spawn_blocking(|| drop(self)).await;
     }
 }
 
 #[derive(Debug)]
+#[cfg_attr(not(feature = "tokio"), allow(dead_code))]
 struct Running {
     /// Null if the library had no memory, which every function accepts.
     raw: *mut sys::weft_embedded,
     /// Keeps the context of [`log`] alive until the node has stopped.
-    _logger: Option<Arc<Logger>>,
+    logger: Option<Arc<Logger>>,
+    /// Tasks may be serving the node's peers, so a drop must not block their thread.
+    may_stop_later: bool,
+    /// Is dropped after the stop, if that runs in the background.
+    _late_stop: Option<LateStop>,
 }
 
 // SAFETY: Any thread may call the functions of an embedded node, including its stop.
@@ -212,26 +268,73 @@ unsafe impl Sync for Running {}
 type Getter = unsafe extern "C" fn(*const sys::weft_embedded) -> *const c_char;
 
 impl Running {
-    fn start(Settings { file, values, logger }: Settings) -> io::Result<Running> {
-        let file = file.map(|path| CString::new(path.as_os_str().as_bytes())).transpose()?;
-        let file = file.as_deref().map_or(ptr::null(), CStr::as_ptr);
-        let values = values.into_iter().map(CString::new).collect::<Result<Vec<_>, _>>()?;
-        let list = Vec::from_iter(values.iter().map(|value| value.as_ptr()).chain([ptr::null()]));
-        let function = logger.as_ref().map(|_| log as sys::weft_log_function);
-        let context = logger.as_ref().map_or(ptr::null(), Arc::as_ptr).cast_mut().cast();
-        // SAFETY: `file` is null or a C string, and `list` has C strings up to its null. The
-        // library copies them. `Running` owns the context, and drops it only after the stop.
-        let raw = unsafe { sys::weft_embedded_start_with(file, list.as_ptr(), function, context) };
-        let running = Running { raw, _logger: logger };
+    /// A node that has been dropped may still hold the ports, the socket or the data directory.
+    fn start(settings: Settings) -> io::Result<Running> {
+        let is_contested = LateStop::is_any_running();
+        match Running::try_start(&settings) {
+            Err(error) if is_contested && error.kind() != ErrorKind::InvalidInput => {
+                LateStop::await_all();
+                Running::try_start(&settings)
+            }
+            result => result,
+        }
+    }
 
-        let Some(text) = running.text(sys::weft_embedded_error) else { return Ok(running) };
-        let kind = match io::Error::last_os_error().kind() {
+    fn try_start(settings: &Settings) -> io::Result<Running> {
+        let Settings { file, values, key, ignores_environment, logger } = settings;
+        let file =
+            file.as_ref().map(|path| CString::new(path.as_os_str().as_bytes())).transpose()?;
+        let values =
+            values.iter().map(|text| CString::new(&**text)).collect::<Result<Vec<_>, _>>()?;
+        let list = Vec::from_iter(values.iter().map(|value| value.as_ptr()).chain([ptr::null()]));
+        let no_variables = [ptr::null_mut()];
+        let options = sys::weft_embedded_options {
+            file: file.as_deref().map_or(ptr::null(), CStr::as_ptr),
+            settings: list.as_ptr(),
+            environment: if *ignores_environment { no_variables.as_ptr() } else { ptr::null() },
+            key: key.as_deref().map(Key::text).transpose()?.map_or(ptr::null(), CStr::as_ptr),
+            log: logger.as_ref().map(|_| log as sys::weft_log_function),
+            log_context: logger.as_ref().map_or(ptr::null(), Arc::as_ptr).cast_mut().cast(),
+        };
+        // SAFETY: Each text is null or a C string, and each list ends with null. The library needs
+        // them only during the call. `Running` keeps the log's context alive until the stop.
+        let raw = unsafe { sys::weft_embedded_start_from(&options) };
+        let running =
+            Running { raw, logger: logger.clone(), may_stop_later: false, _late_stop: None };
+        running.error().map_or(Ok(running), Err)
+    }
+
+    fn error(&self) -> Option<io::Error> {
+        let text = self.text(sys::weft_embedded_error)?;
+        let errno = io::Error::last_os_error();
+        let kind = match errno.kind() {
+            _ if errno.raw_os_error() == Some(sys::ESHUTDOWN) => ErrorKind::NotConnected,
             kind @ (ErrorKind::InvalidInput | ErrorKind::AddrInUse | ErrorKind::OutOfMemory) => {
                 kind
             }
             _ => ErrorKind::Other,
         };
-        Err(io::Error::new(kind, text.to_string_lossy()))
+        Some(io::Error::new(kind, text.to_string_lossy()))
+    }
+
+    /// Returns true if the stop has moved to the blocking pool. A node waits for its open peers,
+    /// whose tasks could not run while it blocked their thread.
+    #[cfg(feature = "tokio")]
+    fn stop_later(&mut self) -> bool {
+        // SAFETY: The node has not been stopped.
+        if !self.may_stop_later || unsafe { sys::weft_embedded_count_peers(self.raw) } == 0 {
+            return false;
+        }
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return false };
+        let moved = Running {
+            raw: std::mem::take(&mut self.raw),
+            logger: self.logger.take(),
+            may_stop_later: false,
+            _late_stop: Some(LateStop::begin()),
+        };
+        // If the runtime is shutting down, it drops the closure, which stops the node too.
+        runtime.spawn_blocking(|| drop(moved));
+        true
     }
 
     fn text(&self, getter: Getter) -> Option<&CStr> {
@@ -248,15 +351,54 @@ impl Running {
 
     fn address(&self, getter: Getter) -> SocketAddr {
         let text = self.text(getter).unwrap_or_default().to_string_lossy();
-        text.parse().expect("a node that has started is bound to an IP address and a port")
+        text.parse().expect("a node that has started has an IP address and a port")
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
         assert!(!IS_LOGGING.get(), "a log function must not stop a node");
-        // SAFETY: Nothing borrows from the node, and this is not the node's own thread. Peers and
+        #[cfg(feature = "tokio")]
+        if self.stop_later() {
+            return;
+        }
+        // SAFETY: Nothing borrows from the node, and this is not the log's thread. Peers and
         // requests may outlive the node.
         unsafe { sys::weft_embedded_stop(self.raw) }
+    }
+}
+
+/// Counts a node that is stopping in the background, until this value is dropped.
+#[derive(Debug)]
+struct LateStop(());
+
+static LATE_STOPS: Mutex<usize> = Mutex::new(0);
+static LATE_STOP_ENDED: Condvar = Condvar::new();
+
+impl LateStop {
+    /// A stop takes at most `node.stop_timeout` and a second. The limit matters only in a forked
+    /// child, which inherits the count but not the threads.
+    const LIMIT: Duration = Duration::from_secs(32);
+
+    #[cfg(feature = "tokio")]
+    fn begin() -> LateStop {
+        *LATE_STOPS.lock().unwrap() += 1;
+        LateStop(())
+    }
+
+    fn is_any_running() -> bool {
+        *LATE_STOPS.lock().unwrap() > 0
+    }
+
+    fn await_all() {
+        let count = LATE_STOPS.lock().unwrap();
+        drop(LATE_STOP_ENDED.wait_timeout_while(count, LateStop::LIMIT, |count| *count > 0));
+    }
+}
+
+impl Drop for LateStop {
+    fn drop(&mut self) {
+        *LATE_STOPS.lock().unwrap() -= 1;
+        LATE_STOP_ENDED.notify_all();
     }
 }

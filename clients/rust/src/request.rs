@@ -134,33 +134,49 @@ impl Node {
 
     /// Passes an open `weft_node` to `call`, and converts its result.
     fn request(&self, call: impl FnOnce(*mut sys::weft_node) -> c_int) -> io::Result<()> {
-        let request = match self.idle.try_lock().ok().and_then(|mut idle| idle.pop()) {
+        self.with_request(|request| request.check(call(request.0)))
+    }
+
+    /// Lends a handle to `call`, and keeps it for later requests if that succeeds.
+    pub(crate) fn with_request<T>(
+        &self,
+        call: impl FnOnce(&mut Request) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let mut request = match self.idle.try_lock().ok().and_then(|mut idle| idle.pop()) {
             Some(request) => request,
             None => Request::new(Some(self.path()?)),
         };
-        // SAFETY: The node is open.
-        unsafe { sys::weft_node_set_timeout(request.0, ANSWER_TIMEOUT_MS) };
-        request.check(call(request.0))?;
+        request.set_timeout(ANSWER_TIMEOUT_MS);
+        let result = call(&mut request)?;
         match self.idle.try_lock() {
             Ok(mut idle) if idle.len() < IDLE_MAX => idle.push(request),
             _ => drop(request),
         }
-        Ok(())
+        Ok(result)
     }
 }
 
 /// An open `weft_node`. The pointer is null if the library had no memory, which every function
 /// accepts and reports.
 #[derive(Debug)]
-struct Request(*mut sys::weft_node);
+pub(crate) struct Request(*mut sys::weft_node);
 
 // SAFETY: Any thread may use a `weft_node`, as long as no other thread does so at the same time.
 unsafe impl Send for Request {}
 
 impl Request {
-    fn new(path: Option<&CStr>) -> Request {
+    pub(crate) fn new(path: Option<&CStr>) -> Request {
         // SAFETY: The path is null or a C string, which the library copies.
         Request(unsafe { sys::weft_node_open(path.map_or(ptr::null(), CStr::as_ptr)) })
+    }
+
+    pub(crate) fn as_ptr(&self) -> *mut sys::weft_node {
+        self.0
+    }
+
+    pub(crate) fn set_timeout(&mut self, timeout_ms: c_int) {
+        // SAFETY: The node is open.
+        unsafe { sys::weft_node_set_timeout(self.0, timeout_ms) }
     }
 
     /// Returns the path of the node's socket. If none was given, this reads the environment.
@@ -174,7 +190,7 @@ impl Request {
         Ok(unsafe { CStr::from_ptr(path) }.to_owned())
     }
 
-    fn check(&self, result: c_int) -> io::Result<()> {
+    pub(crate) fn check(&self, result: c_int) -> io::Result<()> {
         let kind = match result {
             sys::WEFT_OK | sys::WEFT_END => return Ok(()),
             sys::WEFT_AGAIN => ErrorKind::TimedOut,
@@ -187,7 +203,7 @@ impl Request {
         Err(io::Error::new(kind, self.error_text()))
     }
 
-    fn error_text(&self) -> String {
+    pub(crate) fn error_text(&self) -> String {
         // SAFETY: The node is open, and its error is a C string until the next call.
         unsafe { copy_text(sys::weft_node_error(self.0)) }.unwrap_or_default()
     }
@@ -212,7 +228,7 @@ unsafe fn copy_entry(entry: sys::weft_key) -> Option<Entry> {
 /// # Safety
 ///
 /// `text` must be null or a C string.
-unsafe fn copy_text(text: *const c_char) -> Option<String> {
+pub(crate) unsafe fn copy_text(text: *const c_char) -> Option<String> {
     // SAFETY: The caller guarantees that a pointer other than null is a C string.
     let text = (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) })?;
     Some(text.to_string_lossy().into_owned())

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use support::{Cluster, LIMIT, eventually, options, start_either};
 use weft::blocking::{Node, Receiver, Sender};
-use weft::{Barrier, Message, Options};
+use weft::{Barrier, MemberState, Message, Options};
 
 fn open(cluster: &Cluster, id: u64, options: Options) -> (Sender, Receiver) {
     Node::at(cluster.socket(id)).open("stage", options).unwrap()
@@ -398,4 +398,51 @@ fn requests_of_threads_and_clones_reach_a_node_that_has_restarted() {
         });
         cluster.start_node(2, &[]);
     }
+}
+
+#[test]
+fn node_reports_its_members_health_and_metrics() {
+    let cluster = start_either(2);
+    let node = Node::at(cluster.socket(1));
+    let members = eventually(|| {
+        let members = node.members().unwrap();
+        members
+            .get(1)
+            .is_some_and(|other| other.state == MemberState::Active && other.is_live)
+            .then_some(members)
+    });
+    let seen = members.iter().map(|member| (member.id, member.is_self));
+    assert_eq!(Vec::from_iter(seen), [(1, true), (2, false)]);
+    assert_eq!(members[1].address.unwrap().to_string(), cluster.address(2, "shuffle"));
+
+    let health = node.health().unwrap();
+    assert!(health.is_healthy && !health.is_alone, "{health:?}");
+    let health = node.stage_health("absent").unwrap();
+    assert!(!health.is_healthy && health.reason.contains("absent"), "{health:?}");
+    assert_eq!(node.stage_health("").unwrap_err().kind(), ErrorKind::InvalidInput);
+    assert!(node.metrics().unwrap().contains("\nweft_node_healthy 1\n"));
+}
+
+#[test]
+fn watches_report_changes_until_their_node_is_killed() {
+    let mut cluster = Cluster::start(1);
+    let node = Node::at(cluster.socket(1));
+    node.set("colour", "madder").unwrap();
+    let (mut members, mut entries) = (node.watch_members().unwrap(), node.watch("col").unwrap());
+
+    assert_eq!(entries.recv().unwrap().value.as_deref(), Some("madder"));
+    assert_eq!(entries.recv_timeout(Duration::ZERO).unwrap_err().kind(), ErrorKind::TimedOut);
+    node.delete("colour").unwrap();
+    let change = entries.recv_timeout(LIMIT).unwrap();
+    assert_eq!((change.node, &*change.key, change.value), (1, "colour", None));
+
+    assert!(members.recv().unwrap().is_self);
+    cluster.start_node(2, &[]);
+    while members.recv_timeout(LIMIT).unwrap().name != "n2" {}
+
+    cluster.kill_node(1);
+    for _ in 0..2 {
+        assert_eq!(entries.recv().unwrap_err().kind(), ErrorKind::NotConnected);
+    }
+    assert_eq!(node.health().unwrap_err().kind(), ErrorKind::NotConnected);
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::process::Command;
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -157,4 +158,94 @@ fn log_function_gets_the_messages_and_is_dropped_with_the_node() {
     assert!(log.try_iter().any(|(level, text)| level == LogLevel::Info && text.contains("node 7")));
     log.try_iter().count();
     assert_eq!(log.try_recv(), Err(mpsc::TryRecvError::Disconnected));
+}
+
+#[tokio::test]
+async fn send_to_an_address_that_refuses_reports_the_refusal() -> io::Result<()> {
+    let (first, tx, _rx) = start(settings(1).set("log.level", "error")).await?;
+    let (tx, stranger) =
+        (tx.into_shared(), Node::start(settings(3).set("cluster.name", "other")).await?);
+    // A socket that is bound but does not listen refuses connections, and keeps its port.
+    let socket = tokio::net::TcpSocket::new_v4()?;
+    socket.bind(([127, 0, 0, 1], 0).into())?;
+    let (closed, foreign) = (socket.local_addr()?, stranger.shuffle_address());
+
+    first.register_peer(2, closed).await?;
+    first.register_peer(3, foreign).await?;
+    let (two, three) = tokio::join!(tx.send_to(2, b"hello"), tx.send_to(3, b"hello"));
+    let (two, three) = (two.unwrap_err(), three.unwrap_err());
+    assert_eq!((two.kind(), three.kind()), (ErrorKind::NotFound, ErrorKind::NotFound));
+    assert!(two.to_string().contains(&format!("{closed}: connection refused")), "{two}");
+    assert!(three.to_string().contains(&format!("{foreign}: cluster")), "{three}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn key_is_used_and_never_shown() -> io::Result<()> {
+    let key = "5eed".repeat(16);
+    let (lines, log) = mpsc::channel();
+    let logged =
+        settings(1).set("log.level", "debug").log(move |_, text| _ = lines.send(text.to_owned()));
+    let keyed = logged.clone().key(&key);
+    let mut shown = format!("{keyed:?}");
+
+    for wrong in [format!("{key}?"), format!("{key}\0"), String::new()] {
+        let error = Node::start(logged.clone().key(wrong)).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::InvalidInput);
+        shown += &format!("{error:?}");
+    }
+    let (first, mut tx, _rx) = start(keyed).await?;
+    let (same, _tx, _rx) = start(settings(2).key(format!("{key}\n"))).await?;
+    let (keyless, _tx, _rx) = start(settings(3).set("log.level", "error")).await?;
+    first.register_peer(2, same.shuffle_address()).await?;
+    first.register_peer(3, keyless.shuffle_address()).await?;
+    assert_eq!(tx.list(2).await?, [1, 2]);
+    assert_eq!(tx.send_to(3, b"hello").await.unwrap_err().kind(), ErrorKind::NotFound);
+
+    shown.extend(log.try_iter().chain([format!("{first:?}")]));
+    assert!(!shown.contains("5eed5eed") && !shown.contains("53, 101"), "{shown}");
+    Ok(())
+}
+
+/// Runs itself again, because changing the environment would disturb the other tests.
+#[test]
+fn loopback_ignores_the_environment() {
+    if std::env::var("WEFT_NODE_ID").is_ok_and(|id| id == "77") {
+        assert_ne!(weft::blocking::Node::start(Settings::loopback()).unwrap().id(), 77);
+        let error = weft::blocking::Node::start(Settings::new()).unwrap_err();
+        return assert!(error.to_string().contains("/none.ini"));
+    }
+    let mut child = Command::new(std::env::current_exe().unwrap());
+    child.arg("loopback_ignores").env("WEFT_NODE_ID", "77").env("WEFT_CONFIG", "/none.ini");
+    let output = child.output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "{output:?}");
+}
+
+#[tokio::test]
+async fn dropped_node_lets_tasks_run_and_its_successor_gets_the_port() -> io::Result<()> {
+    let (node, mut tx, mut rx) = start(settings(1)).await?;
+    let (address, socket) = (node.shuffle_address(), node.socket());
+    tx.send_to(1, b"last").await?;
+
+    drop(node);
+    assert!(socket.exists(), "the drop has waited for a peer of its own thread");
+    let receiving = async move {
+        assert_eq!(rx.recv().await.unwrap(), Some((1, Message::Record(b"last"))));
+        assert_eq!(rx.recv().await.unwrap_err().kind(), ErrorKind::NotConnected);
+        drop(tx);
+    };
+    let starting = Node::start(settings(1).set("shuffle.bind", address));
+    let (successor, ()) = tokio::join!(starting, receiving);
+    assert_eq!(successor?.shuffle_address(), address);
+    Ok(())
+}
+
+#[tokio::test]
+async fn node_without_peers_has_stopped_when_its_drop_returns() -> io::Result<()> {
+    let (node, tx, rx) = start(settings(1)).await?;
+    let socket = node.socket();
+
+    drop((tx, rx, node));
+    assert!(!socket.exists());
+    Ok(())
 }

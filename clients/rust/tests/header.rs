@@ -11,6 +11,7 @@ fn c_type(rust: &str) -> String {
     }
     match rust {
         "" => "void".into(),
+        "u32" => "uint32_t".into(),
         "u64" => "uint64_t".into(),
         "usize" => "size_t".into(),
         "c_uint" => "unsigned".into(),
@@ -42,7 +43,8 @@ fn items<'a>(source: &'a str, start: &'a str, end: char) -> impl Iterator<Item =
 #[test]
 fn declarations_agree_with_the_header() {
     let rust = include_str!("../src/sys.rs");
-    let mut c = String::from("#include <pthread.h>\n#include <weft.h>\n");
+    let headers = ["errno", "poll", "pthread", "string", "weft"];
+    let mut c = headers.map(|name| format!("#include <{name}.h>\n")).concat();
     c += concat!("#include \"", env!("CARGO_MANIFEST_DIR"), "/tree/embedded/weft_embedded.h\"\n");
     let mut conditions = Vec::new();
     let same = |a: &str, b: &str| format!("__builtin_types_compatible_p({a}, {b})");

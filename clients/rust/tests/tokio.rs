@@ -467,3 +467,83 @@ fn waker_may_drop_a_sender() {
     eventually(|| dropper.1.load(Relaxed).then_some(()));
     assert_eq!(runtime.block_on(message), (1, Message::Record(b"wake")));
 }
+
+#[tokio::test]
+async fn tasks_share_a_sender_and_keep_their_order() {
+    const TASKS: u8 = 4;
+    const RECORDS: u8 = 100;
+
+    let cluster = start_either(1);
+    let (tx, mut rx) = Node::at(cluster.socket(1)).open("stage", options()).await.unwrap();
+    let tx = std::sync::Arc::new(tx.into_shared());
+    let mut producers = tokio::task::JoinSet::new();
+    for task in 0..TASKS {
+        let tx = tx.clone();
+        producers.spawn(async move {
+            for number in 0..RECORDS {
+                // The records are large enough to make the sends wait.
+                tx.send_to(tx.id(), &[task, number].repeat(32 << 10)).await.unwrap();
+            }
+            tx.send_barrier(&tx.list(1).await.unwrap(), Barrier::new(task.into())).await.unwrap();
+        });
+    }
+
+    let (mut counts, mut barriers) = ([0; TASKS as usize], 0);
+    while barriers < TASKS {
+        match rx.recv().await.unwrap().unwrap().1 {
+            Message::Record(&[task, number, ..]) => {
+                assert_eq!(number, counts[usize::from(task)]);
+                counts[usize::from(task)] += 1;
+            }
+            Message::Barrier(barrier) => {
+                assert_eq!(counts[barrier.checkpoint as usize], RECORDS);
+                barriers += 1;
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+    producers.join_all().await;
+    tx.flush().await.unwrap();
+}
+
+#[tokio::test]
+async fn watch_survives_a_cancelled_call() {
+    let cluster = start_either(1);
+    let node = Node::at(cluster.socket(1));
+    let mut watch = node.watch("colour").await.unwrap();
+    assert!(tokio::time::timeout(Duration::from_millis(20), watch.recv()).await.is_err());
+
+    let waiting = tokio::spawn(async move { watch.recv().await.unwrap().value });
+    node.set("colour", "madder").await.unwrap();
+    assert_eq!(waiting.await.unwrap().as_deref(), Some("madder"));
+
+    let mut refused = node.watch(&"x".repeat(900_000)).await.unwrap();
+    assert!(refused.recv().await.unwrap_err().to_string().contains("prefix"));
+    assert!(node.health().await.unwrap().is_alone);
+    assert!(node.metrics().await.unwrap().contains("weft_node_healthy"));
+}
+
+#[cfg(feature = "embedded")]
+#[tokio::test]
+async fn reason_for_a_stop_is_known_when_a_watch_ends() {
+    let node = Node::start(weft::Settings::loopback().set("log.level", "error")).await.unwrap();
+    let mut members = node.watch_members().await.unwrap();
+    let mut latest = members.recv().await.unwrap();
+    assert!(node.stop_reason().is_none());
+
+    let mut leave = std::process::Command::new("weft");
+    leave.args(["leave", "-S"]).arg(node.socket()).stdout(std::process::Stdio::null());
+    let mut leave = leave.spawn().unwrap();
+    let error = loop {
+        match members.recv().await {
+            Ok(member) => latest = member,
+            Err(error) => break error,
+        }
+    };
+    assert_eq!(latest.state, weft::MemberState::Left);
+    for error in [error, node.stop_reason().unwrap()] {
+        assert_eq!(error.kind(), ErrorKind::NotConnected);
+        assert_eq!(error.to_string(), "the node has left its cluster");
+    }
+    assert!(leave.wait().unwrap().success());
+}
