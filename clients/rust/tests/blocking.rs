@@ -418,7 +418,7 @@ fn node_reports_its_members_health_and_metrics() {
     let health = node.health().unwrap();
     assert!(health.is_healthy && !health.is_alone, "{health:?}");
     let health = node.stage_health("absent").unwrap();
-    assert!(!health.is_healthy && health.reason.contains("absent"), "{health:?}");
+    assert!(!health.is_healthy && health.reason.contains("no program"), "{health:?}");
     assert_eq!(node.stage_health("").unwrap_err().kind(), ErrorKind::InvalidInput);
     assert!(node.metrics().unwrap().contains("\nweft_node_healthy 1\n"));
 }

@@ -311,7 +311,7 @@ static void observe(const char *path)
     assert_true(health.is_healthy && !health.is_alone);
     assert_int_equal(weft_node_health(client, "absent", &health), WEFT_OK);
     assert_false(health.is_healthy);
-    assert_contains(health.reason, "absent");
+    assert_contains(health.reason, "no program");
     assert_int_equal(weft_node_metrics(client, &metrics), WEFT_OK);
     assert_contains(metrics, "\nweft_node_healthy 1\n");
     assert_int_equal(weft_node_watch_members(client), WEFT_OK);
