@@ -139,10 +139,11 @@ async fn send_waits_for_a_stalled_receiver_until_that_receiver_is_dropped() {
     let cluster = start_either(1);
     let (mut sending, mut stalled) = flood(&cluster, "stalled", 5 * PLENTY).await;
     assert!(timeout(Duration::from_secs(3), &mut sending).await.is_err());
-    // The blocked calls of other handles also fill this inbox, which can then hold 128 MiB.
-    let (failing, dropped) = flood(&cluster, "dropped", 10 * PLENTY).await;
+    // Until it leaves, a peer without a receiver discards any number of records.
+    let (failing, dropped) = flood(&cluster, "dropped", usize::MAX).await;
     drop(dropped);
-    assert_eq!(failing.await.unwrap().unwrap_err().kind(), ErrorKind::NotFound);
+    let result = timeout(LIMIT, failing).await.unwrap().unwrap();
+    assert_eq!(result.unwrap_err().kind(), ErrorKind::NotFound);
     receive_records(&mut stalled, 5 * PLENTY).await;
     sending.await.unwrap().unwrap();
 }
