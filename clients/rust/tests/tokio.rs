@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use support::{Cluster, eventually, options, start_either};
+use support::{Cluster, LIMIT, eventually, options, start_either};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::{JoinHandle, JoinSet, yield_now};
 use tokio::time::timeout;
