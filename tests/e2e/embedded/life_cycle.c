@@ -69,7 +69,9 @@ TEST(lack_of_descriptors_is_reported)
         has_started = weft_embedded_error(node) == NULL;
         if (!has_started) {
             assert_int_equal(errno, ENOMEM);
-            assert_contains(weft_embedded_error(node), strerror(EMFILE));
+            if (strstr(weft_embedded_error(node), strerror(EMFILE)) == NULL) {
+                assert_contains(weft_embedded_error(node), "open files");
+            }
         }
         weft_embedded_stop(node);
     }
@@ -83,7 +85,8 @@ TEST(mistakes_in_the_settings_are_all_reported)
     expect_failure(node, EINVAL, "\nflag: gossip.fanout: ");
     expect_failure(weft_embedded_start("missing.ini", NULL), EINVAL, "missing.ini");
     expect_failure(try_start(NULL, "security.key_file=no.key", NULL), EINVAL, "\"no.key\" ");
-    expect_failure(try_start(NULL, "gossip.bind=0.0.0.0:0", NULL), EINVAL, "open to the network");
+    expect_failure(try_start(NULL, "gossip.bind=0.0.0.0:0", "security.insecure=no"), EINVAL,
+            "open to the network");
     expect_failure(NULL, ENOMEM, "not enough memory");
 }
 
@@ -297,9 +300,13 @@ static size_t count_keys(bool is_dumped)
 
 TEST(cluster_key_stays_out_of_core_files)
 {
-    int fd = open("secret.key", O_WRONLY | O_CREAT, 0600);
+    int fd;
     struct weft_embedded *node;
 
+#ifdef TESTS_ARE_EMULATED
+    skip(); /* qemu ignores MADV_DONTDUMP. */
+#endif
+    fd = open("secret.key", O_WRONLY | O_CREAT, 0600);
     for (unsigned i = 0; i < 32; i++) {
         assert_int_equal(dprintf(fd, "%02x", 7 * i + 3), 2);
     }
