@@ -66,6 +66,9 @@ TEST(numbers_have_a_point_although_the_program_writes_a_comma)
     struct weft_peers *peers;
     char text[16];
 
+#ifndef __GLIBC__
+    skip(); /* musl always writes a point. */
+#endif
     assert_non_null(setlocale(LC_ALL, "de_DE"));
     nodes[0] = start(NULL, "gossip.phi=99.5");
     nodes[1] = start(nodes[0], NULL);
