@@ -245,8 +245,9 @@ TEST(signals_limits_and_core_dumps_stay_as_they_were)
     weft_embedded_stop(node);
 }
 
-/* The key's bytes follow a rule, so that the test itself needs no copy of them. */
-static bool begins_key(const uint8_t *memory)
+/* The key's bytes follow a rule, so that the test itself needs no copy of them.
+ * ThreadSanitizer would make the search take minutes. */
+__attribute__((no_sanitize("thread"))) static bool begins_key(const uint8_t *memory)
 {
     size_t raw = 0;
 
