@@ -1,6 +1,8 @@
 /* Replaces http_uv.c in an embedded node that is built without libmicrohttpd or zlib. */
 #include "node/http/http_uv.h"
 
+#ifdef WEFT_WITHOUT_HTTP
+
 int admin_http_load(struct error *err)
 {
     return error_set(err, ERR_IO,
@@ -37,3 +39,5 @@ void admin_http_abandon(const struct admin_http *self)
 {
     (void)self;
 }
+
+#endif
