@@ -9,7 +9,8 @@ void *xmalloc_check(void *memory)
 {
     if (memory == NULL) {
         (void)fputs("weft: out of memory\n", stderr);
-        exit(EXIT_FAILURE);
+        /* A program's exit handlers might call an embedded node whose lock this thread holds. */
+        _Exit(EXIT_FAILURE);
     }
     return memory;
 }
