@@ -37,13 +37,20 @@ pub fn link() -> Result<(), String> {
         None => compile(&output)?,
     };
 
-    copy(&build.join(format!("{name}.a")), &output.join("libweft_node.a"))?;
-    copy(&build.join(format!("{name}.txt")), &output.join("licenses.txt"))?;
+    let archive = build.join(format!("{name}.a"));
+    let archive = archive.canonicalize().map_err(at(&archive))?;
+    copy(&archive, &output.join("libweft_node.a"))?;
     println!("cargo:rustc-link-search=native={}", output.display());
     println!("cargo:rustc-link-lib=static=weft_node");
 
-    let flags = build.join(format!("{name}.flags"));
-    for flag in fs::read_to_string(&flags).map_err(at(&flags))?.lines() {
+    // An installed archive has neither of these two files beside it.
+    let notices = fs::read_to_string(archive.with_extension("txt")).unwrap_or_else(|_| {
+        let lack = format!("{} came without its license notices.", archive.display());
+        println!("cargo:warning={lack} Unset LIBWEFT_BUILD before you distribute the program.");
+        lack
+    });
+    fs::write(output.join("licenses.txt"), notices).map_err(at(&output))?;
+    for flag in fs::read_to_string(archive.with_extension("flags")).unwrap_or_default().lines() {
         match flag.split_at_checked(2) {
             Some(("-l", "dl" | "pthread" | "rt")) => {} // The standard library links these.
             Some(("-l", library)) => println!("cargo:rustc-link-lib=dylib={library}"),
