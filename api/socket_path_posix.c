@@ -19,6 +19,7 @@ enum {
     LOCK_PATH_BYTES = SOCKET_PATH_BYTES + sizeof(".starting"),
     LOCK_GRACE_MS = 400, /* How long `weft dev` may need to take its lock. */
     POLL_MS = 20,
+    OVERFLOW_USER = 65534,
 };
 
 static const char root_directory[] = "/run/weft";
@@ -85,15 +86,38 @@ static socklen_t make_address(const char *path, struct sockaddr_un *address)
     return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size);
 }
 
+/* A process without /proc cannot know, and so assumes that some users are unmapped. */
+static bool maps_all_users(void)
+{
+    FILE *map = fopen("/proc/self/uid_map", "re");
+    char line[64];
+    bool maps_all;
+
+    if (map == NULL) {
+        return false;
+    }
+    maps_all = fgets(line, sizeof(line), map) != NULL && strstr(line, " 4294967295") != NULL;
+    (void)fclose(map);
+    return maps_all;
+}
+
+bool socket_path_peer_is(int fd, uint64_t user)
+{
+    struct ucred peer;
+    socklen_t size = sizeof(peer);
+
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0 || peer.uid != user) {
+        return false;
+    }
+    return user != OVERFLOW_USER || peer.pid == getpid() || maps_all_users();
+}
+
 static bool has_named_user(int fd, const char *abstract_path)
 {
     struct bytes rest = bytes_text(abstract_path + strlen(abstract_prefix));
-    struct ucred peer;
-    socklen_t size = sizeof(peer);
     uint64_t user;
 
-    return bytes_to_u64(bytes_cut(&rest, '-'), &user) &&
-           getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == user;
+    return bytes_to_u64(bytes_cut(&rest, '-'), &user) && socket_path_peer_is(fd, user);
 }
 
 int socket_path_connect(int fd, const char *path)

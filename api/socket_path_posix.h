@@ -38,6 +38,10 @@ int socket_path_find(
 void socket_path_abstract(uint64_t name, char path[static SOCKET_PATH_BYTES]);
 bool socket_path_is_abstract(const char *path);
 
+/* Returns true if the other end of a connection certainly belongs to this user. The kernel reports
+ * every user outside a user namespace as 65534, so that id proves nothing there. */
+bool socket_path_peer_is(int fd, uint64_t user);
+
 /* These work like connect and bind, and return 0 or an errno. */
 int socket_path_connect(int fd, const char *path);
 int socket_path_bind(int fd, const char *path);

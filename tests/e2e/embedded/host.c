@@ -19,6 +19,7 @@
 enum {
     OWNER = 45681,
     STRANGER = 45682,
+    NOBODY = 65534,
 };
 
 /* Runs a function in a child, because it changes the process for good. cmocka's failures abort. */
@@ -371,6 +372,29 @@ static void start_in_an_empty_root(void)
     abort_a_group(nodes);
     assert_true(dprintf(path[1], "%s", weft_embedded_path(nodes[0])) > 0);
     await(weft_embedded_error(nodes[0]) != NULL);
+}
+
+static void ask_as_nobody(void)
+{
+    assert_null(weft_node_call(weft_node_open(abstract_path), "{\"cmd\":\"info\"}"));
+}
+
+/* Without /proc, the node cannot tell the user nobody from the users outside a user namespace. */
+static void start_as_nobody(void)
+{
+    struct weft_embedded *node;
+
+    assert_int_equal(mkdir("bare", 0555) | chroot("bare") | chdir("/"), 0);
+    become(NOBODY);
+    node = start(NULL, NULL);
+    (void)snprintf(abstract_path, sizeof(abstract_path), "%s", weft_embedded_path(node));
+    assert_contains(ask(weft_node_open(abstract_path), "{\"cmd\":\"info\"}"), "\"generation\"");
+    run_in_child(ask_as_nobody);
+}
+
+TEST(node_of_nobody_in_an_empty_root_admits_only_its_own_process)
+{
+    run_in_child(start_as_nobody);
 }
 
 TEST(node_in_an_empty_root_admits_only_its_user_and_root)
