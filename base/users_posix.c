@@ -1,11 +1,13 @@
+#define _GNU_SOURCE /* dl_iterate_phdr */
+
 #include "base/users_posix.h"
 
 #include <grp.h>
+#include <link.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/auxv.h>
 
 #include "base/xmalloc.h"
 
@@ -19,9 +21,22 @@ enum {
 
 /* musl loads no modules, and lacks the functions that read the files. */
 #ifdef __GLIBC__
+/* The first object is the program itself, and a result other than 0 ends the iteration. */
+static int inspect_program(struct dl_phdr_info *program, size_t size, void *has_interpreter)
+{
+    (void)size;
+    for (size_t i = 0; i < program->dlpi_phnum; i++) {
+        *(bool *)has_interpreter |= program->dlpi_phdr[i].p_type == PT_INTERP;
+    }
+    return 1;
+}
+
 static bool is_static(void)
 {
-    return getauxval(AT_BASE) == 0; /* This is the address of the dynamic linker. */
+    bool has_interpreter = false;
+
+    (void)dl_iterate_phdr(inspect_program, &has_interpreter);
+    return !has_interpreter;
 }
 #else
 #define is_static() false
