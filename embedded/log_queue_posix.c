@@ -55,7 +55,7 @@ static void pass_on(struct log_queue *q, const struct log_queue_entry *entry)
     char text[LOG_TEXT_BYTES];
 
     (void)pthread_mutex_lock(&q->function_mutex);
-    if (q->function != NULL) {
+    if (q->function != NULL && !q->is_silenced) {
         q->function(q->context, levels[entry->message.level],
                 log_text(&entry->message, entry->dropped, text));
     } else {
@@ -124,8 +124,8 @@ void log_queue_flush(struct log_queue *q)
 
 void log_queue_silence(struct log_queue *q)
 {
+    q->is_silenced = true;
     (void)pthread_mutex_lock(&q->function_mutex);
-    q->function = NULL;
     (void)pthread_mutex_unlock(&q->function_mutex);
 }
 

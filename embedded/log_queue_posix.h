@@ -8,6 +8,7 @@
 #pragma once
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "embedded/weft_embedded.h"
 #include "node/daemon/log_posix.h"
@@ -20,8 +21,9 @@ struct log_queue {
     pthread_t thread;
     bool has_thread;
 
-    /* The function runs under this mutex, so that log_queue_silence can end its calls. */
+    /* The function runs under this mutex, so that log_queue_silence can wait for its call. */
     pthread_mutex_t function_mutex;
+    atomic_bool is_silenced; /* It is set without that mutex, which a busy thread rarely yields. */
     weft_log_function *function;
     void *context;
     struct log standard_error; /* Receives the messages if there is no function. */
