@@ -130,7 +130,8 @@ impl Sender {
 
     /// Gives up the exchange on purpose, as a query does that has enough rows. The other peers get
     /// [`Message::Lost`] and [`Message::Reset`] as after a crash, but the nodes report neither a
-    /// crash nor lost messages. Waiting and later calls of all clones and of the receiver fail.
+    /// crash nor lost messages. Waiting and later calls of all clones and of the receiver fail,
+    /// except that the receiver first returns the rest of an unfinished `drain_available`.
     pub fn abandon(&self) {
         self.handle.caller().abandon();
     }

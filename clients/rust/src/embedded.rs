@@ -165,8 +165,8 @@ unsafe extern "C" fn log(context: *mut c_void, level: c_uint, message: *const c_
 /// those peers then fail with [`NotConnected`](ErrorKind::NotConnected).
 ///
 /// In a task, call `stop`. If a task drops a tokio node whose peers are still open, the node stops
-/// in the background, so that those peers can finish. The runtime waits for that when it shuts
-/// down, and so does a new node that needs the same port or directory.
+/// in the background, so that those peers can finish. It keeps its ports and its data directory
+/// meanwhile. A new node waits for that stop, and so does the drop of the runtime.
 #[derive(Debug)]
 #[must_use = "the node stops when it is dropped"]
 pub struct Embedded<N> {
@@ -222,7 +222,7 @@ impl blocking::Node {
     /// A mistake in the settings is [`InvalidInput`](ErrorKind::InvalidInput), with the same text
     /// as from `weft run`. A busy port is [`AddrInUse`](ErrorKind::AddrInUse).
     pub fn start(settings: Settings) -> io::Result<Embedded<Self>> {
-        let running = Running::start(settings)?;
+        let running = Running::start(&settings)?;
         Ok(Embedded { node: Self::at(running.socket()), running })
     }
 }
@@ -231,7 +231,7 @@ impl blocking::Node {
 impl crate::tokio::Node {
     /// Starts a node inside this program, like [`blocking::Node::start`].
     pub async fn start(settings: Settings) -> io::Result<Embedded<Self>> {
-        let mut running = tokio::task::spawn_blocking(|| Running::start(settings)).await??;
+        let mut running = tokio::task::spawn_blocking(move || Running::start(&settings)).await??;
         running.may_stop_later = true;
         Ok(Embedded { node: Self::at(running.socket()), running })
     }
@@ -268,19 +268,9 @@ unsafe impl Sync for Running {}
 type Getter = unsafe extern "C" fn(*const sys::weft_embedded) -> *const c_char;
 
 impl Running {
-    /// A node that has been dropped may still hold the ports, the socket or the data directory.
-    fn start(settings: Settings) -> io::Result<Running> {
-        let is_contested = LateStop::is_any_running();
-        match Running::try_start(&settings) {
-            Err(error) if is_contested && error.kind() != ErrorKind::InvalidInput => {
-                LateStop::await_all();
-                Running::try_start(&settings)
-            }
-            result => result,
-        }
-    }
-
-    fn try_start(settings: &Settings) -> io::Result<Running> {
+    fn start(settings: &Settings) -> io::Result<Running> {
+        // A node that has been dropped may still hold the id, the ports or the data directory.
+        LateStop::await_all();
         let Settings { file, values, key, ignores_environment, logger } = settings;
         let file =
             file.as_ref().map(|path| CString::new(path.as_os_str().as_bytes())).transpose()?;
@@ -357,7 +347,11 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        assert!(!IS_LOGGING.get(), "a log function must not stop a node");
+        if IS_LOGGING.get() {
+            // The node keeps running, and so needs its log function for good.
+            std::mem::forget(self.logger.take());
+            panic!("a log function must not stop a node");
+        }
         #[cfg(feature = "tokio")]
         if self.stop_later() {
             return;
@@ -384,10 +378,6 @@ impl LateStop {
     fn begin() -> LateStop {
         *LATE_STOPS.lock().unwrap() += 1;
         LateStop(())
-    }
-
-    fn is_any_running() -> bool {
-        *LATE_STOPS.lock().unwrap() > 0
     }
 
     fn await_all() {
