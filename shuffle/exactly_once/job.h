@@ -133,7 +133,7 @@ uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names);
 
 /* Returns SHUFFLE_OPENED_OK if the sink's job accepts the source, and
  * SHUFFLE_OPENED_OTHER_PLACEMENT if not. Returns SHUFFLE_OPENED_FULL if this node does not know the
- * source's name yet. */
+ * source's name yet, or if the job has ended and the sink is about to. */
 enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_source_id *source);
 
