@@ -77,4 +77,4 @@ class Reruns(Files):
         self.fill_table(node)
         self.assertEqual(self.archived(node), 1)
         self.end_well(self.sink(1, None, "--sources", "a,"))
-        self.fails_with(self.sink(2, None, "--sources", "a,"), "had already finished")
+        self.fails_with(self.sink(1, self.path("new"), "--sources", "a,"), "had already finished")
