@@ -238,9 +238,9 @@ class Flow(Shared, Tasks):
         first, second = await self.mesh(2), await self.mesh(2, ".next")
 
         async def cross(outlet, node, inlet):
-            await inlet.drain()
+            early = await inlet.drain()
             await send_many(outlet, node, RECORDS // 3)
-            await receive(inlet, RECORDS // 3)
+            await receive(inlet, RECORDS // 3 - len(early))
 
         await asyncio.gather(cross(first[0], 2, second[0]), cross(second[1], 1, first[1]))
 
@@ -494,7 +494,13 @@ class Calls(Shared, Tasks):
         with mock.patch.object(task_calls, "_resolve", interrupt_every_other_call):
             await asyncio.gather(sends, receive(two, count))
         self.assertGreater(next(calls), 100)
-        await asyncio.gather(one.flush(), receive(two, 1))
+
+        async def receive_the_rest():
+            while (await two.recv()).record != b"end":
+                pass
+
+        await one.send_to(2, "end")
+        await asyncio.gather(one.flush(), receive_the_rest())
 
     @story
     async def test_flush_serves_a_handle_whose_receiver_ends_while_it_waits(self):
