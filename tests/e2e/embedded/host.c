@@ -152,6 +152,7 @@ static struct weft_embedded *interrupted_node;
 
 static void stop_and_exit(int number)
 {
+    /* NOLINTNEXTLINE(bugprone-signal-handler): POSIX forbids this, but programs do it. */
     weft_embedded_stop(interrupted_node);
     _exit(0);
 }
@@ -237,7 +238,7 @@ TEST(key_as_a_value_equals_its_file_and_the_addresses_can_be_used)
 
 TEST(wrong_key_is_refused_without_being_printed)
 {
-    const char *const keys[] = {"", KEY "0", "x" KEY};
+    const char *const keys[] = {"", (KEY "0"), ("x" KEY)};
 
     for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++) {
         struct weft_embedded *node = start_with_key(keys[i]);
