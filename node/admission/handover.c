@@ -35,7 +35,7 @@ struct node_handover {
     uint64_t requested_ms;
     struct witness *witnesses;
     size_t witnesses_count;
-    /* The pipe that was most recently reported to lag behind, for messages. */
+    /* The pipe for which the handover has most recently had to wait. Messages name it. */
     uint64_t lagging_node;
     char lagging_directory[NODE_DIRECTORY_BYTES];
 };

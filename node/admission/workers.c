@@ -61,8 +61,8 @@ const struct node_worker *node_workers_find_slowest_pipe(
 
 /* --- writing --- */
 
-/* Gossips the lowest passed epoch of the stage's pipes. The entry may lag behind, but must never be
- * too high, so only an increase is postponed. */
+/* Gossips the epoch up to which all local pipes of the stage have passed on their input. A value
+ * that is too high would let a new pipe overtake them, so only an increase may be postponed. */
 static void publish_passed_epoch(struct node *n, struct bytes stage, bool may_increase)
 {
     const struct node_worker *slowest = node_workers_find_slowest_pipe(n, stage, bytes_of(NULL, 0));

@@ -168,9 +168,9 @@ static bool restore_earlier_ends(const struct shuffle_streams *st,
     return has_any;
 }
 
-/* A client rejects an end that its directory was not waiting for. One that joins a running job, or
- * is late for it, is therefore first told to wait for all names, as the job's other sinks did. Any
- * other client first hears of the ends that reruns hide. */
+/* A client fails if a source has ended before the client's directory began to wait for it. A client
+ * that joins a running job, or is late for it, is therefore first told that no source has ended.
+ * Any other client is first told which sources had ended before a rerun reopened their names. */
 static void send_listed(struct shuffle_streams *st, const struct shuffle_stage *stage,
         uint32_t client, bool is_joining)
 {
@@ -209,7 +209,8 @@ static bool awaits_only_news(const struct shuffle_job *job)
 enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_source_id *source)
 {
-    /* Such a sink would have to roll the records back, attach again, and wait anew. */
+    /* If this sink accepted records, it would have to roll them back and attach again. That would
+     * restart its wait, so it would never end. */
     if (awaits_only_news(&sink->stage->commit->job)) {
         return SHUFFLE_OPENED_FULL;
     }

@@ -64,7 +64,7 @@ bool source_beginning_is_repeated(const struct source_beginning *b, bool is_whol
     return records_in(b->own) == SOURCE_BEGINNING_RECORDS || is_whole_and_unsent;
 }
 
-/* A beginning is replaced only by one that covers more records. */
+/* The stored hash is replaced only if the new hash covers more records. */
 uint64_t source_beginning_take_report(struct source_beginning *b)
 {
     if (b->own == b->reported || records_in(b->own) <= records_in(b->stored)) {
