@@ -6,7 +6,7 @@
 #include "base/array.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "agreement/commit/policy/quorum.h"
+#include "commit/policy/quorum.h"
 #include "node/admission/workers.h"
 #include "node/core/cluster/member_view.h"
 #include "shuffle/sources_sinks/sink.h"

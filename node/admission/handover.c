@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agreement/commit/policy/quorum.h"
+#include "commit/policy/quorum.h"
 #include "base/array.h"
 #include "base/macros.h"
 #include "node/admission/workers.h"

@@ -6,7 +6,7 @@
  * identity.
  *
  * The file `commits` changes with each epoch, which can be hundreds of times a second, so its
- * changes are appended to it (agreement/commit/tables/journal.h).
+ * changes are appended to it (commit/tables/journal.h).
  *
  * The files are given to the directory's owner, so that this user's node can still start after
  * root has run a node in the directory.
@@ -16,7 +16,7 @@
  *   decisions    LEADER GENERATION EPOCH committed|aborted     newest last
  *   promise      EPOCH
  *   keys         the cluster keys, once they have been changed
- *   commits      decided epochs of committing stages (agreement/commit/commit.h)
+ *   commits      decided epochs of committing stages (commit/commit.h)
  *   values       KV entries that the node restores (node/core/requests/kv.h)
  *
  * Files are synced again at the start, before their content is used: the previous
@@ -28,10 +28,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "agreement/commit/tables/journal.h"
+#include "commit/tables/journal.h"
 #include "base/error.h"
 #include "base/keyring.h"
-#include "agreement/checkpoint/checkpoint.h"
+#include "shuffle/checkpoint/checkpoint.h"
 
 enum {
     STORE_DECISIONS_MAX = 64, /* Older decisions are dropped. */

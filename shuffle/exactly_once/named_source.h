@@ -3,7 +3,7 @@
  *   WAITING ──NAME_WANTED──► all nodes agree ──shuffle_streams_on_name_granted──► OPENING
  *
  * A name belongs to one source at a time. The nodes agree on its holder, and on its record count
- * and position at each cut (agreement/commit/tables/decided.h). A program that starts again, on any
+ * and position at each cut (commit/tables/decided.h). A program that starts again, on any
  * node, therefore learns where to resume.
  *
  * A name passes to another source, or is removed, only if its previous source has ended or its

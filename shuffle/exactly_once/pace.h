@@ -16,7 +16,7 @@
  * to the next epoch.
  *
  * Some programs take a long time for every mark, even without new records. The leader cuts
- * their stages less often (agreement/commit/policy/proposal.h).
+ * their stages less often (commit/policy/proposal.h).
  *
  * A sink that stays in EMPTYING or SYNCING for almost `align_timeout` is evicted. A frozen sink
  * cannot be told from one that waits for a slow disk, so the node remembers that a sink of the

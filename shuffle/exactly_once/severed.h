@@ -1,4 +1,4 @@
-/* The streams of a service across a severed link (agreement/commit/state/detours.h).
+/* The streams of a service across a severed link (commit/state/detours.h).
  *
  * Both nodes give such a stream up: the source treats the sink as lost, and the sink rolls back. No
  * new stream is opened across the link. Usually the leader then places the stage on other sinks.

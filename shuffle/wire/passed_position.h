@@ -2,7 +2,7 @@
  *
  * A pipe is a named source of its second stage. Before it sends the output of a run, it sets this
  * position, which a cut then commits together with the first of those records. Nodes copy the epoch
- * to the partition (agreement/commit/tables/partition_table.h), where it outlives the source's
+ * to the partition (commit/tables/partition_table.h), where it outlives the source's
  * name. All integers are little-endian:
  *
  *   bytes 89 57 50 01   a magic number

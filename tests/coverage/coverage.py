@@ -15,7 +15,7 @@ from collections.abc import Iterable
 
 from counting import ROOT, File, read_c, read_python, run_tests
 
-FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "agreement", "api", "node", "clients",
+FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "commit", "api", "node", "clients",
            "embedded", "connectors", "cli"]
 ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.[ch]$")
 CORES_PERCENT_MIN = 95

@@ -12,7 +12,7 @@ import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-SOURCES = ("agreement", "api", "base", "cli", "clients", "conf", "connectors", "embedded", "gossip",
+SOURCES = ("api", "base", "cli", "clients", "commit", "conf", "connectors", "embedded", "gossip",
            "kv", "node", "packaging", "shuffle", "sim", "tests")
 
 NAME = re.compile(  # of a file, of a type, or of a function or table
@@ -75,7 +75,7 @@ class Pages(unittest.TestCase):
             self.assertEqual([wrong for path in pages for wrong in wrong_links(path)], [])
             text = "".join(path.read_text(encoding="utf-8") for path in pages)
         self.assertIn("](../../examples/sim-racks.ini)", text)
-        self.assertIn("`agreement/commit/commit.h` in the source tree.", text)
+        self.assertIn("`commit/commit.h` in the source tree.", text)
         self.assertEqual(re.findall(r"`docs/\S+\.(?:md|png|svg)` in the source tree", text), [])
 
     def test_pages_that_code_and_packages_mention_exist(self) -> None:

@@ -7,8 +7,8 @@
 
 #include "base/text/json_walk.h"
 #include "base/text/read_json.h"
-#include "agreement/commit/wire/epoch_message.h"
-#include "agreement/control/control_json.h"
+#include "commit/wire/epoch_message.h"
+#include "shuffle/control/control_json.h"
 #include "node/monitor/pipeline/summary_json.h"
 #include "node/monitor/sampling/sample_json.h"
 #include "tests/fuzz/expand.h"

@@ -5,11 +5,11 @@
  *   - as lines, of which the first is a snapshot and the others are values. A line that begins with
  *     'D' is decided, and any other line is accepted. The journal must return them unchanged, and a
  *     node must recover or reject them too. This gets past the checksums. */
-#include "agreement/commit/acceptor/messenger.h"
-#include "agreement/commit/commit.h"
-#include "agreement/commit/tables/delta.h"
+#include "commit/acceptor/messenger.h"
+#include "commit/commit.h"
+#include "commit/tables/delta.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/agreement/commit/stored_file.h"
+#include "tests/unit/commit/stored_file.h"
 
 static void recover(struct bytes file)
 {

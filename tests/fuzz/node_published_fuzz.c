@@ -2,7 +2,7 @@
  * and is the same when it is published and read again. */
 #include <string.h>
 
-#include "agreement/control/control_json.h"
+#include "shuffle/control/control_json.h"
 #include "gossip/wire/message.h"
 #include "tests/fuzz/expand.h"
 

@@ -54,24 +54,24 @@ ARROWS = {
     "clients/c/peers": ["clients/c"],
     "clients/c/peers/posix": ["clients/c/peers"],
     "clients/python/native": ["clients/c"],
-    "agreement/control": ["base/text", "shuffle/exactly_once/tables"],
-    "agreement/checkpoint/state": ["agreement/control"],
-    "agreement/checkpoint/participant": ["agreement/checkpoint/state"],
-    "agreement/checkpoint/leader": ["agreement/checkpoint/participant"],
-    "agreement/checkpoint/vote": ["agreement/checkpoint/leader"],
-    "agreement/checkpoint": ["agreement/checkpoint/vote"],
-    "agreement/commit/wire": ["agreement/control"],
-    "agreement/commit/tables": ["agreement/commit/wire"],
-    "agreement/commit/state": ["agreement/commit/tables"],
-    "agreement/commit/policy": ["agreement/commit/state"],
-    "agreement/commit/diagnosis": ["agreement/commit/policy"],
-    "agreement/commit/acceptor": ["agreement/commit/state"],
-    "agreement/commit/learner": ["agreement/commit/acceptor", "agreement/commit/policy"],
-    "agreement/commit/leader": ["agreement/commit/diagnosis", "agreement/commit/learner"],
-    "agreement/commit": ["agreement/commit/leader"],
-    "agreement/placement": ["agreement/control"],
-    "node/local": ["agreement/commit"],
-    "node/core/state": ["agreement/checkpoint", "node/local", "agreement/placement", "api",
+    "shuffle/control": ["base/text", "shuffle/exactly_once/tables"],
+    "shuffle/checkpoint/state": ["shuffle/control"],
+    "shuffle/checkpoint/participant": ["shuffle/checkpoint/state"],
+    "shuffle/checkpoint/leader": ["shuffle/checkpoint/participant"],
+    "shuffle/checkpoint/vote": ["shuffle/checkpoint/leader"],
+    "shuffle/checkpoint": ["shuffle/checkpoint/vote"],
+    "commit/wire": ["shuffle/control"],
+    "commit/tables": ["commit/wire"],
+    "commit/state": ["commit/tables"],
+    "commit/policy": ["commit/state"],
+    "commit/diagnosis": ["commit/policy"],
+    "commit/acceptor": ["commit/state"],
+    "commit/learner": ["commit/acceptor", "commit/policy"],
+    "commit/leader": ["commit/diagnosis", "commit/learner"],
+    "commit": ["commit/leader"],
+    "shuffle/placement": ["shuffle/control"],
+    "node/local": ["commit"],
+    "node/core/state": ["shuffle/checkpoint", "node/local", "shuffle/placement", "api",
                         "gossip", "shuffle", "shuffle/group", "shuffle/link"],
     "node/core/cluster": ["node/core/state"],
     "node/monitor/health": ["node/core/cluster"],
@@ -154,15 +154,23 @@ FUNCTION = re.compile(
     r"^(?!static|typedef)[a-z][\w *]*?(\w+)\([^;{}]*?(;|\n\{)", re.MULTILINE)
 
 
-def reachable():
-    """Each folder with all that it may include; a circle of arrows is an error."""
+def reachable(arrows):
+    """Maps each folder to all that it may include.
+
+    Raises CycleError if the arrows form a circle, either of folders or of top-level folders.
+    """
+    top_level = graphlib.TopologicalSorter()
+    for folder, ends in arrows.items():
+        top = folder.partition("/")[0]
+        top_level.add(top, *{end.partition("/")[0] for end in ends} - {top})
+    top_level.prepare()
     allowed = {}
-    for folder in graphlib.TopologicalSorter(ARROWS).static_order():
-        allowed[folder] = {folder}.union(*(allowed[end] for end in ARROWS[folder]))
+    for folder in graphlib.TopologicalSorter(arrows).static_order():
+        allowed[folder] = {folder}.union(*(allowed[end] for end in arrows[folder]))
     return allowed
 
 
-ALLOWED = reachable()
+ALLOWED = reachable(ARROWS)
 
 
 def folder_of(path):

@@ -2,6 +2,7 @@
 """The layers test on small trees of its own: it finds what was planted, and
 nothing else."""
 
+import graphlib
 import pathlib
 import tempfile
 import unittest
@@ -114,11 +115,17 @@ class Layers(unittest.TestCase):
         users = {"clients": {"connectors", "cli"}, "connectors": {"cli"}}
         users["sim"] = {"clients", *users["clients"]}
         users["node"] = {"sim", *users["sim"]}
-        users.update(dict.fromkeys(["agreement", "api"], {"node", *users["node"]}))
+        users.update(dict.fromkeys(["commit", "api"], {"node", *users["node"]}))
         for folder, allowed in layers.ALLOWED.items():
             with self.subTest(folder=folder):
                 forbidden = users.get(folder.split("/")[0], set())
                 self.assertEqual([end for end in allowed if end.split("/")[0] in forbidden], [])
+
+    def test_circle_of_top_level_folders_is_rejected(self):
+        arrows = {"kv": [], "gossip": ["kv"], "kv/entries": []}
+        layers.reachable(arrows)
+        with self.assertRaises(graphlib.CycleError):
+            layers.reachable({**arrows, "kv/entries": ["gossip"]})
 
     def test_admission_cannot_include_the_monitor(self):
         self.assertEqual([end for end in layers.ALLOWED["node/admission"] if "monitor" in end], [])
@@ -135,10 +142,13 @@ class Layers(unittest.TestCase):
         self.assertNotIn("shuffle/barriers", layers.ALLOWED["shuffle/exactly_once"])
 
     def test_no_other_subfolder_of_the_shuffle_can_include_exactly_once(self):
-        own = {"shuffle/exactly_once", "shuffle/exactly_once/tables"}
-        users = {folder for folder, allowed in layers.ALLOWED.items()
-                 if folder.startswith(("shuffle/", "gossip")) and own & allowed}
-        self.assertEqual(users, own)
+        for folder, allowed in layers.ALLOWED.items():
+            if folder.startswith(("shuffle/", "gossip")) and "exactly_once" not in folder:
+                with self.subTest(folder=folder):
+                    self.assertNotIn("shuffle/exactly_once", allowed)
+                    # Control messages carry the lists of source names and partitions.
+                    self.assertEqual("shuffle/exactly_once/tables" in allowed,
+                                     "shuffle/control" in allowed)
 
     def test_a_job_or_a_claim_in_the_data_path_is_found(self) -> None:
         tree = self.tree({"shuffle/data_path/x.h": '/* A job\n * may "claim". */\n'

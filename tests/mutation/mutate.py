@@ -4,7 +4,7 @@
     mutate.py [--count 300] [--minutes 25] [--seed S] [--jobs 2] [--slow SECONDS]
               [--at FILE[:LINE]]... [FOLDER...]
 
-A folder may be a subfolder, such as agreement/commit/leader. Mutants are drawn at random.
+A folder may be a subfolder, such as commit/leader. Mutants are drawn at random.
 
 A mutant (mutants.py) is detected if a unit test, a simulation or the replay of a
 fuzz corpus fails or does not end. Mutants that do not compile, or compile to the
@@ -41,13 +41,13 @@ KNOWN = WORK / "known.json"
 ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|^(sim|cli/run|conf/manual)/")
 # The tests that may detect a change in a folder: its own, and those of folders that use it.
 ABOVE = {
-    "base": ["base", "kv", "gossip", "shuffle", "conf", "agreement", "api", "clients", "node",
+    "base": ["base", "kv", "gossip", "shuffle", "conf", "commit", "api", "clients", "node",
              "connectors", "cli"],
     "kv": ["kv", "gossip", "node"],
     "gossip": ["gossip", "node"],
-    "shuffle": ["shuffle", "agreement", "api", "clients", "node", "connectors", "cli"],
+    "shuffle": ["shuffle", "commit", "api", "clients", "node", "connectors", "cli"],
     "conf": ["conf", "api", "clients", "node", "connectors", "cli"],
-    "agreement": ["agreement", "node"],
+    "commit": ["commit", "node"],
     "api": ["api", "clients", "node", "connectors", "cli"],
     "clients": ["clients", "connectors", "cli"],
     "node": ["node", "cli"],

@@ -57,7 +57,7 @@ bool node_would_split_old_cluster(const struct node *n, struct error *reason);
 
 /* Tells the commit core which entries of `cluster.seed` are live members, as long as it needs to
  * know. On loopback, the first commit needs more than half of them unless `checkpoint.expect` is
- * set (agreement/commit/policy/quorum.h).
+ * set (commit/policy/quorum.h).
  *
  * An entry is live if it leads to this node, or if a live member advertises one of its addresses.
  * Entries that lead to the same member count as one. A seed may also advertise another address than

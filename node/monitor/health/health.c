@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "agreement/commit/state/participants.h"
+#include "commit/state/participants.h"
 #include "base/text/format.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"

@@ -12,7 +12,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
-#include "agreement/commit/policy/voters.h"
+#include "commit/policy/voters.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/dead_members.h"
 #include "node/monitor/health/fault_log.h"

@@ -29,7 +29,7 @@ struct shuffle_name {
     bool is_removed;
     /* The name had finished after its present records, but a source has been started again. */
     bool is_reopened;
-    /* The cluster knows only that the name has finished (agreement/commit/tables/archive.h). */
+    /* The cluster knows only that the name has finished (commit/tables/archive.h). */
     bool is_condensed;
 };
 

@@ -10,7 +10,7 @@ from support import ROOT
 from support.cluster import ClusterTest, agree, wait_until
 from support.sources import read_source
 
-PRODUCT = ("agreement", "api", "base", "cli", "clients", "conf", "connectors", "embedded", "gossip",
+PRODUCT = ("api", "base", "cli", "clients", "commit", "conf", "connectors", "embedded", "gossip",
            "node", "shuffle", "sim")
 
 

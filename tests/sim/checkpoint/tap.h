@@ -8,7 +8,7 @@
 
 #include "node/core/node_internal.h"
 #include "tests/sim/words.h"
-#include "tests/unit/agreement/checkpoint/seen.h"
+#include "tests/unit/shuffle/checkpoint/seen.h"
 
 enum {
     TAP_NODES_MAX = 7,

@@ -1,6 +1,6 @@
 #include "tests/sim/commits/agreement.h"
 
-#include "agreement/commit/acceptor/disk.h"
+#include "commit/acceptor/disk.h"
 
 void agreement_init(struct agreement *a)
 {

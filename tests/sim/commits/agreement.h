@@ -1,4 +1,4 @@
-/* Checks that the nodes agree on their epochs and voters (agreement/commit/tables/roster.h).
+/* Checks that the nodes agree on their epochs and voters (commit/tables/roster.h).
  *
  *   1  Each epoch of a history has one value.
  *   2  A leader proposes only with promises from a majority of the current voters, and decides only

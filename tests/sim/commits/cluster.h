@@ -2,7 +2,7 @@
  * are checked throughout (recv.h). */
 #pragma once
 
-#include "agreement/commit/state/leadership.h"
+#include "commit/state/leadership.h"
 #include "tests/cmocka.h"
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/expect.h"

@@ -1,5 +1,5 @@
 /* Without `expect`, a history is founded only on loopback, and with more than half of the seeds. */
-#include "agreement/commit/diagnosis/trouble.h"
+#include "commit/diagnosis/trouble.h"
 #include "tests/repeat.h"
 #include "tests/sim/commits/cluster.h"
 

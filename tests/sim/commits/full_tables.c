@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "agreement/commit/acceptor/messenger.h"
+#include "commit/acceptor/messenger.h"
 #include "shuffle/exactly_once/tables/unfinished.h"
 
 enum {

@@ -4,8 +4,8 @@
  *   node 2   the sink
  *   node 3   the source
  *   node 4   idle */
-#include "agreement/commit/acceptor/messenger.h"
-#include "agreement/commit/state/participants.h"
+#include "commit/acceptor/messenger.h"
+#include "commit/state/participants.h"
 #include "tests/sim/commits/cluster.h"
 
 enum {

@@ -1,7 +1,7 @@
 /* A node waits longer for a member whose answers are late. That must not slow down the detection of
  * other faults, nor a shutdown. The experiment `delayed-commits` covers the delays themselves. */
-#include "agreement/commit/state/links.h"
-#include "agreement/commit/state/participants.h"
+#include "commit/state/links.h"
+#include "commit/state/participants.h"
 #include "shuffle/link/internal.h"
 #include "tests/sim/commits/cluster.h"
 

@@ -116,7 +116,7 @@ static bool can_lose_disk(struct world *w, uint64_t node)
 }
 
 /* Such a node may have heard of the history only from the node that is about to be emptied. It would
- * then found a second history for its programs (agreement/commit/state/history.h). */
+ * then found a second history for its programs (commit/state/history.h). */
 static bool is_any_node_joining(struct world *w)
 {
     for (uint64_t i = 1; i <= w->options.nodes; i++) {

@@ -1,4 +1,4 @@
-/* Watches idle nodes step aside from cuts and return (agreement/commit/acceptor/presence.h). It
+/* Watches idle nodes step aside from cuts and return (commit/acceptor/presence.h). It
  * checks that such a node has no exactly-once stream, and counts the circumstances of each
  * change. */
 #pragma once

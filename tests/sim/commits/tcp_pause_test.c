@@ -1,7 +1,7 @@
 /* When a full queue drops its retransmissions, TCP pauses one connection while the others continue.
  * A short pause must cause no rollback, and a lasting one must still count as a broken link. */
-#include "agreement/commit/state/links.h"
-#include "agreement/commit/state/participants.h"
+#include "commit/state/links.h"
+#include "commit/state/participants.h"
 #include "sim/internal.h"
 #include "tests/repeat.h"
 #include "tests/sim/commits/commits.h"

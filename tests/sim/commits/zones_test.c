@@ -1,7 +1,7 @@
 /* The voters are spread over the zones, so that a service survives the loss of a whole zone. The
  * nodes are numbered zone by zone, so the lowest ids share a zone with the leader. */
 #include "base/macros.h"
-#include "agreement/commit/policy/voters.h"
+#include "commit/policy/voters.h"
 #include "tests/repeat.h"
 #include "tests/sim/commits/cluster.h"
 

@@ -1,8 +1,8 @@
 #include "tests/sim/experiments/full_links.h"
 
 #include "base/macros.h"
-#include "agreement/commit/state/links.h"
-#include "agreement/commit/state/participants.h"
+#include "commit/state/links.h"
+#include "commit/state/participants.h"
 #include "tests/sim/experiments/delays.h"
 
 enum {

@@ -1,6 +1,6 @@
 /* Commits (P14) and checkpoints (P9) on full links (full_links.h), and commits beside delays that
  * Weft does not cause (delays.h). */
-#include "agreement/commit/state/links.h"
+#include "commit/state/links.h"
 #include "tests/sim/commits/progress.h"
 #include "tests/sim/experiments/delays.h"
 

@@ -1,6 +1,6 @@
 /* What urgent news costs in larger clusters, and how soon it has its effect. */
 #include "base/macros.h"
-#include "agreement/commit/state/participants.h"
+#include "commit/state/participants.h"
 #include "tests/sim/commits/cluster.h"
 
 enum {

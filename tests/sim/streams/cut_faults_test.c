@@ -1,6 +1,6 @@
 /* Cuts with lost streams and links, unlisted or paused nodes, and their outcomes. */
-#include "agreement/checkpoint/leader/suspension.h"
-#include "agreement/checkpoint/state/peers.h"
+#include "shuffle/checkpoint/leader/suspension.h"
+#include "shuffle/checkpoint/state/peers.h"
 #include "tests/sim/streams/cluster.h"
 
 /* ---- failures ---- */

@@ -2,7 +2,7 @@
  * and the fuzz target. */
 #pragma once
 
-#include "agreement/checkpoint/participant/participant.h"
+#include "shuffle/checkpoint/participant/participant.h"
 #include "node/core/node_internal.h"
 #include "tests/choices.h"
 #include "tests/sim/streams/cluster.h"
