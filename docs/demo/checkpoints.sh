@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The word counts of docker/demo: one with a checkpoint halfway through, and one while a node stops.
 
-# shellcheck source=demo/words.sh
+# shellcheck source=docs/demo/words.sh
 source "$(dirname "${BASH_SOURCE[0]}")/words.sh"
 
 count_at() {

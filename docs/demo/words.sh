@@ -3,7 +3,7 @@
 # peers stream while one of them moves. This file has that first step, and the functions with which
 # later steps count the words of a text.
 #
-# demo/loopback and docker/demo source this and say where the nodes live:
+# docs/demo/loopback and docker/demo source this and say where the nodes live:
 #   start_nodes, stop_nodes, show_logs
 #   on NODE ARGS...           runs `weft ARGS` beside that node
 #   run_peer NODE             replaces the shell with docs/examples/peers, beside that node
@@ -18,7 +18,7 @@ export LC_ALL=C # sort, uniq and tr must agree on what a byte is
 
 nodes=(a b c)
 declare -A name=([a]=alpha [b]=beta [c]=gamma) # as conf/ and compose.yaml say
-manual=("$(dirname "${BASH_SOURCE[0]}")"/../docs/{learn,operate,reference,sources-and-sinks}/*.md)
+manual=("$(dirname "${BASH_SOURCE[0]}")"/../{learn,operate,reference,sources-and-sinks}/*.md)
 rounds=20 # One copy of the manual would pass too quickly to be seen.
 declare -A id=([a]=1 [b]=2 [c]=3)
 other_port=7772
