@@ -6,7 +6,7 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "gossip/targets.h"
-#include "kv/node_keys.h"
+#include "gossip/members/entry_keys.h"
 
 /* --- records ------------------------------------------------------------ */
 

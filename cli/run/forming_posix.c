@@ -9,7 +9,7 @@
 #include "base/text/read_json.h"
 #include "connectors/common/cmd.h"
 #include "connectors/common/progress_posix.h"
-#include "kv/node_keys.h"
+#include "node/core/state/node_keys.h"
 
 enum {
     POLL_MS = 1000,

@@ -9,7 +9,7 @@
 #include "base/macros.h"
 #include "base/sort.h"
 #include "base/xmalloc.h"
-#include "kv/node_keys.h"
+#include "gossip/members/entry_keys.h"
 
 enum {
     /* How long digests keep listing a dead member that was never seen alive, in multiples of

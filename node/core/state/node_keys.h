@@ -2,8 +2,9 @@
  * their values. Each *_PREFIX is followed by the name of a stage, a group or a node. */
 #pragma once
 
+#include "gossip/members/entry_keys.h"
+
 /* Entries shared with LaminarDB, a streaming database whose nodes can join a Weft cluster. */
-#define NODE_STATE_KEY "node:state"
 #define NODE_NAME_KEY "node:name"
 #define NODE_VERSION_KEY "node:version"
 #define NODE_RPC_ADDR_KEY "node:rpc_addr"
@@ -15,9 +16,6 @@
 #define NODE_ACK_KEY "control:barrier-ack"
 
 /* The node's capabilities and cluster membership. */
-/* Present if the node supports gossip in small datagrams (gossip/send.h). */
-#define NODE_GOSSIP_KEY "weft:gossip"
-#define NODE_PROTOCOL_KEY "weft:protocol" /* Present if the node supports Weft's TCP protocol. */
 #define NODE_LEVEL_KEY "weft:level" /* The node's protocol level, in decimal. */
 #define NODE_ZONE_KEY "weft:zone" /* The value of node.zone, unless that is empty. */
 /* The generation that the node had when its current session began. The value does not change when
@@ -42,9 +40,9 @@
 #define NODE_EPOCHS_KEY "weft:epochs" /* What the node knows about commit epochs. */
 /* Present while the node runs a sink of an unfinished job that lists its sources by name. */
 #define NODE_JOB_PREFIX "weft:job:"
-/* Present while a program on this node is waiting for the named group to start. */
 #define NODE_SERVED_KEY "weft:served" /* The listed jobs that have just ended on the node. */
 #define NODE_PIPES_PREFIX "weft:pipes:"
+/* Present while a program on this node is waiting for the named group to start. */
 #define NODE_GROUP_PREFIX "weft:group:"
 
 /* Entries about a stage's *destination*, which is the set of PostgreSQL tables that its workers
