@@ -44,6 +44,14 @@
 
 #define TEST(name) TEST_WITH(name, NULL, NULL)
 
+/* Takes a file that needs more than about a second out of the quick tests. The build reads this
+ * declaration, which must begin a line.
+ *
+ *     TEST_SET(sanitized);   The file is in the set `extended`, and keeps its sanitizers.
+ *     TEST_SET(extended);    A simulation is in that set, and runs optimized in slow_sim_tests.
+ *     TEST_SET(release);     A simulation runs likewise, but only before a release. */
+#define TEST_SET(set) _Static_assert(1, #set)
+
 void tests_register(const char *file, int line, const struct CMUnitTest *test);
 
 /* Runs the tests of the current file as one group, and returns 0 if all pass. A file

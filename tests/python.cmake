@@ -34,23 +34,11 @@ if(TARGET weft)
             target_link_libraries(${program} PRIVATE weft_flags libweft)
             list(APPEND programs ${program})
         endforeach()
-        add_executable(peers_c tests.c)
-        set(sources "")
-        foreach(name bindings calls limits options tasks)
-            string(APPEND sources "TEST_SOURCE(${name})\n")
-            target_sources(peers_c PRIVATE e2e/peers/c/${name}.c)
-            set_source_files_properties(e2e/peers/c/${name}.c PROPERTIES
-                COMPILE_DEFINITIONS TEST_FILE="${name}" COMPILE_OPTIONS -Wno-unused-parameter)
-        endforeach()
-        file(CONFIGURE OUTPUT peers_c.inc CONTENT "${sources}")
-        target_compile_definitions(peers_c PRIVATE TESTS="peers_c.inc")
-        add_executable(rare_calls tests.c e2e/rare_calls.c)
-        file(CONFIGURE OUTPUT rare_calls.inc CONTENT "TEST_SOURCE(rare_calls)\n")
-        target_compile_definitions(rare_calls PRIVATE TESTS="rare_calls.inc" TEST_FILE="rare_calls")
-        set_property(SOURCE e2e/rare_calls.c PROPERTY COMPILE_OPTIONS -Wno-unused-parameter)
+        file(GLOB sources CONFIGURE_DEPENDS e2e/peers/c/*.c)
+        cmocka_program(peers_c e2e/peers/c ${sources})
+        cmocka_program(rare_calls e2e ${CMAKE_CURRENT_SOURCE_DIR}/e2e/rare_calls.c)
         foreach(program peers_c rare_calls)
-            target_include_directories(${program} PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
-            target_link_libraries(${program} PRIVATE test_flags libweft PkgConfig::CMOCKA)
+            target_link_libraries(${program} PRIVATE libweft)
             list(APPEND programs ${program})
         endforeach()
         add_executable(tasks ${PROJECT_SOURCE_DIR}/docs/examples/tasks.c)
@@ -120,53 +108,24 @@ script_test(docs docs/pages_test.py)
 # The pages that the help and the man page cite must be installed.
 script_test(cited_pages docs/cited_pages_test.py)
 
-# The commands on these pages must print what the pages show. The S3 recipe needs a server,
-# so tests/docs/s3_test.py runs it instead.
-if(TARGET weft)
-    file(GLOB pages CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
-        ${PROJECT_SOURCE_DIR}/docs/recipes/*.md)
-    foreach(name shell-job postgres-service chained-steps http-endpoint live-log
-            orms-and-testing other-languages remote-calls sqlite two-steps)
-        list(APPEND pages docs/sources-and-sinks/${name}.md)
+# The commands on the manual's pages must print what the pages show.
+if(TARGET weft AND TARGET libweft)
+    file(GLOB_RECURSE pages CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/docs/*.md)
+    execute_process(COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/listing.py ${pages}
+        OUTPUT_VARIABLE listing OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+    string(REPLACE "\n" ";" listing "${listing}")
+    foreach(line ${listing})
+        string(REPLACE "|" ";" fields "${line}")
+        list(POP_FRONT fields name set page tools)
+        separate_arguments(tools)
+        process_test(${name} ${set} 30 docs/commands_test.py ${${set}_build}/weft ${page})
+        label_test(${name} ${set} TARGETS weft libweft python TOOLS ${tools})
     endforeach()
-    set(docs_arrays-and-tables_tools readers)
-    set(docs_python-peers_tools readers)
-    set(docs_shell-job_tools duckdb)
-    set(docs_http-endpoint_tools postgresql curl flask)
-    set(docs_other-languages_tools curl nodejs)
-    set(docs_orms-and-testing_tools postgresql orms)
-    set(docs_live-log_tools postgresql)
-    set(docs_postgres-service_tools postgresql)
-    set(docs_python_tools postgresql)
-    set(docs_remote-calls_tools postgresql pv)
-    set(docs_two-steps_tools postgresql)
-    foreach(page clients/python/README.md docs/reference/kv.md tests/docs/procedures.txt ${pages})
-        string(REPLACE /README "" name ${page})
-        get_filename_component(name ${name} NAME_WE)
-        string(TOLOWER docs_${name} name)
-        process_test(${name} extended 30 docs/commands_test.py ${extended_build}/weft
-            ${PROJECT_SOURCE_DIR}/${page})
-        label_test(${name} extended TARGETS weft python TOOLS sqlite3 ${${name}_tools})
-    endforeach()
-    if(TARGET libweft)
-        process_test(docs_readme basic 30 docs/commands_test.py ${basic_build}/weft
-            ${PROJECT_SOURCE_DIR}/README.md)
-        label_test(docs_readme basic TARGETS weft libweft python)
-        foreach(name peers groupby auctions pagerank)
-            process_test(docs_${name} extended 30 docs/commands_test.py ${extended_build}/weft
-                ${PROJECT_SOURCE_DIR}/docs/learn/${name}.md)
-            label_test(docs_${name} extended TARGETS weft libweft python)
-        endforeach()
-        process_test(docs_c extended 30 docs/commands_test.py ${extended_build}/weft
-            ${PROJECT_SOURCE_DIR}/clients/c/README.md)
-        label_test(docs_c extended TARGETS weft libweft)
-        process_test(docs_reading_order release 300 docs/reading_order_test.py
-            ${release_build}/weft)
-        # It needs four minutes alone, and would approach its time limit beside many other tests.
-        set_property(TEST docs_reading_order PROPERTY PROCESSORS 6)
-        label_test(docs_reading_order release TARGETS weft libweft python
-            TOOLS curl duckdb flask nodejs orms postgresql pv readers sqlite3)
-    endif()
+    process_test(docs_reading_order release 300 docs/reading_order_test.py ${release_build}/weft)
+    # It needs four minutes alone, and would approach its time limit beside many other tests.
+    set_property(TEST docs_reading_order PROPERTY PROCESSORS 6)
+    label_test(docs_reading_order release TARGETS weft libweft python
+        TOOLS curl duckdb flask nodejs orms postgresql pv readers sqlite3)
 endif()
 
 # What the reference's tests assert, and that ours are where the table says.

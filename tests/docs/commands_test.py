@@ -101,6 +101,10 @@ def setup_steps(heading: str) -> list[Step]:
     return steps
 
 
+def needs_of(steps: list[Step]) -> set[str]:
+    return {need for word, need in NEEDS.items() if any(word in step.script for step in steps)}
+
+
 def matches(expected: str, actual: str) -> bool:
     def squeeze(text: str) -> str:
         return "\n".join(" ".join(line.split()) for line in text.splitlines())
@@ -163,7 +167,7 @@ def check(weft: str, title: str, steps: list[Step], timeout_s: int) -> int:
     """Runs the steps with everything that they need, and returns the exit code of the test."""
     path = os.pathsep.join([os.path.dirname(os.path.abspath(weft)), os.path.dirname(sys.executable),
                             machine.search_path()])
-    needs = {need for word, need in NEEDS.items() if any(word in step.script for step in steps)}
+    needs = needs_of(steps)
     if not machine.can_run({"namespaces", *needs}):
         return SKIPPED
 

@@ -3,6 +3,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/words.h"
 
+TEST_SET(extended);
+
 enum {
     END_MS = ALIGN_MS + 2000, /* P9 */
     SEEDS = 2,

@@ -2,6 +2,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/checkpoint/disturb.h"
 
+TEST_SET(extended);
+
 enum {
     RUNS = 15,
     EVENTS = 40,

@@ -4,6 +4,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/words.h"
 
+TEST_SET(extended);
+
 enum {
     SEEDS = 1,
     NODES = 5,

@@ -1,6 +1,8 @@
 /* Outcomes when the leader, its disk or a connection fails, or a process is paused. */
 #include "tests/sim/checkpoint/tap.h"
 
+TEST_SET(extended);
+
 /* --- the disk --- */
 
 /* Two nodes. The leader has decided to commit, and its disk hangs. */

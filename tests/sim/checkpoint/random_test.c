@@ -10,6 +10,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/trouble.h"
 
+TEST_SET(extended);
+
 enum {
     SEEDS = 4,
     TROUBLE_MS = 20000,

@@ -4,6 +4,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/words.h"
 
+TEST_SET(extended);
+
 enum {
     DETECTION_MS = 12 * 500, /* P2 */
     FAILOVER_MS = DETECTION_MS + 2000, /* P13 */

@@ -5,6 +5,8 @@
 #include "tests/sim/commits/cluster.h"
 #include "tests/sim/commits/full_tables.h"
 
+TEST_SET(extended);
+
 enum {
     DONE_MS = 60000,
     RECORDS = 3,

@@ -3,6 +3,8 @@
 #include "shuffle/exactly_once/tables/unfinished.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     SINK_NODE = 1,
     SOURCE_NODE = 2,

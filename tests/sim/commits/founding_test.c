@@ -3,6 +3,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     SPLIT_MS = 30000,
     DONE_MS = 60000,

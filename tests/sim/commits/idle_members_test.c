@@ -8,6 +8,8 @@
 #include "commit/state/participants.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     LEADER = 1,
     SINK = 2,

@@ -9,6 +9,8 @@
 #include "shuffle/sources_sinks/source.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     NODES = 3,
     SINKS = 2,

@@ -6,6 +6,8 @@
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/expect.h"
 
+TEST_SET(extended);
+
 enum {
     SINK = 2,
     SURVIVOR = 3,

@@ -5,6 +5,8 @@
 #include "shuffle/link/internal.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     NODES = 4,
     LEADER = 1,

@@ -8,6 +8,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     PROMISE_MS = 15000,
     STABLE_MS = 20000, /* This is longer than any timeout of the leader. */

@@ -4,6 +4,8 @@
 #include "tests/sim/expect.h"
 #include "tests/sim/commits/recv.h"
 
+TEST_SET(extended);
+
 enum {
     SEEDS = 10,
     BUDGET_BYTES = 17 << 20, /* the least memory_budget */

@@ -2,6 +2,8 @@
 #include "shuffle/exactly_once/tables/unfinished.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     DONE_MS = 30000,
     CROWD = 48, /* sources that arrive at the same moment */

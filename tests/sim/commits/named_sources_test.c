@@ -1,6 +1,8 @@
 /* Sources with names continue where the last one was committed. */
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(sanitized);
+
 enum {
     RECORDS = 5000,
     PACE_US = 1000,

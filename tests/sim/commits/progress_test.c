@@ -12,6 +12,8 @@
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/commits/progress.h"
 
+TEST_SET(extended);
+
 enum {
     NODES = 6,
     LEADER = 1,

@@ -6,6 +6,8 @@
 #include "tests/sim/commits/cluster.h"
 #include "tests/sim/expect.h"
 
+TEST_SET(extended);
+
 enum {
     SEEDS = 2,
     NODES_MAX = 6,

@@ -5,6 +5,8 @@
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/expect.h"
 
+TEST_SET(extended);
+
 enum {
     NODES = 3,
     LEADER = 1,

@@ -6,6 +6,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/commits/commits.h"
 
+TEST_SET(extended);
+
 enum {
     SEEDS = 10,
     NODES = 3,

@@ -4,6 +4,8 @@
 #include "shuffle/data_path/sink_state.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     ALIGN_MS = 8000,
     SINK = 2,

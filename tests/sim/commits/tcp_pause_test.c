@@ -7,6 +7,8 @@
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/expect.h"
 
+TEST_SET(extended);
+
 enum {
     NODES = 3,
     STEP_MS = 10,

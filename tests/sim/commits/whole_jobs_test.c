@@ -5,6 +5,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     STEADY_NODE = 3,
     VICTIM_NODE = 4,

@@ -5,6 +5,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     NODES = 9,
     ZONE_NODES = 3,

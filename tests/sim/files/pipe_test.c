@@ -16,6 +16,8 @@
 #include "connectors/spool/spool_queue.h"
 #include "tests/sim/files/disk.h"
 
+TEST_SET(extended);
+
 enum {
     TEXT_BYTES = 32, /* This is enough for all records, even if they are repeated. */
     PIPES_MAX = 32,

@@ -8,6 +8,8 @@
 #include "tests/cmocka.h"
 #include "tests/sim/files/disk.h"
 
+TEST_SET(sanitized);
+
 enum {
     RECORDS_MAX = 256,
     FILES_MAX = 64,

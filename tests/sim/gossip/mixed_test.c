@@ -8,6 +8,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/harness.h"
 
+TEST_SET(extended);
+
 enum {
     LONG_MINUTES = 11, /* longer than the ten minutes of a refusal */
     UPGRADES = 1,

@@ -4,6 +4,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/harness.h"
 
+TEST_SET(extended);
+
 enum {
     PACKET_BYTES = 1472, /* the UDP payload of a packet with an MTU of 1,500 */
     INTERVAL_MS = 500,

@@ -4,6 +4,8 @@
 #include "tests/sim/harness.h"
 #include "tests/unit/gossip/calls.h"
 
+TEST_SET(extended);
+
 static struct world *cluster(
         size_t nodes, uint64_t interval_ms, uint64_t seed, void (*tune)(struct node_options *))
 {

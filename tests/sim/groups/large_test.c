@@ -2,6 +2,8 @@
 #include "tests/sim/expect.h"
 #include "tests/sim/groups/members.h"
 
+TEST_SET(extended);
+
 enum {
     SIZE = SHUFFLE_GROUP_SIZE_MAX,
     LIMIT_MS = 10000,

@@ -11,6 +11,8 @@
 #include "tests/sim/groups/members.h"
 #include "tests/sim/peers/library.h"
 
+TEST_SET(extended);
+
 enum {
     KIB = 1 << 10,
     MIB = 1 << 20,

@@ -4,6 +4,8 @@
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/limits/limits.h"
 
+TEST_SET(extended);
+
 enum {
     NODES = 3,
     EXTRA = 14, /* arrivals beyond a limit */

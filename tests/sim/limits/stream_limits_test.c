@@ -2,6 +2,8 @@
  * checkpoints hold. */
 #include "tests/sim/limits/limits.h"
 
+TEST_SET(extended);
+
 enum {
     STAGES = CONTROL_STAGES_MAX + 14,
 };

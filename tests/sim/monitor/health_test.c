@@ -5,6 +5,8 @@
 #include "node/monitor/health/dead_members.h"
 #include "tests/sim/node/requests.h"
 
+TEST_SET(extended);
+
 enum {
     LONG_MS = 40 * INTERVAL_MS,
     GRACE_MS = 60000,

@@ -2,6 +2,8 @@
 #include "node/monitor/pipeline/gather.h"
 #include "tests/sim/node/requests.h"
 
+TEST_SET(extended);
+
 #define FULL "the connection between node 2 and node 3 is full"
 
 static void slow_down(struct world *w, uint64_t bytes_per_s)

@@ -3,6 +3,8 @@
 #include "node/monitor/pipeline/gather.h"
 #include "tests/sim/node/requests.h"
 
+TEST_SET(extended);
+
 #define STARVED "node 3 (loom) " NODE_STARVED_TEXT
 
 enum {

@@ -6,6 +6,8 @@
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/programs/sink_reports.h"
 
+TEST_SET(sanitized);
+
 #define REPORT(fields) "{\"cmd\":\"status\",\"key\":\"words\",\"directory\":\"/w\"," fields "}"
 #define IDLE REPORT("\"batches\":0,\"bytes\":0,\"oldest_ms\":0")
 #define BEHIND REPORT("\"batches\":41,\"bytes\":900,\"oldest_ms\":20000")

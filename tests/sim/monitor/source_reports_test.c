@@ -5,6 +5,8 @@
 #include "node/monitor/programs/source_reports_json.h"
 #include "tests/sim/commits/commits.h"
 
+TEST_SET(sanitized);
+
 #define ORDERS "{\"cmd\":\"pipeline\",\"stage\":\"orders\"}"
 #define METRICS "{\"cmd\":\"metrics\"}"
 #define FAILING "\"state\":\"failing\""

@@ -3,6 +3,8 @@
 #include "tests/cmocka.h"
 #include "tests/sim/harness.h"
 
+TEST_SET(extended);
+
 enum {
     INTERVAL_MS = 500,
     PROMPT_MS = 10, /* No regular round can explain what happens within this time. */

@@ -4,6 +4,8 @@
 #include "node/admission/destinations.h"
 #include "shuffle/report.h"
 
+TEST_SET(sanitized);
+
 #define REPORT(fields)                                                                             \
     "{\"cmd\":\"status\",\"key\":\"s\",\"kind\":\"postgres\",\"directory\":\"db\"," fields "}"
 

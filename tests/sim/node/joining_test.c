@@ -2,6 +2,8 @@
 #include "base/macros.h"
 #include "tests/sim/stories.h"
 
+TEST_SET(extended);
+
 enum {
     /* This is much less than a gossip interval, so no regular round can explain what happens. */
     PROMPT_MS = 60,

@@ -4,6 +4,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/harness.h"
 
+TEST_SET(extended);
+
 enum {
     INTERVAL_MS = 500,
     SOON_MS = 2 * INTERVAL_MS,

@@ -9,6 +9,8 @@
 #include "tests/sim/peers/pair.h"
 #include "tests/sim/stories.h"
 
+TEST_SET(extended);
+
 #define EXTENSION "still draining, because records are crossing a slow link"
 
 enum {

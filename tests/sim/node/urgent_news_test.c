@@ -3,6 +3,8 @@
 #include "commit/state/participants.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     INTERVAL_MS = 500,
     SETTLE_MS = 10 * INTERVAL_MS,

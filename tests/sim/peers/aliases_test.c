@@ -3,6 +3,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/peers/pair.h"
 
+TEST_SET(sanitized);
+
 enum {
     LIMIT_MS = 20000,
 };

@@ -3,6 +3,8 @@
 #include "tests/cmocka.h"
 #include "tests/sim/peers/scripts.h"
 
+TEST_SET(extended);
+
 struct shape {
     const char *name;
     struct script_setup setup;

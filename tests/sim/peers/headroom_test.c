@@ -2,6 +2,8 @@
 #include "shuffle/sources_sinks/laminar.h"
 #include "tests/sim/peers/pair.h"
 
+TEST_SET(extended);
+
 enum {
     LAMINAR_NODE = 3,
     LIMIT_MS = 30000,

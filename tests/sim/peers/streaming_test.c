@@ -4,6 +4,8 @@
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
 
+TEST_SET(sanitized);
+
 TEST(streaming_peers_align_and_leave_without_a_hang_or_a_silent_loss)
 {
     for (struct seeds s = seeds_from(1, (uint64_t)2 * STREAMER_SHAPES); seeds_next(&s);) {

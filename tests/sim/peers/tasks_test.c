@@ -5,6 +5,8 @@
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
 
+TEST_SET(sanitized);
+
 enum {
     STRIDE_MS = 20,
     LONG_FAULT_MS = 16000, /* This is long enough for a stream to be given up. */

@@ -6,6 +6,8 @@
 #include "sim/scenario/run.h"
 #include "tests/sim/scenario/fixture.h"
 
+TEST_SET(extended);
+
 struct run_fixture {
     struct fixture *base;
     struct node_options like;

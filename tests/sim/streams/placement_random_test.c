@@ -7,6 +7,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/harness.h"
 
+TEST_SET(extended);
+
 enum {
     SEEDS = 40,
     NODES_MAX = 6,

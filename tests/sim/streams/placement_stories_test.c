@@ -2,6 +2,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/words.h"
 
+TEST_SET(extended);
+
 enum {
     NODES = 4,
     DISTANT_NODES_MAX = 12,

@@ -4,6 +4,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/streams/faults.h"
 
+TEST_SET(extended);
+
 enum {
     RUNS = 10,
     EVENTS = 60,

@@ -5,6 +5,8 @@
 #include "tests/repeat.h"
 #include "tests/sim/harness.h"
 
+TEST_SET(extended);
+
 enum {
     NODES = 3, /* nodes 1 and 2 have sinks, and any a source */
     SINKS = 4, /* of one node */

@@ -3,6 +3,8 @@
 #include "shuffle/sources_sinks/laminar.h"
 #include "tests/sim/commits/cluster.h"
 
+TEST_SET(extended);
+
 enum {
     SINK_NODE = 1,
     EARLY_NODE = 2,

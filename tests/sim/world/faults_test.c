@@ -4,6 +4,8 @@
 
 #include "tests/sim/expect.h"
 
+TEST_SET(extended);
+
 static const struct world_link quick = {.delay_us = 200, .jitter_us = 300};
 
 static struct world *cluster(size_t nodes, uint64_t seed)

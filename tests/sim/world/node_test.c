@@ -3,6 +3,8 @@
 
 #include "tests/sim/expect.h"
 
+TEST_SET(sanitized);
+
 enum {
     HOUR_MS = 3600 * 1000,
 };

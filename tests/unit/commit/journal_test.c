@@ -6,6 +6,8 @@
 #include "tests/cmocka.h"
 #include "tests/unit/commit/stored_file.h"
 
+TEST_SET(sanitized);
+
 #define BYTES(literal) bytes_of(literal, sizeof(literal) - 1)
 
 enum {

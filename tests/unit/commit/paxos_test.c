@@ -11,6 +11,8 @@
 #include "tests/repeat.h"
 #include "tests/unit/commit/stored_file.h"
 
+TEST_SET(sanitized);
+
 enum {
     NODES_MAX = 6,
     UNKNOWN_NODE = 99,

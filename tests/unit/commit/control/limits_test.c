@@ -8,6 +8,8 @@
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
 
+TEST_SET(sanitized);
+
 enum {
     MEMBERS_MAX = 4096,
     /* The number of sinks that all placements of a message share. */

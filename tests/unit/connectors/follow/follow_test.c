@@ -12,6 +12,8 @@
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
 
+TEST_SET(sanitized);
+
 enum {
     FILES_MAX = 64,
     ROTATIONS_MAX = 12,

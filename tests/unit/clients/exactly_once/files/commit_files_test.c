@@ -6,6 +6,8 @@
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
 
+TEST_SET(sanitized);
+
 static const char CURRENT[] = ".words-000000000000-3.99";
 
 static void begin(struct commit_files *f)
