@@ -212,6 +212,9 @@ static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker 
 
 const struct shuffle_mode shuffle_at_most_once = {
         .name = "at-most-once",
+        .ends_with_drain = true,
+        .cuts_after_spill = true,
+        .announces_senders = true,
         .lost_source_code = SHUFFLE_FAIL_NODE_LOST,
 
         .cut = cut,

@@ -209,7 +209,7 @@ const struct shuffle_wire_sender *shuffle_sender_update(
         next.has_envelopes = true;
         next.incarnation = in->incarnation;
     }
-    if (in->sink->mode->is_exactly_once ||
+    if (!in->sink->mode->announces_senders ||
             (latest->node == next.node && latest->has_envelopes == next.has_envelopes &&
                     latest->incarnation == next.incarnation)) {
         return NULL;

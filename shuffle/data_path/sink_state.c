@@ -21,7 +21,7 @@ struct shuffle_sink_id shuffle_committing_sink_on(
     const struct shuffle_stage *stage = shuffle_stage_find(st, name);
 
     if (node == st->options.id && stage != NULL && stage->sink != NULL &&
-            stage->sink->mode->is_exactly_once) {
+            stage->sink->mode->commits_records) {
         return (struct shuffle_sink_id){node, st->options.generation, stage->sink->number};
     }
     if (entry != NULL && entry->facts.live) {

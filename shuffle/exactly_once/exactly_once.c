@@ -333,6 +333,9 @@ static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker 
 const struct shuffle_mode shuffle_exactly_once = {
         .name = "exactly-once",
         .is_exactly_once = true,
+        .commits_records = true,
+        .withholds_header_record = true,
+        .prefers_short_queue = true,
         /* The sink keeps what is committed, so the source must not send it to another sink. */
         .lost_source_code = SHUFFLE_FAIL_SOURCE_LOST,
 

@@ -144,6 +144,8 @@ INSTALLED_INCLUDES = {("clients/c/weft.h", "weft_extra.h")}
 # code may not name the state of those rules either, which a declaration without an include allows.
 WITHOUT_EXACTLY_ONCE = {"shuffle/data_path", "shuffle/group", "shuffle/link", "shuffle/peers"}
 EXACTLY_ONCE_NAME = re.compile(r"(?<![a-z])(job|claim)s?(?![a-z])", re.IGNORECASE)
+# The data path reads the properties of a mode, and never asks which mode it has.
+MODE_TEST = re.compile(r"(->|\.)is_exactly_once\b")
 
 ADAPTOR = re.compile(r".*[/_](uv|ini|posix)\.[ch]")
 SYSTEM_ADAPTOR = re.compile(r".*_(uv|ini|sodium|posix)\.h")
@@ -229,13 +231,15 @@ def check_includes(path, text, root):
 
 
 def check_names(path: str, text: str) -> Iterator[str]:
-    """Identifiers of jobs and claims in the folders that must not know them."""
+    """Identifiers of jobs, claims and modes in the folders that must not know them."""
     if folder_of(path) not in WITHOUT_EXACTLY_ONCE:
         return
     code = COMMENT_OR_STRING.sub(lambda found: "\n" * found.group().count("\n"), text)
     for number, line in enumerate(code.splitlines(), start=1):
         if found := EXACTLY_ONCE_NAME.search(line):
             yield f"{path}:{number}: a {found.group(1).lower()} belongs to shuffle/exactly_once"
+        if folder_of(path) == "shuffle/data_path" and MODE_TEST.search(line):
+            yield f"{path}:{number}: the data path must read a specific property of the mode"
 
 
 def functions(text, end):

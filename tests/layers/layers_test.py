@@ -158,6 +158,12 @@ class Layers(unittest.TestCase):
                          ["shuffle/data_path/x.h:3: a job belongs to shuffle/exactly_once",
                           "shuffle/peers/x.c:1: a claim belongs to shuffle/exactly_once"])
 
+    def test_a_test_of_the_mode_in_the_data_path_is_found(self):
+        code = "bool is_exactly_once;\nint x = mode->is_exactly_once;"
+        tree = self.tree({"shuffle/data_path/x.c": code, "shuffle/peers/x.c": code})
+        self.assertEqual(list(layers.violations(tree)), [
+            "shuffle/data_path/x.c:2: the data path must read a specific property of the mode"])
+
     def test_peers_and_groups_of_the_library_cannot_include_exactly_once(self):
         for folder in "clients/c/peers", "clients/c/peers/posix", "clients/c/groups":
             self.assertEqual([end for end in layers.ALLOWED[folder] if "exactly_once" in end], [])
