@@ -4,6 +4,7 @@ import array
 import asyncio
 import contextlib
 import copy
+import io
 import pathlib
 import pickle
 import random
@@ -71,6 +72,16 @@ class Alike(Shared, Handles):
         self.assertRaises(ValueError, peers.fan_out_barrier, [1], 1 << 64)
         for stage in "", "two words", "laminar":
             self.assertRaises(ValueError, weft.connect(self.nodes[0].socket).peers, stage)
+
+    def test_refusal_of_a_file_or_table_says_how_to_get_its_bytes(self):
+        class Table:
+            def __arrow_c_stream__(self):
+                raise NotImplementedError
+
+        peers = self.open(self.nodes[0])
+        for value, hint in ((io.BytesIO(), "BytesIO; pass its getvalue"), (io.StringIO(), "read()"),
+                            (Table(), "Table; serialize it first")):
+            self.assertRaisesRegex(TypeError, hint, peers.send_to, 1, value)
 
     def test_end_of_the_block_calls_the_public_methods(self):
         calls = mock.Mock()

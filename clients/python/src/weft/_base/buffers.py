@@ -25,6 +25,18 @@ def _plain_array(numpy: Any, array: Any, what: str) -> Any:
     return array
 
 
+def _hint_for(value: object) -> str:
+    """Says how to get the bytes of a value that is not a buffer."""
+    if hasattr(value, "getbuffer"):
+        return "; pass its getvalue()"
+    if hasattr(value, "read"):
+        return "; pass the result of its read()"
+    if hasattr(value, "__arrow_c_stream__") or hasattr(value, "__arrow_c_array__"):
+        return ("; serialize it first, for example as an Arrow IPC stream, as "
+                "docs/recipes/arrays-and-tables.md shows")
+    return ""
+
+
 def view_of(value: Any, what: str, limit: int) -> memoryview:
     """Returns the bytes of a str or any buffer in row-major order, if possible without a copy.
     Nothing that exceeds `limit` bytes is copied. `what` names the value in errors."""
@@ -38,7 +50,7 @@ def view_of(value: Any, what: str, limit: int) -> memoryview:
         view = memoryview(value)
     except TypeError:
         raise TypeError(f"{what} must be a str or a buffer, such as bytes or an array, not "
-                        f"{type(value).__name__}") from None
+                        f"{type(value).__name__}{_hint_for(value)}") from None
     # The view is released even after an error, so that the program can close or resize its buffer.
     with view:
         # The names of a structure's fields stand between colons.
