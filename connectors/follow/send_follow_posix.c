@@ -14,7 +14,6 @@
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "clients/c/sources_sinks/source_posix.h"
 #include "connectors/follow/follow_watch.h"
 #include "connectors/formats/magic.h"
 #include "connectors/formats/text.h"
@@ -168,8 +167,9 @@ static void print_report(void *context, enum follow_level level, const char *tex
         s->input->print(s->input->context, level != FOLLOW_NOTICE, text);
     }
     s->wait_hash = level == FOLLOW_WAIT ? hash : 0;
-    if (level >= FOLLOW_WAIT) {
-        source_status_trouble(s->status, level == FOLLOW_LOSS, text);
+    if (level >= FOLLOW_WAIT && s->has_started) {
+        weft_source_report(s->input->source,
+                level == FOLLOW_LOSS ? WEFT_STATUS_LOSING : WEFT_STATUS_WAITING, text);
     }
 }
 
@@ -404,7 +404,7 @@ int send_follow_begin(struct send_follow *s, struct error *err)
     if (weft_source_position(source, &position, &skip) != WEFT_OK) {
         return error_set(err, ERR_IO, "%s", weft_source_error(source));
     }
-    s->status = source_status_of(source);
+    s->has_started = true;
     s->has_position = position.size > 0;
     return follow_resume(&s->follow, bytes_of(position.data, position.size), skip,
             weft_source_record_max(source), err);
@@ -475,7 +475,7 @@ int send_follow_send(struct send_follow *s, struct error *err)
         }
     }
     s->is_idle = status == FOLLOW_IDLE;
-    source_hurry(input->source, follow_wants_commit(&s->follow));
+    weft_source_hurry(input->source, follow_wants_commit(&s->follow));
     if (rc != 0) {
         return rc;
     }
@@ -483,7 +483,7 @@ int send_follow_send(struct send_follow *s, struct error *err)
         position = follow_position(&s->follow, memory);
         if (position.size > 0) {
             s->has_position = true;
-            source_put_position(input->source, position);
+            (void)weft_source_put_position(input->source, position.data, position.size);
         }
     }
     return 0;

@@ -4,7 +4,6 @@
  * counters. */
 #pragma once
 
-#include "clients/c/sources_sinks/source_status_posix.h"
 #include "connectors/follow/follow.h"
 #include "connectors/input/send_input_posix.h"
 
@@ -19,7 +18,7 @@ struct send_follow {
     int stop_fd;
     struct follow_files files;
     struct follow follow;
-    struct source_status *status; /* NULL until the source has started. */
+    bool has_started; /* The source has started, so it can report trouble. */
     bool has_position; /* The log has been read before, so a file may begin inside a line. */
     uint64_t wait_hash; /* The latest wait that was printed. */
     uint64_t committed; /* The committed records among those that this command has sent. */

@@ -75,8 +75,8 @@ static inline bool send_input_are_checked(const struct send_input_options *optio
     return send_input_are_decompressed(options) && !options->accepts_binary;
 }
 
-/* Returns the flag of SHUFFLE_GRANT_SEPARATORS for the byte at which the input is split. */
-static inline uint32_t send_input_separator(const struct send_input_options *options)
+/* Returns the byte at which the input is split. */
+static inline enum weft_separator send_input_separator(const struct send_input_options *options)
 {
-    return options->rows.ends_with_nul ? SHUFFLE_GRANT_NULS : SHUFFLE_GRANT_LINES;
+    return options->rows.ends_with_nul ? WEFT_SEPARATOR_NUL : WEFT_SEPARATOR_LINE;
 }

@@ -10,7 +10,6 @@
 #include "base/hash.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
-#include "clients/c/sources_sinks/source_posix.h"
 #include "connectors/formats/magic.h"
 #include "shuffle/wire/record.h"
 
@@ -140,6 +139,12 @@ static int verify_cover(struct send_input *f, struct error *err)
                          : refuse_input(f, reason.text, err);
 }
 
+static void put_position(struct send_input *f, struct bytes position)
+{
+    /* This fails only if the source has failed, which its next call reports. */
+    (void)weft_source_put_position(f->source, position.data, position.size);
+}
+
 /* Puts a position before the row that has just been read, which covers the rest of the buffer. The
  * source has no open frame, so it sends the position before that row. */
 static void cover_buffer(struct send_input *f, const struct row *row)
@@ -153,7 +158,7 @@ static void cover_buffer(struct send_input *f, const struct row *row)
         start--;
     }
     resume_advance(&f->resume, in, start);
-    source_put_position(f->source, resume_encode(&f->resume, in, true, memory));
+    put_position(f, resume_encode(&f->resume, in, true, memory));
     f->needs_cover = false;
 }
 
@@ -171,7 +176,7 @@ static void note_progress(struct send_input *f, const uint8_t *end, bool is_boun
     resume_advance(&f->resume, &f->rows.input, end);
     if (is_boundary && !send_input_is_skipping(f) && f->sinks != NULL &&
             (f->options->spool == NULL || records_in_file(f) > 0)) {
-        source_put_position(f->source, resume_encode(&f->resume, &f->rows.input, false, memory));
+        put_position(f, resume_encode(&f->resume, &f->rows.input, false, memory));
     }
 }
 

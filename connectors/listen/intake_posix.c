@@ -4,7 +4,6 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "clients/c/sources_sinks/separators.h"
-#include "clients/c/sources_sinks/source_posix.h"
 #include "connectors/common/cmd.h"
 
 enum {
@@ -108,8 +107,8 @@ static void open_source(struct intake *in)
             weft_source_open_hashed(options->socket, options->files.stage, options->sinks, NULL);
     weft_source_set_timeout(in->source, 0);
     weft_source_on_event(in->source, on_event, in);
-    source_omit_empty_commits(in->source);
-    source_trust_separator(in->source, send_input_separator(&options->files));
+    weft_source_omit_empty_commits(in->source);
+    weft_source_trust_separator(in->source, send_input_separator(&options->files));
     in->records = 0;
     in->is_hurried = false;
     in->state = INTAKE_ATTACHING;
@@ -190,7 +189,7 @@ static bool send_requests(struct intake *in)
     struct error err;
 
     for (struct intake_request *r = in->requests; r != NULL; r = next) {
-        uint32_t splitting = r->body.splitting & source_separators(in->source);
+        uint32_t splitting = r->body.splitting & weft_source_separators(in->source);
 
         next = r->next;
         if (splitting != 0 && r->end == 0) {
@@ -235,7 +234,7 @@ static uint64_t hurry_late_requests(struct intake *in, uint64_t now_ms)
                    "the sinks have a long commit interval, shorten it to get faster answers");
     }
     in->is_hurried = is_late;
-    source_hurry(in->source, is_late);
+    weft_source_hurry(in->source, is_late);
     return now_ms; /* The next exchange tells the node. */
 }
 

@@ -11,7 +11,6 @@
 #include "base/hash.h"
 #include "base/text/json_walk.h"
 #include "clients/c/batches/batches_posix.h"
-#include "clients/c/sources_sinks/source_posix.h"
 #include "connectors/common/cmd.h"
 #include "connectors/common/executable_posix.h"
 #include "connectors/common/progress_posix.h"
@@ -428,7 +427,9 @@ static void on_send(void *context, struct weft_source *source, const char *path)
     uint8_t memory[SHUFFLE_PASSED_BYTES];
 
     if (has_partition(p) && passed.epoch != UNSENT_NONE) {
-        source_put_position(source, shuffle_passed_encode(&passed, memory));
+        struct bytes position = shuffle_passed_encode(&passed, memory);
+
+        (void)weft_source_put_position(source, position.data, position.size);
         (void)weft_source_flush(source);
     }
 }
@@ -440,7 +441,8 @@ static void on_finish(void *context, struct weft_source *source)
     struct pipe *p = context;
 
     if (p->exit != CMD_EXIT_DONE || pipe_files_is_incomplete(&p->dir.files)) {
-        source_put_position(source, bytes_text(SHUFFLE_INCOMPLETE_POSITION));
+        (void)weft_source_put_position(
+                source, SHUFFLE_INCOMPLETE_POSITION, strlen(SHUFFLE_INCOMPLETE_POSITION));
     }
 }
 

@@ -13,7 +13,6 @@
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
-#include "clients/c/sources_sinks/source_posix.h"
 #include "connectors/common/cmd.h"
 #include "connectors/common/progress_posix.h"
 #include "connectors/follow/send_follow_posix.h"
@@ -59,8 +58,9 @@ struct send {
  * new connection are not failures. */
 static void report_end(struct send *s)
 {
-    source_status_end(
-            source_status_of(s->source), s->exit == CMD_EXIT_FAILURE ? s->failure.text : NULL);
+    weft_source_report(s->source,
+            s->exit == CMD_EXIT_FAILURE ? WEFT_STATUS_FAILED : WEFT_STATUS_STOPPED,
+            s->failure.text);
 }
 
 /* Fails the source with `failure`. The node may still answer with the number of
@@ -174,7 +174,7 @@ static void show_missing_sink(struct send *s, const char *text)
     struct error sentence;
 
     (void)error_set(&sentence, 0, "%s", text);
-    if (source_lacks_sink(s->source)) {
+    if ((weft_source_progress(s->source).flags & WEFT_SOURCE_LACKS_SINK) != 0) {
         error_append(&sentence, "; start one%s with: weft recv %s%s",
                 files->to == 0 ? "" : " there", files->stage,
                 files->name == NULL ? "" : " --commit-to DIR");
@@ -695,11 +695,11 @@ int send_run(int fd, const struct send_options *options)
             fd, options->files.stage, options->sinks, s.files.format, options->files.name);
     send_set_node(s.source, options);
     s.files.source = s.source;
-    source_trust_separator(s.source, send_input_separator(&options->files));
-    source_status_enable(source_status_of(s.source), options->socket);
+    weft_source_trust_separator(s.source, send_input_separator(&options->files));
+    weft_source_report_to(s.source, options->socket);
     weft_source_set_timeout(s.source, 0);
     weft_source_on_event(s.source, on_source_event, &s);
-    source_omit_empty_commits(s.source);
+    weft_source_omit_empty_commits(s.source);
     while (s.state != ENDED) {
         bool was_waiting = s.state == WAITING;
 

@@ -7,7 +7,7 @@
 #include "clients/c/packer.h"
 #include "clients/c/sharing_posix.h"
 #include "clients/c/sources_sinks/rejections.h"
-#include "clients/c/sources_sinks/source_posix.h"
+#include "clients/c/sources_sinks/source_status_posix.h"
 #include "clients/c/sources_sinks/source_state.h"
 #include "clients/c/stream_posix.h"
 

@@ -361,9 +361,26 @@ struct weft_source *weft_source_attach_named(
     return open_source(NULL, fd, stage, sinks, format, name);
 }
 
-struct source_status *source_status_of(struct weft_source *s)
+void weft_source_report_to(struct weft_source *s, const char *path)
 {
-    return s == NULL ? NULL : &s->status;
+    if (s != NULL) {
+        source_status_enable(&s->status, path);
+    }
+}
+
+void weft_source_report(struct weft_source *s, enum weft_source_status status, const char *text)
+{
+    if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
+        return;
+    }
+    text = text == NULL ? "" : text;
+    source_lock(s);
+    if (status == WEFT_STATUS_STOPPED || status == WEFT_STATUS_FAILED) {
+        source_status_end(&s->status, status == WEFT_STATUS_FAILED ? text : NULL);
+    } else {
+        source_status_trouble(&s->status, status == WEFT_STATUS_LOSING, text);
+    }
+    source_unlock(s);
 }
 
 /* A program that closes a working source has stopped it on purpose. A source that the node has
