@@ -117,6 +117,49 @@ FORKS = r"""
     }
 """
 
+# This peer stops its node, sends a record, and overwrites the area that contains the record. A node
+# recalls an idle area, so the record may travel through the socket, and the peer then tries again.
+SCRIBBLER = """
+    import ctypes, itertools, pathlib, signal, time
+    node = int(os.environ["NODE_PID"])
+
+    def areas():
+        with open("/proc/self/maps") as lines:
+            return [[int(address, 16) for address in line.split()[0].split("-")]
+                    for line in lines if "weft-area" in line]
+
+    def get_areas():
+        for _ in range(1000):
+            peers.send_to(1, bytes(50_000))
+            peers.recv()
+            if len(areas()) == 2:  # The stream and the inbox have one each.
+                return
+        sys.exit("the program has got no areas")
+
+    def scribble_on(record):
+        for start, end in areas():
+            if record in ctypes.string_at(start, end - start):
+                ctypes.memmove(start, os.urandom(end - start), end - start)
+                return True
+        return False
+
+    for attempt in range(1, 11):
+        get_areas()
+        os.kill(node, signal.SIGSTOP)
+        while ") T " not in pathlib.Path(f"/proc/{node}/stat").read_text():
+            time.sleep(0.01)
+        record = bytes([attempt]) * 50_000
+        peers.send_to(1, record)
+        peers.fan_out_barrier([1], attempt)
+        has_hit = scribble_on(record)
+        os.kill(node, signal.SIGCONT)
+        kinds = sorted(message.kind for message in itertools.islice(peers, 2))
+        if has_hit:
+            break
+    print("hit" if has_hit else "missed", *kinds)
+    peers.close()
+"""
+
 
 class Busy(ClusterTest, Handles):
     """The test is the peer on node 1, and talks to a program in C on node 2."""
@@ -145,9 +188,16 @@ class Areas(Busy):
         one, two = self.start_nodes(2, **FAST)
         peers, echo = self.open(one), self.start_echo(two)
         pids = os.getpid(), echo.pid, one.process.pid, two.process.pid
-        for _ in range(2):
+
+        def info_during_sharing():
+            """Returns None if the areas were recalled because the test itself was held up."""
             self.share(peers, *pids)
-            (shown,) = one.info()["shared_memory"]
+            info = one.info()
+            return info if areas(one.process.pid) >= 2 else None
+
+        for _ in range(2):
+            info = wait_until("the node has answered in time", info_during_sharing)
+            (shown,) = info["shared_memory"]
             self.assertTrue(shown["areas"] and shown["bytes"] and not shown["missing_areas"], shown)
             self.exchange(peers, (10, 3 << 20), 8)
             wait_until("all are returned", lambda: not (peers.drain() or any(map(areas, pids))))
@@ -161,12 +211,19 @@ class Areas(Busy):
     def test_forked_child_keeps_its_message_and_a_kill_frees_the_areas(self):
         one, two = self.start_nodes(2, **FAST)
         peers, echo = self.open(one), self.start_echo(two)
-        self.share(peers, echo.pid)
-        peers.send_to(2, b"fork" * 20_000)
-        records(peers, 1)
-        self.exchange(peers)
-        echo.stdin.write(b"!")
-        self.assertEqual(echo.stdout.read(1), b"y")
+
+        def check_child():
+            """Returns whether the program still had its areas when the message arrived."""
+            self.share(peers, echo.pid)
+            peers.send_to(2, b"fork" * 20_000)
+            records(peers, 1)
+            was_shared = areas(echo.pid) >= 2
+            self.exchange(peers)
+            echo.stdin.write(b"!")
+            self.assertEqual(echo.stdout.read(1), b"y")
+            return was_shared
+
+        wait_until("a child has kept a message from an area", check_child)
         self.share(peers, two.process.pid)
         echo.kill()
         self.assertEqual({peers.recv().kind, peers.recv().kind}, {"lost", "reset"})
@@ -179,45 +236,25 @@ class Areas(Busy):
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
 
         def check_batches():
+            """Returns whether the program had its areas both before and after these batches."""
+            was_shared = areas(program.pid) >= 2
             for _ in range(5):
                 program.stdin.write(b"!")
                 line = program.stdout.readline()
                 self.assertTrue(line.endswith(b"\n"), "the program has failed")
                 self.assertLess(max(map(int, line.split())), 400)
+            return was_shared and areas(program.pid) >= 2
 
-        wait_until("both directions have an area",
-                   lambda: check_batches() or areas(program.pid) >= 2)
-        check_batches()
+        wait_until("the batches have passed through areas", check_batches)
 
     def test_program_that_scribbles_on_its_area_breaks_only_its_own_stream(self):
         one, two = self.start_nodes(2, **FAST)
         peers, echo = self.open(one), self.start_echo(two)
         self.share(peers, echo.pid)
         self.stage = lambda: "other"
-        careless = self.start_peer(one, f"""
-            import ctypes, itertools, pathlib, signal, time
-            def areas():
-                with open("/proc/self/maps") as lines:
-                    return [line.split()[0] for line in lines if "weft-area" in line]
-            for _ in range(10_000):
-                peers.send_to(1, bytes(50_000))
-                peers.recv()
-                if len(areas()) == 3:  # The stream, the inbox, and the acknowledgements.
-                    break
-            os.kill({one.process.pid}, signal.SIGSTOP)
-            while ") T " not in pathlib.Path("/proc/{one.process.pid}/stat").read_text():
-                time.sleep(0.01)
-            peers.send_to(1, b"!" * 50_000)
-            peers.fan_out_barrier([1], 1)
-            for area in areas():
-                start, end = (int(address, 16) for address in area.split("-"))
-                if b"!" * 50_000 in ctypes.string_at(start, end - start):
-                    ctypes.memmove(start, os.urandom(end - start), end - start)
-            os.kill({one.process.pid}, signal.SIGCONT)
-            print(*sorted(message.kind for message in itertools.islice(peers, 2)))
-            peers.close()""")
+        careless = self.start_peer(one, SCRIBBLER, NODE_PID=str(one.process.pid))
         self.exchange(peers)
-        self.assertEqual(careless.communicate(timeout=LIMIT_S), (b"lost reset\n", b""))
+        self.assertEqual(careless.communicate(timeout=LIMIT_S), (b"hit lost reset\n", b""))
         self.exchange(peers)
 
     @needs("users")
