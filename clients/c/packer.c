@@ -15,20 +15,32 @@ void packer_begin(struct packer *p, uint8_t *memory, size_t capacity)
     p->first = p->records;
 }
 
+static void write_head(struct packer *p, uint8_t *frame, size_t size)
+{
+    struct writer w = writer_of(frame + FRAME_HEADER_BYTES, SHUFFLE_DATA_HEAD_BYTES);
+
+    frame_put_header(frame, SHUFFLE_TAG_DATA, size - FRAME_HEADER_BYTES);
+    shuffle_wire_encode_data_head(&w, 0, p->first);
+    p->first = p->records;
+}
+
 size_t packer_close(struct packer *p)
 {
     size_t size = p->size;
-    struct writer w;
 
     if (p->records == p->first) {
         return 0;
     }
-    w = writer_of(p->frame + FRAME_HEADER_BYTES, SHUFFLE_DATA_HEAD_BYTES);
-    frame_put_header(p->frame, SHUFFLE_TAG_DATA, size - FRAME_HEADER_BYTES);
-    shuffle_wire_encode_data_head(&w, 0, p->first);
-    p->first = p->records;
+    write_head(p, p->frame, size);
     p->size = PACKER_HEAD_BYTES;
     return size;
+}
+
+void packer_add_alone(struct packer *p, uint8_t *head, size_t frame_bytes)
+{
+    assert(p->records == p->first);
+    p->records++;
+    write_head(p, head, frame_bytes);
 }
 
 uint64_t packer_hash(struct bytes key)

@@ -39,6 +39,10 @@ void packer_begin(struct packer *p, uint8_t *memory, size_t capacity);
 /* Writes the head and returns the size of the frame. */
 size_t packer_close(struct packer *p);
 
+/* Counts a frame of one record that the caller builds elsewhere, and writes its PACKER_HEAD_BYTES.
+ * The open frame must be empty. */
+void packer_add_alone(struct packer *p, uint8_t *head, size_t frame_bytes);
+
 static inline uint8_t *packer_u32(uint8_t *at, uint32_t value)
 {
     at[0] = (uint8_t)value;

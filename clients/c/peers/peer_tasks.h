@@ -103,12 +103,14 @@ static inline bool peer_task_is_pending(const struct peer_task *t)
     return t->state != PEER_TASK_IDLE;
 }
 
-/* The fast path of a send. Returns false if the record needs peer_task_run(). */
-static inline bool peer_task_append(struct peer_task *t, uint64_t node, struct bytes record)
+/* Works like peer_handle_reserve(). Returns NULL if the record needs peer_task_run(). */
+static inline uint8_t *peer_task_reserve(struct peer_task *t, uint64_t node, struct bytes record)
 {
-    return !peer_task_is_pending(t) && (t->options & WEFT_TASK_DEFER) == 0 &&
-           peer_handle_append(t->all->handle, &t->caller, node, record,
-                   (t->options & WEFT_TASK_OVERTAKE) != 0);
+    if (peer_task_is_pending(t) || (t->options & WEFT_TASK_DEFER) != 0) {
+        return NULL;
+    }
+    return peer_handle_reserve(
+            t->all->handle, &t->caller, node, record, (t->options & WEFT_TASK_OVERTAKE) != 0);
 }
 
 /* Begins the call that `request` describes, or repeats the pending call, which must have the same

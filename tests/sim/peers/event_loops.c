@@ -200,13 +200,18 @@ static void send_or_flush(struct event_loops *all, uint64_t node, struct loop_ta
 {
     struct event_loop *loop = &all->loops[node];
     bool is_new = !peer_task_is_pending(&t->core);
+    uint8_t *place = NULL;
     int rc;
 
     if (is_new) {
         choose_call(all, loop, t);
     }
-    if (is_new && t->request.sends_count == 1 && t->sends[0].content.size != LARGE_BYTES &&
-            peer_task_append(&t->core, t->sends[0].node, bytes_of(t->numbers, sizeof(uint64_t)))) {
+    if (is_new && t->request.sends_count == 1 && t->sends[0].content.size != LARGE_BYTES) {
+        place = peer_task_reserve(
+                &t->core, t->sends[0].node, bytes_of(t->numbers, sizeof(uint64_t)));
+    }
+    if (place != NULL) {
+        memcpy(place, t->numbers, sizeof(uint64_t));
         loop->calls[t->numbers[0]].fates[t->sends[0].node] = LOOP_SENT;
         return;
     }

@@ -4,6 +4,9 @@
  * The thread then waits for up to LINGER_MS, so that small records are batched. Finally, it calls
  * peer_handle_tend() to write the buffers and report progress. An idle handle causes no wake-ups.
  *
+ * The thread also releases the lent records that no call has released, and trims the process's
+ * cache of buffers.
+ *
  * The thread exists while any handle is open. A forked child does not inherit it. */
 #pragma once
 
@@ -11,6 +14,7 @@
 
 #include "clients/c/peers/peer_handle.h"
 #include "clients/c/peers/posix/peer_port_posix.h"
+#include "clients/c/peers/posix/releases_posix.h"
 
 enum background_state {
     BACKGROUND_STOPPED,
@@ -19,11 +23,12 @@ enum background_state {
     BACKGROUND_DUE, /* The thread will soon do its work. */
 };
 
-/* A handle's share of the thread. Initialize this with zeros, except for the first five fields. */
+/* A handle's share of the thread. Initialize this with zeros, except for the first six fields. */
 struct background {
     pthread_mutex_t *mutex; /* The handle's lock, which protects this struct. */
     struct peer_handle *core;
     struct peer_port *port;
+    struct releases *releases;
     void (*on_tended)(void *owner); /* Called with the lock held, after peer_handle_tend(). */
     void *owner;
     enum background_state state;
@@ -45,6 +50,9 @@ int64_t background_next_linger_us(
  * false with errno set on failure. A forked child must not call background_stop(). */
 bool background_start(struct background *b);
 void background_stop(struct background *b);
+
+/* Returns the process's cache of buffers, which is open while the thread exists. */
+struct peer_buffers *background_buffers(void);
 
 /* Wakes the thread if a call may have left work for it. The caller holds the lock. */
 void background_notify(struct background *b);

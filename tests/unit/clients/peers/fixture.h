@@ -169,3 +169,17 @@ static inline uint64_t await_giving_up(void)
     assert_int_equal(rc, WEFT_AGAIN);
     return node.now_ms - began_ms;
 }
+
+/* Completes the fast path of a send. Returns false if the record has got no place. */
+static inline bool fill_place(uint8_t *place, struct bytes record)
+{
+    if (place != NULL) {
+        memcpy(place, record.data, record.size);
+    }
+    return place != NULL;
+}
+
+static inline bool append_record(int thread, uint64_t to, struct bytes record)
+{
+    return fill_place(peer_handle_reserve(&h, &node.threads[thread], to, record, false), record);
+}

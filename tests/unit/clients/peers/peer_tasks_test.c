@@ -46,7 +46,8 @@ static int send_message(
 {
     struct peer_send send = {.node = to, .kind = kind, .content = body};
 
-    if (kind == SHUFFLE_ENVELOPE_RECORD && peer_task_append(&tasks[task], to, body)) {
+    if (kind == SHUFFLE_ENVELOPE_RECORD &&
+            fill_place(peer_task_reserve(&tasks[task], to, body), body)) {
         return WEFT_OK;
     }
     return ask(task, (struct peer_call){.kind = PEER_CALL_SEND, .sends = &send, .sends_count = 1});
