@@ -114,6 +114,10 @@ size_t weft_embedded_count_peers(const struct weft_embedded *node);
  * In a forked child, it does nothing. */
 void weft_embedded_stop(struct weft_embedded *node);
 
+/* Works like weft_embedded_stop, but does not wait for the handles that are still open, in any
+ * process. The cluster sees them end as if their programs had exited. */
+void weft_embedded_stop_now(struct weft_embedded *node);
+
 #ifdef __GNUC__
 #pragma GCC visibility pop
 #endif
