@@ -43,6 +43,6 @@ endif()
 
 include(embedded/library.cmake)
 
-if(PROJECT_IS_TOP_LEVEL AND NOT WEFT_STATIC)
+if(PROJECT_IS_TOP_LEVEL AND NOT WEFT_STATIC AND NOT SKBUILD)
     include(packaging/install_libraries.cmake)
 endif()

@@ -73,16 +73,6 @@ set(CPACK_COMPONENT_LIBWEFT-EMBEDDED-DEV_DEPENDS libweft-embedded0 libweft-dev)
 # The Python library is only part of its package, for which the target `python` must be built.
 if(TARGET weft_python AND python_suffix STREQUAL .abi3.so)
     list(APPEND CPACK_COMPONENTS_ALL python3-weft)
-    set(component COMPONENT python3-weft EXCLUDE_FROM_ALL)
-    set(modules lib/python3/dist-packages)
-    install(TARGETS weft_python LIBRARY DESTINATION ${modules}/weft ${component})
-    install(DIRECTORY clients/python/src/weft DESTINATION ${modules} ${component}
-        FILES_MATCHING REGEX "\\.(pyi?|sql|typed)$" PATTERN __pycache__ EXCLUDE)
-    # With this metadata, pip will not fetch the unrelated package "weft" from PyPI.
-    file(CONFIGURE OUTPUT METADATA
-        CONTENT "Metadata-Version: 2.1\nName: weft\nVersion: ${PROJECT_VERSION}+cluster\n")
-    install(FILES ${PROJECT_BINARY_DIR}/METADATA
-        DESTINATION ${modules}/weft-${PROJECT_VERSION}+cluster.dist-info ${component})
 endif()
 set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_NAME python3-weft)
 set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_SECTION python)

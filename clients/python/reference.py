@@ -21,10 +21,11 @@ WIDTH = 100
 MANUAL = pathlib.Path(__file__).resolve().parents[2] / "docs"
 # Peers come first, then groups, and then sources and sinks. Any other names of a module follow in
 # the order of the source.
-ORDER = ["connect", "Node", "Peers", "Message", "Barrier", "Group", "Producer", "Source", "Batches",
-         "Batch", "Sink", "Mark", "Outcome", "Keys", "Changes", "partition_of", "WeftError",
-         "NoNodeError", "PeerError", "AbsentPeerError", "LostMessagesError", "NodeStoppingError",
-         "PausedSendersError", "EndOfMessagesError", "GroupError", "StreamError", "LeftOutError"]
+ORDER = ["start", "connect", "Node", "EmbeddedNode", "Peers", "Message", "Barrier", "Group",
+         "Producer", "Source", "Batches", "Batch", "Sink", "Mark", "Outcome", "Keys", "Changes",
+         "partition_of", "WeftError", "NoNodeError", "PeerError", "AbsentPeerError",
+         "LostMessagesError", "NodeStoppingError", "PausedSendersError", "EndOfMessagesError",
+         "GroupError", "StreamError", "LeftOutError"]
 # The same for the members of a class.
 MEMBER_ORDER = ["peers", "group", "source", "batches", "sink", "send", "send_to", "send_many",
                 "fan_out_barrier", "recv", "drain", "barrier", "finish", "wait_for_commit", "text",
@@ -42,16 +43,16 @@ Begin with [the guide](../../clients/python/README.md). The rules for [errors](#
 
 def public_members(parent: griffe.Object) -> list[griffe.Object]:
     """Returns the members to describe. Attributes other than properties are omitted, because
-    the docstring of their class describes them."""
+    the docstring of their class or module describes them."""
     members = [member.final_target if member.is_alias else member
                for name, member in parent.all_members.items()
                if member.is_public and not name.startswith("_") and not member.is_module]
+    members = [member for member in members
+               if not member.is_attribute or "property" in member.labels]
     if parent.is_module:
         return sorted(members, key=lambda member: (ORDER + [member.name]).index(member.name))
-    return sorted((member for member in members
-                   if not member.is_attribute or "property" in member.labels),
-                  key=lambda member: ((MEMBER_ORDER + [member.name]).index(member.name),
-                                      member.lineno))
+    return sorted(members, key=lambda member: ((MEMBER_ORDER + [member.name]).index(member.name),
+                                               member.lineno))
 
 
 def parameters(function: griffe.Object) -> Iterator[str]:
@@ -132,12 +133,12 @@ def describe(member: griffe.Object, path: str, level: int) -> Iterator[str]:
 def main() -> None:
     weft = griffe.load("weft", search_paths=[pathlib.Path(__file__).parent / "src"],
                        allow_inspection=False)
-    modules = [weft, weft["postgres"], weft["sqlalchemy"], weft["django"]]
+    modules = [weft, weft["postgres"], weft["sqlalchemy"], weft["django"], weft["testing"]]
     contents = "\n".join(
         f"- {link(module.path)}: "
         + ", ".join(link(f"{module.path}.{member.name}") for member in public_members(module)
                     if not is_error(member))
-        for module in modules)
+        for module in modules).removesuffix(": ")  # The last module has only its docstring.
     paragraphs = [text for module in modules for text in describe(module, module.path, 2)]
     # Describing all members checks that they have docstrings.
     heading, differences, *_ = describe(weft["aio"], "weft.aio", 2)

@@ -53,7 +53,7 @@ ARROWS = {
     "clients/c/groups": ["clients/c"],
     "clients/c/peers": ["clients/c"],
     "clients/c/peers/posix": ["clients/c/peers"],
-    "clients/python/native": ["clients/c"],
+    "clients/python/native": ["clients/c", "embedded"],
     "shuffle/control": ["base/text", "shuffle/exactly_once/tables"],
     "shuffle/checkpoint/state": ["shuffle/control"],
     "shuffle/checkpoint/participant": ["shuffle/checkpoint/state"],

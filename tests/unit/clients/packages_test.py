@@ -12,9 +12,8 @@ import zipfile
 SOURCE = pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"
 # A part is a package or a module directly in `weft`. The lowest comes first.
 ORDER = ["_native", "_base", "_protocol", "_streams", "_peer_messages", "_peers", "_group",
-         "_sources", "_sinks",
-         "_batches", "_client", "aio", "postgres", "sqlalchemy", "django",
-         "__init__"]
+         "_sources", "_sinks", "_batches", "_keeper", "_client", "aio", "postgres", "sqlalchemy",
+         "django", "testing", "__init__"]
 
 
 def imported_names(text, package):
