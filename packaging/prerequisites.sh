@@ -245,7 +245,7 @@ need_tool() {
         ;;
     nginx) need_server nginx usr/sbin/nginx ;;
     logrotate) need_server logrotate usr/sbin/logrotate ;;
-    asyncio | duckdb | flask | http-clients | orms | python-servers) need_from_pip "$1" ;;
+    asyncio | duckdb | flask | http-clients | orms | pytest | python-servers) need_from_pip "$1" ;;
     readers) need_from_pip readers --no-compile ;; # The tests import only a small part of them.
     postgresql) need_postgresql ;;
     aegis) need_aegis ;;

@@ -1,6 +1,8 @@
 """Abuses a Python peer on a lone node, and exits with 0 if nothing is lost, leaked or broken.
 
 usage: engine_stress.py FUNCTION [COUNT]
+
+If the variable EMBEDS_NODE is set, that node is in this process.
 """
 
 import asyncio
@@ -21,7 +23,12 @@ import weft
 import weft.aio
 
 warnings.simplefilter("ignore")
-node, stages = weft.connect(), (f"stress.{os.getpid()}.{n}" for n in itertools.count())
+if "EMBEDS_NODE" in os.environ:
+    node = weft.start(settings={"node.id": 1, "gossip.bind": "127.0.0.1:0",
+                                "shuffle.bind": "127.0.0.1:0", "log.level": "error"})
+else:
+    node = weft.connect()
+stages = (f"stress.{os.getpid()}.{n}" for n in itertools.count())
 chance = random.Random(1)
 
 

@@ -67,6 +67,7 @@ NEEDS = {
     "prometheus": Need("Prometheus", "command -v prometheus && command -v promtool", "prometheus"),
     "browser": Need("Chromium and its driver", "command -v chromedriver", "chromium-driver"),
     "asyncio": Need("uvloop, FastAPI and uvicorn", "test -d build/asyncio", "asyncio"),
+    "pytest": Need("pytest", "test -d build/pytest", "pytest"),
     "flask": Need("Flask and Gunicorn", "test -d build/flask", "flask"),
     "http_clients": Need("requests and httpx", "test -d build/http-clients", "http-clients"),
     "python_servers": Need("gevent, eventlet and uWSGI", "test -d build/python-servers",
