@@ -156,6 +156,12 @@ FUNCTION = re.compile(
     r"^(?!static|typedef)[a-z][\w *]*?(\w+)\([^;{}]*?(;|\n\{)", re.MULTILINE)
 
 
+def top_of(folder):
+    """Returns the top-level folder. Python's library counts as one of its own, because it contains
+    the embedded node, which in turn uses the C library."""
+    return "clients/python" if folder.startswith("clients/python/") else folder.partition("/")[0]
+
+
 def reachable(arrows):
     """Maps each folder to all that it may include.
 
@@ -163,8 +169,8 @@ def reachable(arrows):
     """
     top_level = graphlib.TopologicalSorter()
     for folder, ends in arrows.items():
-        top = folder.partition("/")[0]
-        top_level.add(top, *{end.partition("/")[0] for end in ends} - {top})
+        top = top_of(folder)
+        top_level.add(top, *set(map(top_of, ends)) - {top})
     top_level.prepare()
     allowed = {}
     for folder in graphlib.TopologicalSorter(arrows).static_order():
