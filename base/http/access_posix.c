@@ -55,22 +55,27 @@ bool access_is_direct(const struct http_connection *c)
            access_is_safe_host(http_header(c, "Host")) && !is_proxied;
 }
 
-bool access_has_token(const struct http_connection *c, const char *token)
+struct bytes access_bearer_token(const struct http_connection *c)
 {
     static const char scheme[] = "Bearer ";
     const char *given = http_header(c, "Authorization");
-    size_t size = strlen(token);
+
+    if (given == NULL || strncasecmp(given, scheme, sizeof(scheme) - 1) != 0) {
+        return bytes_text("");
+    }
+    return bytes_text(given + sizeof(scheme) - 1);
+}
+
+bool access_has_token(const struct http_connection *c, const char *token)
+{
+    struct bytes given = access_bearer_token(c);
     unsigned difference = 0;
 
-    if (size == 0 || given == NULL || strncasecmp(given, scheme, sizeof(scheme) - 1) != 0) {
+    if (given.size == 0 || given.size != strlen(token)) {
         return false;
     }
-    given += sizeof(scheme) - 1;
-    if (strlen(given) != size) {
-        return false;
-    }
-    for (size_t i = 0; i < size; i++) {
-        difference |= (unsigned char)(given[i] ^ token[i]);
+    for (size_t i = 0; i < given.size; i++) {
+        difference |= given.data[i] ^ (uint8_t)token[i];
     }
     return difference == 0;
 }

@@ -10,6 +10,9 @@ bool access_is_safe_host(const char *host);
  * has no Host header that could result from DNS rebinding. It may come from any user. */
 bool access_is_direct(const struct http_connection *c);
 
+/* Returns the bearer token of the request, which is empty if there is none. */
+struct bytes access_bearer_token(const struct http_connection *c);
+
 /* Returns true if the request contains this bearer token. An empty token matches nothing. The
  * comparison takes the same time wherever the tokens differ. */
 bool access_has_token(const struct http_connection *c, const char *token);

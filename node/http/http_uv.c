@@ -18,7 +18,6 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/http/answer.h"
-#include "node/http/metrics_token.h"
 
 enum {
     FLUSH_TURNS = 8,
@@ -32,6 +31,7 @@ struct admin_call {
     /* The requested resource, or NULL until the request has been accepted. */
     const struct admin_resource *resource;
     char methods[ADMIN_METHODS_BYTES]; /* The methods that the path allows. */
+    enum token_kind token; /* The token that the request has brought. */
     bool is_answering;
     bool is_too_large; /* The request body exceeds ADMIN_BODY_BYTES. */
     uint8_t *body;
@@ -186,26 +186,26 @@ static enum MHD_Result respond_answer(struct admin_call *call)
 
 /* --- access --- */
 
-static bool has_metrics_token(const struct admin_call *call)
+/* Wipes the request's token, which would otherwise remain in freed memory. */
+static void read_token(struct admin_call *call)
 {
-    char token[METRICS_TOKEN_BYTES];
-    bool has_token;
+    struct bytes given = access_bearer_token(&call->http);
 
-    metrics_token_derive(call->self->token, token);
-    has_token = access_has_token(&call->http, token);
-    keyring_wipe(token, sizeof(token));
-    return has_token;
+    call->token = tokens_identify(&call->self->tokens, given);
+    if (given.size > 0) {
+        keyring_wipe((uint8_t *)given.data, given.size); /* It lies in the server's buffer. */
+    }
 }
 
 static bool is_allowed(const struct admin_call *call, enum admin_access access)
 {
     const struct admin_http *self = call->self;
 
-    if (access == ADMIN_PROBE || access_has_token(&call->http, self->token)) {
+    if (access == ADMIN_PROBE || call->token == TOKEN_ADMIN) {
         return true;
     }
-    if (self->token[0] != '\0') {
-        return access == ADMIN_METRICS && has_metrics_token(call);
+    if (self->tokens.are_set) {
+        return access == ADMIN_METRICS && call->token == TOKEN_METRICS;
     }
     if (access == ADMIN_METRICS) {
         return !addr_is_loopback(&self->bound) || access_is_direct(&call->http);
@@ -216,7 +216,7 @@ static bool is_allowed(const struct admin_call *call, enum admin_access access)
 
 static enum MHD_Result respond_denied(struct admin_call *call)
 {
-    if (call->self->token[0] != '\0') {
+    if (call->self->tokens.are_set) {
         return respond_error(call, MHD_HTTP_UNAUTHORIZED,
                 "this request needs the header \"Authorization: Bearer TOKEN\", with the token "
                 "from admin.token_file; /metrics also accepts the SHA-256 of \"metrics:TOKEN\"");
@@ -445,6 +445,7 @@ static enum MHD_Result on_header(struct http_connection *c, const char *path, co
     struct admin_call *call = (struct admin_call *)c;
     const struct admin_resource *resource = admin_resource_find(method, path);
 
+    read_token(call);
     if (resource == NULL) {
         return respond_not_found(call, path);
     }

@@ -32,6 +32,7 @@
 #include "base/trust_posix.h"
 #include "conf/conf.h"
 #include "node/core/node.h"
+#include "node/http/tokens.h"
 #include "node/http/resource.h"
 #include "shuffle/link/accept_uv.h"
 
@@ -59,7 +60,7 @@ struct admin_http {
     void (*on_turn)(void *owner); /* Called after events were passed to the node. */
     void (*on_failed)(void *owner, const char *why); /* Called if the server cannot start. */
     void *owner;
-    char token[CONF_TOKEN_BYTES]; /* If it is empty, no token is accepted. */
+    struct tokens tokens;
     struct trust *trust; /* Decides who may read if there is no token. */
     double start_s; /* When the process started, in seconds since 1970. */
 
@@ -80,7 +81,7 @@ struct admin_http {
 /* Loads libmicrohttpd before the first connection needs it. An error ends with the remedy. */
 int admin_http_load(struct error *err);
 
-/* Listens at `at`. The caller sets the callbacks, `owner`, `token` and `trust`. */
+/* Listens at `at`. The caller sets the callbacks, `owner`, `tokens` and `trust`. */
 int admin_http_init(
         struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err);
 

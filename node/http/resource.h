@@ -15,7 +15,7 @@
  * requests over loopback. Because many proxies do not identify themselves, a node that has a
  * token always requires one, except for the probes.
  *
- * The metrics have a token of their own (metrics_token.h), because a collector would otherwise
+ * The metrics have a token of their own (tokens.h), because a collector would otherwise
  * hold, and send over plain HTTP, the secret that can stop the node. */
 #pragma once
 
