@@ -4,7 +4,7 @@
 # In the help, each command and each flag begins an indented line.
 _weft_commands() {
     weft "$@" --help 2>/dev/null |
-        sed -n "s/^  ${1:+$1 }\([a-z][a-z-]*\) .*/\1/p" | sort -u
+        sed -n "/^usage:/,\$s/^  ${1:+$1 }\([a-z][a-z-]*\) .*/\1/p" | sort -u
 }
 
 # A command's help abbreviates the common flags in one line, and `weft --help` has their full names.

@@ -18,8 +18,6 @@
 #include "base/error.h"
 #include "conf/conf.h"
 
-#define CLI_PEERS_TOPIC "peers"
-
 enum cli_verb_id {
     CLI_DEV,
     CLI_RUN,
@@ -212,7 +210,10 @@ const char *cli_source_names(const struct cli *cli);
 
 bool cli_is_json(const struct cli *cli);
 
-/* Prints the help for the program, a group of verbs, or one verb. */
+/* Returns the help on a subject that is not a command, such as "peers", or NULL. */
+const char *cli_help_topic(const char *name);
+
+/* Prints the help for the program, a topic, a group of verbs, or one verb. */
 void cli_help(const struct cli *cli, FILE *out);
 
 extern const struct cli_flag cli_flags[CLI_FLAGS];

@@ -27,30 +27,68 @@ static const char page[] = {
 
 static const char more[] = "<!--more-->";
 
-static const char peers_topic[] =
-        "Peers are copies of your program that send records and barriers to each other by node "
-        "id. Each copy opens the same stage on its own node. If a copy is lost, the others keep "
-        "running, and learn which messages may be missing.\n\n"
-        "A peer uses the library for C, Python or Rust. These commands start and inspect peers:\n\n"
-        "  weft dev -- PROGRAM   runs three nodes here, each with a copy of PROGRAM\n"
-        "  weft run -- PROGRAM   runs one node, with one copy\n"
-        "  weft stages [STAGE]   shows the state and the rates of each peer\n\n"
-        "For a tutorial, see docs/learn/peers.md. The guarantees are in docs/reference/peers.md.";
+/* The subjects of `weft help` that are not commands. */
+static const struct {
+    const char *name;
+    const char *text;
+} topics[] = {
+        {"peers", "Peers are copies of your program that send records and barriers to each other "
+                  "by node "
+                  "id. Each copy opens the same stage on its own node. If a copy is lost, the "
+                  "others keep "
+                  "running, and learn which messages may be missing.\n\n"
+                  "A peer uses the library for C, Python or Rust. These commands start and inspect "
+                  "peers:\n\n"
+                  "  weft dev -- PROGRAM   runs three nodes here, each with a copy of PROGRAM\n"
+                  "  weft run -- PROGRAM   runs one node, with one copy\n"
+                  "  weft stages [STAGE]   shows the state and the rates of each peer\n\n"
+                  "For a tutorial, see docs/learn/peers.md. The guarantees are in "
+                  "docs/reference/peers.md."},
+        {"groups", "A group is a fixed number of programs, one on each node, that compute in "
+                   "rounds. A round "
+                   "ends when every member has received all records of that round. If a member is "
+                   "lost, all "
+                   "members fail, and you restart them.\n\n"
+                   "A member uses the library for C or Python. These commands start and inspect "
+                   "groups:\n\n"
+                   "  weft dev -- PROGRAM   runs three nodes here, each with a copy of PROGRAM\n"
+                   "  weft run -- PROGRAM   runs one node, with one copy\n"
+                   "  weft stages [GROUP]   shows the members, and for whom they wait\n\n"
+                   "For a tutorial, see docs/learn/pagerank.md. The rules are in "
+                   "docs/reference/groups.md."},
+        {"settings", "A node reads its settings when it starts. Each of these sources overrides "
+                     "the ones "
+                     "before it:\n\n"
+                     "  weft run -c weft.ini        an INI file, by default /etc/weft/weft.ini\n"
+                     "  WEFT_NODE_ID=1 weft run     a variable, whose name is WEFT_SECTION_NAME\n"
+                     "  weft run -s node.id=1       a flag\n\n"
+                     "To check the settings and print the value of each, run weft check-config "
+                     "--show. For their "
+                     "meanings, see docs/reference/settings.md."},
+};
 
-/* The sections of `weft --help`. Each list of commands ends with CLI_VERBS. */
+/* The sections of `weft --help`. Each list of commands ends with CLI_VERBS. A section may end with
+ * one line for a group of commands that few users need. */
 static const struct {
     const char *heading;
     enum cli_verb_id verbs[CLI_VERBS];
+    const char *group;
+    const char *group_summary;
 } sections[] = {
-        {"Run nodes", {CLI_DEV, CLI_RUN, CLI_LEAVE, CLI_FORGET_NODE, CLI_CHECK_CONFIG, CLI_VERBS}},
-        {"Send and process records", {CLI_SEND, CLI_RECV, CLI_PIPE, CLI_OWNER, CLI_FORGET_SOURCE,
-                                             CLI_FORGET_PARTITION, CLI_FORGET_STAGE, CLI_VERBS}},
-        {"Inspect the cluster", {CLI_MEMBERS, CLI_STAGES, CLI_INFO, CLI_HEALTH, CLI_VERBS}},
-        {"Share small values between nodes (the KV store)",
-                {CLI_KV_GET, CLI_KV_SET, CLI_KV_DEL, CLI_KV_LS, CLI_KV_WATCH, CLI_VERBS}},
-        {"Manage encryption", {CLI_KEYS_GEN, CLI_KEYS_LIST, CLI_KEYS_ADD, CLI_KEYS_USE,
-                                      CLI_KEYS_REMOVE, CLI_KEYS_ROTATE, CLI_VERBS}},
-        {"Other commands", {CLI_BARRIER, CLI_SIM, CLI_VERSION, CLI_VERBS}},
+        {.heading = "Run nodes",
+                .verbs = {CLI_DEV, CLI_RUN, CLI_LEAVE, CLI_CHECK_CONFIG, CLI_VERBS},
+                .group = "keys",
+                .group_summary = "generate and replace the keys that encrypt the traffic"},
+        {.heading = "Send and process records",
+                .verbs = {CLI_SEND, CLI_RECV, CLI_PIPE, CLI_OWNER, CLI_VERBS}},
+        {.heading = "Inspect the cluster",
+                .verbs = {CLI_MEMBERS, CLI_STAGES, CLI_INFO, CLI_HEALTH, CLI_VERBS}},
+        {.heading = "Share small values between nodes (the KV store)",
+                .verbs = {CLI_KV_GET, CLI_KV_SET, CLI_KV_DEL, CLI_KV_LS, CLI_KV_WATCH, CLI_VERBS}},
+        {.heading = "Other commands",
+                .verbs = {CLI_BARRIER, CLI_SIM, CLI_VERSION, CLI_VERBS},
+                .group = "forget",
+                .group_summary = "remove a lost node, or the state of a source or stage"},
 };
 
 static bool begins(const char *text, const char *prefix)
@@ -146,9 +184,9 @@ static const char *find_flag(const char *command, const struct cli_flag *flag)
 
 /* --- the help --- */
 
-static void print_summary(FILE *out, const struct cli_verb *verb)
+static void print_summary(FILE *out, const char *name, const char *summary)
 {
-    (void)fprintf(out, "  %-*s %s\n", VERB_COLUMN, verb->name, verb->summary);
+    (void)fprintf(out, "  %-*s %s\n", VERB_COLUMN, name, summary);
 }
 
 static void print_flag(FILE *out, const char *command, const struct cli_flag *flag)
@@ -199,24 +237,29 @@ static void print_common_flags(FILE *out, const struct cli_flag_list *list)
 static void print_program(FILE *out)
 {
     columns_put_wrapped(out, LINE_COLUMNS, "", 0,
-            "Weft connects the copies of your program across machines, without a broker. Peers "
-            "send to a node, the members of a group send to a rank in rounds, and sources send to "
-            "the sink that owns a key, which can commit each record exactly once. Peers and groups "
-            "use a library for C or Python, and peers also one for Rust; see weft help peers. To "
-            "try Weft out, run weft dev.");
+            "Weft connects the copies of your program across machines, without a broker. To try "
+            "it, "
+            "run these commands in three terminals:\n\n"
+            "  weft dev                       starts three nodes on this machine\n"
+            "  weft recv words                waits for records, and prints them\n"
+            "  echo hello | weft send words   sends one record");
     (void)fputs("\nusage: weft COMMAND [ARGUMENT…] [FLAG…]\n", out);
     for (size_t i = 0; i < COUNT_OF(sections); i++) {
         (void)fprintf(out, "\n%s:\n", sections[i].heading);
         for (const enum cli_verb_id *id = sections[i].verbs; *id != CLI_VERBS; id++) {
-            print_summary(out, &cli_verbs[*id]);
+            print_summary(out, cli_verbs[*id].name, cli_verbs[*id].summary);
+        }
+        if (sections[i].group != NULL) {
+            print_summary(out, sections[i].group, sections[i].group_summary);
         }
     }
     print_flags(out, NULL, &cli_common_flags);
     print_flag(out, NULL, &cli_flags[CLI_PROGRAM_VERSION]);
     columns_put_wrapped(out, LINE_COLUMNS, "", 0,
             "\nFlags may come before or after the arguments. Everything after "
-            "-- is an argument. Run weft COMMAND --help for the details of a "
-            "command. Paths that begin with docs/ are pages of the manual. They are in the source "
+            "-- is an argument. Run weft help COMMAND for the details of a "
+            "command, or weft help with one of the topics settings, peers and groups. Paths that "
+            "begin with docs/ are pages of the manual. They are in the source "
             "tree, and are installed in PREFIX/share/doc/weft, where PREFIX is usually /usr or "
             "/usr/local.\n\n"
             "The exit code is 0 for success, 1 for failure or a negative "
@@ -235,7 +278,7 @@ static void print_group(FILE *out, const char *group)
         const struct cli_verb *verb = &cli_verbs[id];
 
         if (strncmp(verb->name, group, strlen(group)) == 0) {
-            print_summary(out, verb);
+            print_summary(out, verb->name, verb->summary);
             example = example == NULL ? verb->example : example;
         }
     }
@@ -264,12 +307,22 @@ static void print_verb(FILE *out, enum cli_verb_id id)
     (void)fprintf(out, "For the details, see man weft.\n\nexample: %s\n", verb->example);
 }
 
+const char *cli_help_topic(const char *name)
+{
+    for (size_t i = 0; i < COUNT_OF(topics); i++) {
+        if (strcmp(topics[i].name, name) == 0) {
+            return topics[i].text;
+        }
+    }
+    return NULL;
+}
+
 void cli_help(const struct cli *cli, FILE *out)
 {
     if (cli->has_verb) {
         print_verb(out, cli->verb);
-    } else if (cli->group != NULL && strcmp(cli->group, CLI_PEERS_TOPIC) == 0) {
-        columns_put_wrapped(out, LINE_COLUMNS, "", 0, peers_topic);
+    } else if (cli->group != NULL && cli_help_topic(cli->group) != NULL) {
+        columns_put_wrapped(out, LINE_COLUMNS, "", 0, cli_help_topic(cli->group));
     } else if (cli->group != NULL) {
         print_group(out, cli->group);
     } else {

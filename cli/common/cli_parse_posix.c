@@ -389,8 +389,8 @@ static int find_verb(struct parse *p)
                        : error_set(p->err, ERR_INVALID,
                                  "a command is missing; weft --help lists them");
     }
-    if (cli->flag[CLI_HELP].given && strcmp(p->argv[0], CLI_PEERS_TOPIC) == 0) {
-        cli->group = CLI_PEERS_TOPIC;
+    if (cli->flag[CLI_HELP].given && cli_help_topic(p->argv[0]) != NULL) {
+        cli->group = p->argv[0];
         return 0;
     }
     if (!is_group(p->argv[0])) {

@@ -442,7 +442,9 @@ static int run_cluster(struct dev *d)
     }
     if (started == 0) {
         warn_of_variables();
-        print_summary(d);
+        if (!d->programs.cli->flag[CLI_QUIET].given) {
+            print_summary(d);
+        }
         dev_cluster_ready(&d->cluster);
         while (wait_for_stop_signal(d) == 0) {
             watch_nodes(d, stdout);

@@ -157,6 +157,12 @@ class DevCluster(DevTest):
         self.assertFalse(any(map(is_running, pids)))
         self.assertEqual(list(self.dir.glob("weft-dev/*.pid")), [])
 
+    def test_quiet_cluster_prints_no_summary(self):
+        dev = self.spawn("weft", "dev", "-q")
+        self.shell("weft members --wait 3 --timeout 1m")
+        dev.send_signal(signal.SIGTERM)
+        self.assertNotIn("is running", self.finish(dev))
+
     def test_a_command_waits_for_a_cluster_that_is_starting(self):
         dev = self.spawn("weft", "dev")
         wait_until("the settings", (self.dir / "weft-dev/1.ini").exists, LIMIT_S)

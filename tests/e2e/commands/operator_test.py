@@ -98,9 +98,12 @@ class MixedUpOperator(ClusterTest):
     def test_the_help_of_all_commands_is_as_reviewed(self):
         """A flag can borrow its description, so an edit of the man page can change other help."""
         texts = [weft("--help").stdout.decode()]
-        for command in re.findall(r"^  ([a-z-]+(?: [a-z]+)?) +[a-z]", texts[0], re.M):
-            texts.append(weft(*command.split(), "--help").stdout.decode())
-        texts.append(weft("help", "peers").stdout.decode())
+        for text in texts:  # The help of a group of commands lists further commands.
+            if " COMMAND " in text:
+                for command in re.findall(r"^  (?!weft)([a-z-]+(?: [a-z]+)?) +[a-z]",
+                                          text.partition("usage:")[2], re.M):
+                    texts.append(weft(*command.split(), "--help").stdout.decode())
+        texts += [weft("help", topic).stdout.decode() for topic in ("peers", "groups", "settings")]
         reviewed = pathlib.Path(__file__).with_name("help.txt")
         printed = pathlib.Path(BUILD, reviewed.name)
         printed.write_text("\n----\n\n".join(texts), encoding="utf-8")

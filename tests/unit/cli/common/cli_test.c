@@ -384,15 +384,26 @@ static void read_help(const char *text)
 
 TEST(the_help_lists_every_verb)
 {
-    read_help("weft --help");
     for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
+        read_help("weft --help");
+        if (strncmp(cli_verbs[id].name, "keys ", strlen("keys ")) == 0) {
+            assert_contains(help, "\n  keys ");
+            read_help("weft help keys");
+        } else if (strncmp(cli_verbs[id].name, "forget ", strlen("forget ")) == 0) {
+            assert_contains(help, "\n  forget ");
+            read_help("weft help forget");
+        }
         assert_contains(help, cli_verbs[id].name);
         assert_contains(help, cli_verbs[id].summary);
     }
 }
 
-TEST(the_help_has_a_topic_for_peers)
+TEST(the_help_has_topics_that_are_not_commands)
 {
+    read_help("weft help settings");
+    assert_contains(help, "docs/reference/settings.md");
+    read_help("weft help groups");
+    assert_contains(help, "docs/learn/pagerank.md");
     read_help("weft help peers");
     assert_contains(help, "docs/learn/peers.md");
 }
