@@ -1,6 +1,6 @@
 /* Waits for the network: a full connection is no fault, and a stuck connection is a stall. */
 #include "node/monitor/pipeline/gather.h"
-#include "tests/sim/node/requests.h"
+#include "tests/sim/monitor/golden.h"
 
 TEST_SET(extended);
 
@@ -45,7 +45,7 @@ static void expect_harmless_congestion(bool commits)
     for (uint64_t node = 1; node <= 3; node++) {
         assert_int_equal(logged(node, "for 10 s"), 0);
     }
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(full_connection_does_not_stall_an_at_most_once_stage)
@@ -71,7 +71,7 @@ TEST(hung_sink_is_blamed_while_another_stage_fills_the_connection)
     world_run(w, 40000);
     assert_contains(expect_stages(w, FULL), "stage hung on node 3, which is not reading");
     assert_int_equal(logged(2, "stage hung has been stalled"), 1);
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(stuck_connection_stalls_a_stage_of_either_mode)
@@ -86,7 +86,7 @@ TEST(stuck_connection_stalls_a_stage_of_either_mode)
         world_run(w, SHUFFLE_ANSWER_MAX_MS + 7000);
         assert_contains(expect_stages(w, "a wrong MTU"), "\"state\":\"stalled\"");
         assert_int_equal(logged(2, "is not reading"), 0);
-        story_end(w);
+        golden_end(w);
     }
 }
 
@@ -107,5 +107,5 @@ TEST(late_checkpoints_and_a_late_shutdown_name_the_full_connection)
     world_apply(w, 2, WORLD_STOP);
     world_run(w, 9000);
     assert_int_equal(logged(2, "draining ended while waiting for the network"), 1);
-    story_end(w);
+    golden_end(w);
 }

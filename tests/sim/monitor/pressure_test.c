@@ -1,7 +1,7 @@
 /* A node that lacks processor time is named in place of the network or its disk. */
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/gather.h"
-#include "tests/sim/node/requests.h"
+#include "tests/sim/monitor/golden.h"
 
 TEST_SET(extended);
 
@@ -46,7 +46,7 @@ static void expect_blame_to_follow_the_pressure(struct world *w, const char *usu
     expect_cause(w, STARVED, usual_cause);
     run_with_pressure(w, 0);
     expect_cause(w, usual_cause, NODE_STARVED_TEXT);
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(starved_node_is_named_instead_of_a_full_connection)
@@ -75,5 +75,5 @@ TEST(pressure_alone_is_no_fault)
     expect_answer(w, 3, "{\"cmd\":\"health\"}", 0, "this node " NODE_STARVED_TEXT);
     assert_true(exports(w, 3, "weft_processor_pressure_seconds_total 9"));
     expect_cause(w, "\"state\":\"idle\"", NODE_STARVED_TEXT);
-    story_end(w);
+    golden_end(w);
 }

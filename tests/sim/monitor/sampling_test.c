@@ -1,5 +1,5 @@
 /* The periodic samples of the stages, and the metric and timeline that are made from them. */
-#include "tests/sim/node/requests.h"
+#include "tests/sim/monitor/golden.h"
 
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
@@ -17,7 +17,7 @@ TEST(cluster_without_stages_is_not_sampled)
         assert_int_equal(world_node(w, node)->gatherings_count, 0);
         assert_int_equal(node_value_of(world_node(w, node), node, NODE_SAMPLING_KEY).size, 0);
     }
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(one_node_samples_for_all_and_is_replaced_when_it_dies)
@@ -34,7 +34,7 @@ TEST(one_node_samples_for_all_and_is_replaced_when_it_dies)
     world_run(w, 2 * SAMPLE_EXPIRY_MS);
     assert_true(exports(w, 2, STATE("idle")));
     assert_true(exports(w, 3, STATE("idle")));
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(stage_that_only_one_node_knows_is_exported_by_all)
@@ -44,7 +44,7 @@ TEST(stage_that_only_one_node_knows_is_exported_by_all)
     world_source(w, &(struct world_source_options){.node = 3, .stage = "s", .sinks = 1});
     world_run(w, SAMPLE_EXPIRY_MS);
     assert_true(exports(w, 1, STATE("stalled")));
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(records_that_a_pipe_has_set_aside_are_exported)
@@ -57,7 +57,7 @@ TEST(records_that_a_pipe_has_set_aside_are_exported)
     world_run(w, SAMPLE_EXPIRY_MS);
     assert_true(exports(w, 1, "weft_stage_failed_records{stage=\"s\"} 3\n"));
     assert_true(exports(w, 2, STATE("failing")));
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(each_side_of_a_partition_samples_until_it_heals)
@@ -80,7 +80,7 @@ TEST(each_side_of_a_partition_samples_until_it_heals)
     world_run(w, 2 * SAMPLE_EXPIRY_MS);
     assert_int_equal(world_node(w, 2)->gatherings_count, gatherings);
     assert_true(exports(w, 2, STATE("idle")));
-    story_end(w);
+    golden_end(w);
 }
 
 /* --- the timeline --- */
@@ -98,7 +98,7 @@ TEST(timeline_lists_a_fault_its_end_and_the_rates)
     json = expect_answer(w, 2, "{\"cmd\":\"timeline\"}", 0, "\"rate_in\":10,\"rate_out\":10,");
     assert_contains(json, "\"state\":\"stalled\",\"previous\":\"idle\",\"cause\":\"node 3");
     assert_contains(json, "\"state\":\"ok\",\"previous\":\"stalled\",\"cause\":null");
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(timeline_lists_the_nodes_that_leave_die_and_return)
@@ -119,7 +119,7 @@ TEST(timeline_lists_the_nodes_that_leave_die_and_return)
     assert_contains(strstr(json, "\"died\""), "\"left\",\"node\":\"2\"");
     /* Node 1 was there first, so node 3 has not seen it join. */
     (void)expect_answer(w, 3, "{\"cmd\":\"timeline\"}", 0, "\"node_events\":[]");
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(full_timeline_keeps_the_latest_crashes_and_adds_their_exit_codes)

@@ -1,5 +1,5 @@
 /* The reports in which sinks describe their backlog and errors, and what nodes gossip of them. */
-#include "tests/sim/node/requests.h"
+#include "tests/sim/monitor/golden.h"
 
 #include "base/text/build_json.h"
 #include "node/core/cluster/member_view.h"
@@ -97,7 +97,7 @@ TEST(report_ages_and_outlives_its_program_only_with_a_backlog)
     assert_false(has_programs(w, 1));
     report(w, begin_reporting(w, 1, BEHIND), REPORT("\"is_final\":true"));
     assert_false(has_programs(w, 1));
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(restarted_sink_replaces_the_stale_reports_of_its_directory_under_any_number)
@@ -110,7 +110,7 @@ TEST(restarted_sink_replaces_the_stale_reports_of_its_directory_under_any_number
     expect_answer(w, 1, INFO, 0, "\"error\":\"full\"");
     (void)begin_reporting(w, 1, REPORT("\"worker\":3"));
     assert_null(strstr(expect_answer(w, 1, INFO, 0, "\"programs\""), "\"error\":\"full\""));
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(failure_counter_survives_restarts_of_the_program)
@@ -124,7 +124,7 @@ TEST(failure_counter_survives_restarts_of_the_program)
     report(w, begin_reporting(w, 1, FAILING), REPORT("\"failures\":4,\"is_final\":true"));
     expect_answer(w, 1, METRICS, 0, "weft_stage_failures_total{stage=\"words\"} 7\n");
     expect_answer(w, 1, METRICS, 0, "weft_stage_failing{stage=\"words\"} 0\n");
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(failures_are_not_counted_again_after_a_reconnection)
@@ -134,7 +134,7 @@ TEST(failures_are_not_counted_again_after_a_reconnection)
     world_kill_program(w, begin_reporting(w, 1, REPORT("\"failures\":3")));
     (void)begin_reporting(w, 1, REPORT("\"failures\":4,\"reported_failures\":3"));
     expect_answer(w, 1, METRICS, 0, "weft_stage_failures_total{stage=\"words\"} 4\n");
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(intermittent_error_is_logged_once_a_minute_with_escapes)
@@ -152,7 +152,7 @@ TEST(intermittent_error_is_logged_once_a_minute_with_escapes)
     world_run(w, 60000);
     report(w, program, FAILING);
     assert_int_equal(logged(1, "is failing: exit 1"), 1);
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(invalid_reports_are_rejected)
@@ -168,7 +168,7 @@ TEST(invalid_reports_are_rejected)
     expect_answer(w, 1, REPORT("\"to\":\"a b\""), 2, "name of a stage");
     expect_answer(w, 1, REPORT("\"directory\":\"w\""), 2, "absolute path");
     assert_false(has_programs(w, 1));
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(full_table_rejects_reports_until_one_is_stale_and_gossips_the_oldest)
@@ -206,7 +206,7 @@ TEST(stage_shows_its_mode_and_no_commit_before_its_first_records)
     expect_answer(w, 1, INFO, 0, "\"mode\":\"at-most-once\"");
     expect_answer(w, 1, INFO, 0,
             "\"mode\":\"exactly-once\",\"last_commit_epoch\":null,\"last_commit_ms\":null");
-    story_end(w);
+    golden_end(w);
 }
 
 /* --- gossip --- */
@@ -226,7 +226,7 @@ TEST(healthy_cluster_gossips_no_lag_data)
     assert_int_equal(own_version(w, 2), version);
     assert_null(world_get(w, 1, 2, NODE_BACKLOG_KEY));
     assert_null(world_get(w, 1, 2, NODE_FAULTS_KEY));
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(old_backlog_is_published_at_once_then_rarely_and_deleted_when_it_is_gone)
@@ -246,7 +246,7 @@ TEST(old_backlog_is_published_at_once_then_rarely_and_deleted_when_it_is_gone)
     report(w, program, IDLE);
     world_run(w, SPREAD_MS);
     assert_null(world_get(w, 1, 2, NODE_BACKLOG_KEY));
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(backlog_of_a_dead_node_remains_visible_until_it_is_forgotten)
@@ -266,7 +266,7 @@ TEST(backlog_of_a_dead_node_remains_visible_until_it_is_forgotten)
     world_run(w, SPREAD_MS);
     expect_gossip(w, 1, 3, "[]");
     expect_gossip(w, 2, 3, "[]");
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(forgetting_drops_stale_reports_on_other_nodes_but_not_current_ones)
@@ -286,7 +286,7 @@ TEST(forgetting_drops_stale_reports_on_other_nodes_but_not_current_ones)
         assert_false(has_programs(w, 2));
         assert_true(has_programs(w, 3));
     }
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(invalid_gossip_about_backlogs_is_ignored)
@@ -299,7 +299,7 @@ TEST(invalid_gossip_about_backlogs_is_ignored)
         world_set(w, 2, NODE_BACKLOG_KEY, values[i]);
         expect_gossip(w, 2, 2, "[]");
     }
-    story_end(w);
+    golden_end(w);
 }
 
 /* Returns true if one of the STATE frames that the source has received contains the text. */
@@ -331,7 +331,7 @@ TEST(source_on_any_node_is_told_that_the_disk_of_a_sink_is_full)
     (void)begin_reporting(w, 2, IDLE);
     world_run(w, 1000 + SPREAD_MS);
     assert_null(strstr(expect_answer(w, 1, INFO, 0, "no node has one"), "cannot store"));
-    story_end(w);
+    golden_end(w);
 }
 
 #define DATABASE(fields)                                                                           \
@@ -350,7 +350,7 @@ TEST(backlog_of_a_database_has_metrics_of_its_own_and_is_not_gossiped)
     assert_contains(text, "weft_database_failed_records{stage=\"words\"} 3\n");
     assert_contains(text, "weft_stage_backlog_batches{stage=\"words\"} 0\n");
     expect_gossip(w, 2, 1, "[]");
-    story_end(w);
+    golden_end(w);
 }
 
 TEST(report_of_a_database_stays_until_a_worker_of_the_same_tables_knows_the_backlog)
@@ -366,5 +366,5 @@ TEST(report_of_a_database_stays_until_a_worker_of_the_same_tables_knows_the_back
     (void)begin_reporting(w, 2, DATABASE("\"worker\":3,\"destination\":7,\"batches\":0"));
     world_run(w, SPREAD_MS);
     assert_false(has_programs(w, 1));
-    story_end(w);
+    golden_end(w);
 }

@@ -1,5 +1,5 @@
 /* The states of sources in the answer to `pipeline`, and their effect on the state of a stage. */
-#include "tests/sim/node/requests.h"
+#include "tests/sim/monitor/golden.h"
 
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"
@@ -41,12 +41,6 @@ static struct world *begin_cluster(struct cluster *c, uint32_t nodes)
     assert_true(world_within(c->w, world_agrees, 0, 10000));
     c->sink = world_recv(c->w, nodes, "orders");
     return c->w;
-}
-
-static void end_cluster(struct cluster *c)
-{
-    story_end(c->w);
-    recvs_close(&c->all);
 }
 
 static void report(struct world *w, uint64_t node, const char *name, const char *state, size_t run)
@@ -115,7 +109,8 @@ TEST(killed_source_is_a_fault_until_it_returns_on_another_node)
     expect_stage(w, 3, "has crashed before the end", "run: weft forget source orders shop\"");
     (void)start_source(w, 2);
     expect_stage(w, 1, RUNNING, NO_CAUSE);
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(killed_source_is_logged_even_if_it_returns_at_once_but_a_stopped_one_is_not)
@@ -137,7 +132,8 @@ TEST(killed_source_is_logged_even_if_it_returns_at_once_but_a_stopped_one_is_not
     world_run(w, 60000);
     assert_int_equal(logged(1, "has crashed 1 more time,"), 1);
     assert_int_equal(logged(1, "crashed") + logged(2, "crashed"), 2);
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(crash_outlasts_the_restart_of_a_single_node_until_the_source_is_forgotten)
@@ -157,7 +153,8 @@ TEST(crash_outlasts_the_restart_of_a_single_node_until_the_source_is_forgotten)
     world_run(w, 5000);
     expect_reply(w, forget, 0, "shop");
     assert_null(strstr(expect_answer(w, 1, "{\"cmd\":\"pipeline\"}", 0, "stages"), FAILING));
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(source_that_died_with_its_node_is_a_fault_after_gossip_has_removed_the_node)
@@ -173,7 +170,8 @@ TEST(source_that_died_with_its_node_is_a_fault_after_gossip_has_removed_the_node
     expect_stage(w, 3, CRASHED, FAILING);
     (void)start_source(w, 2);
     expect_stage(w, 3, RUNNING, NO_CAUSE);
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(source_that_is_stopped_after_its_node_was_paused_is_no_fault)
@@ -189,7 +187,8 @@ TEST(source_that_is_stopped_after_its_node_was_paused_is_no_fault)
     world_kill_program(w, source);
     world_run(w, SETTLE_MS);
     expect_stage(w, 2, STOPPED, NO_CAUSE);
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 /* --- healthy states --- */
@@ -208,7 +207,8 @@ TEST(stopped_source_is_no_fault_before_or_after_a_rolling_restart)
     (void)world_recv(w, 3, "orders");
     world_run(w, SETTLE_MS);
     expect_stage(w, 2, STOPPED, NO_CAUSE);
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(source_that_reports_nothing_never_appears_to_have_crashed)
@@ -220,7 +220,8 @@ TEST(source_that_reports_nothing_never_appears_to_have_crashed)
     world_kill_program(w, start_silent_source(w, 1));
     world_run(w, SETTLE_MS);
     expect_stage(w, 2, STOPPED, NO_CAUSE);
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(source_that_reaches_its_end_is_no_fault)
@@ -231,7 +232,8 @@ TEST(source_that_reaches_its_end_is_no_fault)
     world_end_source(w, start_source(w, 1));
     world_run(w, SETTLE_MS);
     expect_stage(w, 2, "\"state\":\"ended\"", NO_CAUSE);
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(standby_is_listed_and_does_not_stall_its_stage)
@@ -246,7 +248,8 @@ TEST(standby_is_listed_and_does_not_stall_its_stage)
     world_kill_program(w, first);
     world_run(w, SETTLE_MS);
     expect_stage(w, 3, "\"source_rows\":[{\"name\":\"shop\",\"node\":\"2\"", NO_CAUSE);
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(source_that_is_stopped_after_its_sink_does_not_stall_its_stage)
@@ -267,7 +270,8 @@ TEST(source_that_is_stopped_after_its_sink_does_not_stall_its_stage)
     world_run(w, SETTLE_MS);
     expect_stage(w, 2, STOPPED, "\"state\":\"idle\"," NO_CAUSE);
     assert_null(world_node(w, 1)->streams.sources);
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(uncommitted_records_of_a_named_source_are_not_counted_as_lost)
@@ -283,7 +287,8 @@ TEST(uncommitted_records_of_a_named_source_are_not_counted_as_lost)
     assert_true(world_within(w, world_program_has_ended, first, 4 * SETTLE_MS));
     assert_int_equal(world_program(w, first)->state, WORLD_FAILED);
     expect_answer(w, 1, METRICS, 0, "lost_records_total{stage=\"orders\"} 0\n");
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 /* --- errors --- */
@@ -304,7 +309,8 @@ TEST(error_of_a_named_source_lasts_until_it_commits_again)
     (void)start_source(w, 1);
     expect_stage(w, 2, RUNNING ",\"error\":null", NO_CAUSE);
     expect_answer(w, 1, METRICS, 0, "weft_stage_failing{stage=\"orders\"} 0\n");
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(late_report_of_a_former_holder_does_not_affect_its_successor)
@@ -321,7 +327,8 @@ TEST(late_report_of_a_former_holder_does_not_affect_its_successor)
     expect_stage(w, 2, RUNNING, NO_CAUSE);
     world_kill_program(w, second);
     expect_stage(w, 2, CRASHED, FAILING);
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
 
 TEST(error_of_a_source_without_a_name_expires)
@@ -335,5 +342,6 @@ TEST(error_of_a_source_without_a_name_expires)
     expect_stage(w, 2, "\"error\":null", NO_CAUSE);
     expect_answer(w, 1, "{\"cmd\":\"source_status\",\"stage\":\"orders\"}", 2, "must be running");
     expect_answer(w, 1, "{\"cmd\":\"source_status\",\"state\":\"failed\"}", 2, "must be 1 to 64");
-    end_cluster(&c);
+    golden_end(c.w);
+    recvs_close(&c.all);
 }
