@@ -25,8 +25,8 @@ enum row_type {
 enum row_use {
     ROW_GOSSIP = 1 << 0, /* The field is published in a KV entry. */
     ROW_INFO = 1 << 1, /* It is in the answer to `info`. */
-    ROW_SUMMARY = 1 << 2, /* It is sent to the node that gathers the pipeline. */
-    ROW_PIPELINE = 1 << 3, /* It is in its row of the answer to `pipeline`. */
+    ROW_SUMMARY = 1 << 2, /* It is sent to the node that gathers the view. */
+    ROW_ANSWER = 1 << 3, /* It is in its row of the answer to `pipeline`. */
     ROW_BACKLOG = 1 << 4, /* Its total is in the stage's `backlog`. It is known if `batches` is. */
     ROW_TOTAL = 1 << 5, /* Its total is a field of the stage. */
     ROW_STATUS = 1 << 6, /* It is in the request `status`. */

@@ -9,7 +9,7 @@
 #include "base/text/read_json.h"
 #include "commit/wire/epoch_message.h"
 #include "shuffle/control/control_json.h"
-#include "node/monitor/pipeline/summary_json.h"
+#include "node/monitor/stages/summary_json.h"
 #include "node/monitor/sampling/sample_json.h"
 #include "tests/fuzz/expand.h"
 
@@ -117,13 +117,13 @@ static void assert_object(struct bytes json)
 
 static void try_summary(struct bytes json)
 {
-    struct pipeline_view *view = pipeline_view_new(0);
+    struct monitor_view *view = monitor_view_new(0);
 
-    if (!pipeline_summary_read(view, 2, json)) {
+    if (!monitor_summary_read(view, 2, json)) {
         assert(view->stages_count == 0);
     }
-    assert(view->sink_rows <= PIPELINE_SINK_ROWS_MAX);
-    pipeline_view_free(view);
+    assert(view->sink_rows <= MONITOR_SINK_ROWS_MAX);
+    monitor_view_free(view);
 }
 
 static void try_sample(struct bytes json)

@@ -78,8 +78,8 @@ ARROWS = {
     # No guarantee may depend on the monitor, so admission lies below it.
     "node/admission": ["node/core/cluster"],
     "node/monitor/programs": ["node/admission"],
-    "node/monitor/pipeline": ["node/monitor/programs", "node/monitor/health"],
-    "node/monitor/sampling": ["node/monitor/pipeline"],
+    "node/monitor/stages": ["node/monitor/programs", "node/monitor/health"],
+    "node/monitor/sampling": ["node/monitor/stages"],
     "node/monitor/metrics": ["node/monitor/sampling"],
     "node/monitor/answers": ["node/monitor/metrics"],
     "node/core/requests": ["node/monitor/answers"],

@@ -9,7 +9,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/dead_members.h"
-#include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "node/monitor/stages/backlog_gossip_json.h"
 #include "node/monitor/programs/crash_rules.h"
 #include "shuffle/exactly_once/named_source.h"
 

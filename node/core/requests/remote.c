@@ -8,11 +8,11 @@
 #include "node/core/requests/answer.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/health.h"
-#include "node/monitor/pipeline/answer_json.h"
-#include "node/monitor/pipeline/backlog_gossip_json.h"
-#include "node/monitor/pipeline/gather.h"
-#include "node/monitor/pipeline/groups_json.h"
-#include "node/monitor/pipeline/summary_json.h"
+#include "node/monitor/stages/answer_json.h"
+#include "node/monitor/stages/backlog_gossip_json.h"
+#include "node/monitor/stages/gather.h"
+#include "node/monitor/stages/groups_json.h"
+#include "node/monitor/stages/summary_json.h"
 #include "node/monitor/sampling/sampling.h"
 
 enum {
@@ -47,7 +47,7 @@ void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
         return;
     }
     info = number == 0                    ? report_state(n->state)
-           : number >= NODE_QUERY_SUMMARY ? pipeline_summary_write(n, NODE_QUERY_ANSWER_BYTES)
+           : number >= NODE_QUERY_SUMMARY ? monitor_summary_write(n, NODE_QUERY_ANSWER_BYTES)
                                           : report_info(n);
     if (strlen(info) > NODE_QUERY_ANSWER_BYTES) {
         free(info);
@@ -110,7 +110,7 @@ void node_expire_queries(struct node *n)
 
 /* --- the request `pipeline` --- */
 
-static char *report_unknown_stage(const struct pipeline_view *view, struct bytes name)
+static char *report_unknown_stage(const struct monitor_view *view, struct bytes name)
 {
     bool is_complete = !view->is_truncated;
     struct error err;
@@ -126,13 +126,13 @@ static char *report_unknown_stage(const struct pipeline_view *view, struct bytes
 
 /* The answer about all stages can be large, so `all` keeps it for the next client. */
 static void answer_client(
-        struct node *n, const struct pipeline_view *view, uint32_t client, char **all)
+        struct node *n, const struct monitor_view *view, uint32_t client, char **all)
 {
     struct local_client *c = &n->local.clients[client];
     struct bytes name = bytes_of(c->wait_text, c->wait_text_bytes);
-    const struct pipeline_stage *stage = pipeline_view_find(view, name);
-    struct pipeline_stage forgotten = {
-            .is_exactly_once = true, .reported = pipeline_sink_of(0, PIPELINE_ANSWERED).report};
+    const struct monitor_stage *stage = monitor_view_find(view, name);
+    struct monitor_stage forgotten = {
+            .is_exactly_once = true, .reported = monitor_sink_of(0, MONITOR_ANSWERED).report};
 
     /* A forgotten stage is not listed, but a script that asks for it by name finds it idle. */
     if (stage == NULL && shuffle_wire_is_stage(name) && node_has_forgotten_stage(n, NULL, name)) {
@@ -140,17 +140,17 @@ static void answer_client(
         stage = &forgotten;
     }
     if (name.size == 0) {
-        *all = *all != NULL ? *all : pipeline_answer(n, view, name, NULL);
+        *all = *all != NULL ? *all : monitor_answer(n, view, name, NULL);
         c->wait = LOCAL_WAIT_NONE;
         node_answer(n, client, c->wait_call, 0, true, bytes_text(*all));
-    } else if (stage == NULL && pipeline_groups_find(view, name) == view->groups_count) {
+    } else if (stage == NULL && monitor_groups_find(view, name) == view->groups_count) {
         node_end_waiting(n, client, 1, report_unknown_stage(view, name));
     } else {
-        node_end_waiting(n, client, 0, pipeline_answer(n, view, name, stage));
+        node_end_waiting(n, client, 0, monitor_answer(n, view, name, stage));
     }
 }
 
-static void answer_clients(struct node *n, const struct pipeline_view *view)
+static void answer_clients(struct node *n, const struct monitor_view *view)
 {
     char *all = NULL;
 

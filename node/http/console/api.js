@@ -9,10 +9,10 @@ let token = sessionStorage.getItem(TOKEN);
 
 const latest = {
   members: [],
-  pipeline: null, // The answer of v1/pipeline.
+  view: null, // The answer of v1/pipeline.
   answers: 0, // How many such answers have arrived.
   receivedMs: null, // When that answer arrived, by Date.now(), which also counts a suspension.
-  failure: null, // Why the last request for the members or the pipeline failed.
+  failure: null, // Why the last request for the members or the view failed.
   detailsFailure: null, // Why the last request for the checkpoints or KV entries failed.
   hasPolledNodes: false, // Whether every node has been asked for its health at least once.
   infos: new Map(), // By node id, either {info, time, before, seconds} or {error}.

@@ -25,7 +25,7 @@ function health(member) {
     return ["bad", "suspended", `${who} is suspended, because it made checkpoints fail`];
   }
   const info = member.id && latest.infos.get(member.id);
-  if (latest.pipeline?.unanswered.includes(member.id)) {
+  if (latest.view?.unanswered.includes(member.id)) {
     return ["warn", "no answer", `${who} does not answer, so the state of its stages is unknown`];
   }
   if (info && info.error) return ["warn", "no answer", `${who} does not answer: ${info.error}`];
@@ -45,7 +45,7 @@ function health(member) {
 }
 
 function showNodes() {
-  const {leader, voters} = latest.pipeline;
+  const {leader, voters} = latest.view;
   // A rolling update leaves one member behind for each container, so only the latest get a card.
   const left = latest.members.filter((member) => member.state === "left")
     .sort((a, b) => (a.last_heard_ms ?? Infinity) - (b.last_heard_ms ?? Infinity));
@@ -67,7 +67,7 @@ function showNodes() {
 }
 
 function showCommits() {
-  const {epoch, leader, voters, stages} = latest.pipeline;
+  const {epoch, leader, voters, stages} = latest.view;
   showSection("commits", voters.length > 0);
   update(at("voters"), figure("Epoch", epoch ?? "none"),
     figure("Leader", leader === null ? "none" : nameOf(leader)),

@@ -1,7 +1,7 @@
 /* The drawing of one pipeline: boxes for its sources, stages, pipes and sinks, joined by arrows. */
 
 const BOX_LINES_MAX = 6;
-const BEHIND_MS = 10000; // The same as PIPELINE_BEHIND_MS in the node.
+const BEHIND_MS = 10000; // The same as MONITOR_BEHIND_MS in the node.
 const GENERATED_NAME = /^[0-9a-f]{32}$/;
 const ZOOM_MIN = 0.7;
 const STAGE_TONES = {ok: "good", idle: "none", behind: "warn", failing: "bad", stalled: "bad"};

@@ -21,7 +21,7 @@ const failureText = (group) =>
   `${plural(group.crashes, "run")} failed, most recently ${age(group.crashed_ms)} ago`;
 
 /* The node lists the cause of a failing group among its faults. */
-const groupProblems = () => latest.pipeline.groups.flatMap((group) => [
+const groupProblems = () => latest.view.groups.flatMap((group) => [
   hasLongWait(group) && {tone: "warn", text: groupWaitText(group)},
   !isFailing(group) && hasNewCrash(group) &&
     {tone: "warn", text: `In group ${group.name}, ${failureText(group)}`}].filter(Boolean));
@@ -42,7 +42,7 @@ function groupCard(group) {
 }
 
 function showGroups() {
-  const groups = [...latest.pipeline.groups]
+  const groups = [...latest.view.groups]
     .sort((a, b) => isFailing(b) - isFailing(a) || byName(a, b));
   showSection("groups", groups.length > 0);
   update(at("groups"), ...groups.map(groupCard));

@@ -1,16 +1,16 @@
-/* Polling and the page's events. The pipeline is polled in a loop of its own, so that slow
+/* Polling and the page's events. The view is polled in a loop of its own, so that slow
  * requests for the details of many nodes cannot delay the banner. */
 
 const POLL_MS = 2000;
 const TIMELINE_POLL_MS = 5000;
-// Browsers open six connections to a host, and the events, members and pipeline need one each.
+// Browsers open six connections to a host. The events, the members and the view need one each.
 const ASKED_AT_ONCE = 3;
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 function show() {
   showVerdict();
-  if (latest.pipeline === null) return;
+  if (latest.view === null) return;
   showSummary();
   showPeers();
   showStages();
@@ -21,24 +21,24 @@ function show() {
 }
 
 /* An answer about all stages has room for fewer rows of each stage than an answer about one. */
-async function getPipeline() {
-  const pipeline = await get("v1/pipeline");
-  const open = pipeline.stages.find((stage) => stage.name === openStageName());
+async function getView() {
+  const view = await get("v1/pipeline");
+  const open = view.stages.find((stage) => stage.name === openStageName());
   if (open?.rows_left_out > 0) {
     // If this request fails, the page says that rows were left out.
     const one = await get(`v1/pipeline?stage=${encodeURIComponent(open.name)}`).catch(() => null);
     Object.assign(open, one?.stages[0]);
   }
-  return pipeline;
+  return view;
 }
 
-async function pollPipeline() {
+async function pollView() {
   try {
-    const [members, pipeline] = await Promise.all([get("v1/members"), getPipeline()]);
-    Object.assign(latest, {members, pipeline, receivedMs: Date.now(), failure: null});
+    const [members, view] = await Promise.all([get("v1/members"), getView()]);
+    Object.assign(latest, {members, view, receivedMs: Date.now(), failure: null});
     latest.answers++;
-    recordRates(pipeline.stages, performance.now());
-    recordPoints(pipeline.stages, latest.receivedMs);
+    recordRates(view.stages, performance.now());
+    recordPoints(view.stages, latest.receivedMs);
     at("login").hidden = true;
   } catch (error) {
     latest.failure = error.message;
@@ -48,7 +48,7 @@ async function pollPipeline() {
 }
 
 async function pollTimeline() {
-  if (latest.pipeline === null || latest.failure !== null) return;
+  if (latest.view === null || latest.failure !== null) return;
   // If this request fails, the charts continue with the page's own points.
   const timeline = await get("v1/timeline").catch(() => null);
   if (timeline === null) return;
@@ -77,7 +77,7 @@ async function pollNodes() {
 }
 
 async function pollDetails() {
-  if (latest.pipeline === null || latest.failure !== null) return;
+  if (latest.view === null || latest.failure !== null) return;
   await pollNodes();
   latest.hasPolledNodes = true;
   try {
@@ -102,7 +102,7 @@ async function followEvents() {
     while (!(await reader.read()).done) {
       latest.members = await get("v1/members");
       showVerdict();
-      if (latest.pipeline !== null) showNodes();
+      if (latest.view !== null) showNodes();
     }
   } catch {
     // The next poll reports the failure.
@@ -122,7 +122,7 @@ at("own").addEventListener("change", showKeys);
 at("login").addEventListener("submit", (event) => {
   event.preventDefault();
   useToken(at("token").value);
-  pollPipeline().then(pollTimeline).then(pollDetails);
+  pollView().then(pollTimeline).then(pollDetails);
 });
 addEventListener("resize", show);
 addEventListener("hashchange", () => {
@@ -133,9 +133,9 @@ addEventListener("hashchange", () => {
 setInterval(showVerdict, 1000);
 document.addEventListener("visibilitychange", showVerdict);
 
-pollPipeline().finally(() => {
+pollView().finally(() => {
   repeat(pollTimeline, TIMELINE_POLL_MS);
   pollDetails().catch(reportError).then(() => sleep(POLL_MS / 2)).then(() => repeat(pollDetails));
   repeat(followEvents);
-  sleep(POLL_MS / 2).then(() => repeat(pollPipeline));
+  sleep(POLL_MS / 2).then(() => repeat(pollView));
 });

@@ -38,7 +38,7 @@ function peerProblems(stage) {
 }
 
 /* These programs have crashed before they opened a stage. */
-const programProblems = () => latestFirst(latest.pipeline.crashed_programs ?? [])
+const programProblems = () => latestFirst(latest.view.crashed_programs ?? [])
   .filter((program, i) => i < EXITED_NOTES_MAX || program.is_crash_loop).map((program) => ({
     tone: program.is_crash_loop ? "bad" : hasNewCrash(program) ? "warn" : "none",
     text: program.note}));
@@ -111,7 +111,7 @@ function peersCard(stage) {
 }
 
 function showPeers() {
-  const stages = latest.pipeline.stages.filter((stage) => peersOf(stage).length > 0).sort(byUrgency);
+  const stages = latest.view.stages.filter((stage) => peersOf(stage).length > 0).sort(byUrgency);
   showSection("peers", stages.length > 0);
   update(at("peers"), ...stages.map(peersCard));
 }

@@ -25,7 +25,7 @@ function totalRate(rates) {
 
 /* `field` is "records_in" for what sources send, or "records_out" for what sinks receive. */
 function measuredRate(stage, field) {
-  if (stage.sources + stage.sinks === 0 && latest.pipeline.unanswered.length === 0) return 0;
+  if (stage.sources + stage.sinks === 0 && latest.view.unanswered.length === 0) return 0;
   return totalRate(stage.nodes.map((node) => rateOf(nodeCounter(stage, node, field))));
 }
 

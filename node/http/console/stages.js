@@ -14,7 +14,7 @@ const byUrgency = (a, b) => urgency(b) - urgency(a) || byName(a, b);
 
 /* Until the user selects or closes a stage, the stage with the most urgent fault is open. */
 const openStageName = () => new URLSearchParams(location.hash.slice(1)).get("stage") ??
-  latest.pipeline?.stages.filter(hasFault).sort(byUrgency)[0]?.name;
+  latest.view?.stages.filter(hasFault).sort(byUrgency)[0]?.name;
 
 /* Returns, by name, the stages that each stage is connected to in either direction. */
 function neighboursOf(stages) {
@@ -126,8 +126,8 @@ function showOtherStages(stages) {
 }
 
 function showStages() {
-  const stages = latest.pipeline.stages.filter((stage) => !hasOnlyPeers(stage));
-  showSection("pipelines", stages.length > 0 || latest.pipeline.stages.length === 0);
+  const stages = latest.view.stages.filter((stage) => !hasOnlyPeers(stage));
+  showSection("pipelines", stages.length > 0 || latest.view.stages.length === 0);
   const text = at("find-stage").value.toLowerCase();
   const matches = stages.filter((stage) => stage.name.toLowerCase().includes(text)).sort(byUrgency);
   const open = stages.find((stage) => stage.name === openStageName());

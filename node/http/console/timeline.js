@@ -105,7 +105,7 @@ const rateChart = (stage) =>
 function changeText(change) {
   if (!hasFault(change)) return `The stage is no longer ${change.previous}.`;
   const cause = change.summary ?? change.cause;
-  const isCurrent = latest.pipeline.faults.some((fault) => fault.stages.includes(change.stage) &&
+  const isCurrent = latest.view.faults.some((fault) => fault.stages.includes(change.stage) &&
     (fault.cause === cause || change === changes.find((c) => c.stage === change.stage)));
   return isCurrent ? make("span", "label", "See the banner above.") : cause && withNames(cause);
 }
@@ -113,7 +113,7 @@ function changeText(change) {
 /* A fault also ends when its programs are killed or give up. A stage has therefore recovered only
  * if it has caught up, or if records have moved again before its next fault. */
 function outcomeBadge(change) {
-  const peers = latest.pipeline.stages.filter(({name}) => name === change.stage).flatMap(peersOf);
+  const peers = latest.view.stages.filter(({name}) => name === change.stage).flatMap(peersOf);
   if (peers.some((peer) => peer.lost_ms !== null &&
       Math.abs(latest.receivedMs - peer.lost_ms - change.time) < RECENT_LOSS_MS)) {
     return badge("warn", "messages lost");

@@ -18,7 +18,7 @@ function staleness() {
 }
 
 function stagePhrase(stage) {
-  if (latest.pipeline.groups.includes(stage)) return `Group ${stage.name} is ${stage.state}. `;
+  if (latest.view.groups.includes(stage)) return `Group ${stage.name} is ${stage.state}. `;
   const ageMs = stateAgeMs(stage);
   return make("span", "", "Stage ",
     withAttributes(make("a", "", stage.name), {href: stageLink(stage.name)}), ` is ${stage.state}`,
@@ -29,8 +29,8 @@ function stagePhrase(stage) {
  * the only part of the page that shows the text of such a fault. */
 function stageProblems() {
   const open = openStageName();
-  const subjects = [...latest.pipeline.stages, ...latest.pipeline.groups.filter(isFailing)];
-  const faults = latest.pipeline.faults.map((fault) => ({...fault,
+  const subjects = [...latest.view.stages, ...latest.view.groups.filter(isFailing)];
+  const faults = latest.view.faults.map((fault) => ({...fault,
     isOpen: fault.stages.includes(open),
     stages: subjects.filter((s) => fault.stages.includes(s.name)).sort(byUrgency)}));
   faults.sort((a, b) => byUrgency(a.stages[0], b.stages[0]));
@@ -45,10 +45,10 @@ function stageProblems() {
 }
 
 function problems() {
-  const {trouble, unanswered} = latest.pipeline;
+  const {trouble, unanswered} = latest.view;
   const nodes = latest.members.map(health).filter(([, , text]) => text !== null)
     .map(([tone, , text]) => ({tone, text}));
-  const found = [...stageProblems(), ...latest.pipeline.stages.flatMap(peerProblems),
+  const found = [...stageProblems(), ...latest.view.stages.flatMap(peerProblems),
     ...programProblems(), ...groupProblems(), ...nodes];
   if (trouble !== null && !found.some(({text}) => text.includes(trouble))) {
     found.unshift({tone: "bad", text: `Commits are affected: ${trouble}`});
@@ -56,7 +56,7 @@ function problems() {
   for (const id of unanswered.filter((node) => !latest.members.some((m) => m.id === node))) {
     found.push({tone: "warn", text: `node ${id} does not answer`});
   }
-  if (latest.pipeline.is_truncated) {
+  if (latest.view.is_truncated) {
     found.push({tone: "warn",
       text: "The cluster has too many stages or sinks to show, so a fault may be hidden"});
   }
@@ -72,7 +72,7 @@ function problems() {
 
 function allClear() {
   if (!latest.hasPolledNodes) return [{tone: "none", text: "Checking the nodes"}];
-  const stages = latest.pipeline.stages.length;
+  const stages = latest.view.stages.length;
   const nodes = latest.members.filter((member) => member.state !== "left").length;
   return [stages > 0 && (stages === 1 ? "The only stage is healthy"
     : stages === 2 ? "Both stages are healthy" : `All ${stages} stages are healthy`),
@@ -83,8 +83,8 @@ function allClear() {
 function showVerdict() {
   const stale = staleness();
   at("data").className = stale === null ? "" : "stale";
-  at("data").hidden = latest.pipeline === null;
-  if (stale === null && latest.pipeline === null) return;
+  at("data").hidden = latest.view === null;
+  if (stale === null && latest.view === null) return;
   const found = stale === null ? problems() : [{tone: "bad", text: stale}];
   // A mere remark, such as one about a slow disk, leaves the banner green.
   const lines = found.some(({tone}) => tone !== "none") ? found : [...allClear(), ...found];
@@ -100,11 +100,11 @@ function showVerdict() {
 }
 
 function showSummary() {
-  const {stages, voters, epoch} = latest.pipeline;
+  const {stages, voters, epoch} = latest.view;
   const members = latest.members.filter((member) => member.state !== "left");
   const share = (label, part, all) => figure(label, `${part} of ${all}`, part < all ? "bad" : "");
   const stored = stages.filter((stage) => stage.mode !== "at-most-once");
-  const backlog = totalBacklogText(stored, latest.pipeline.unanswered.length > 0);
+  const backlog = totalBacklogText(stored, latest.view.unanswered.length > 0);
   update(at("summary"), ...[
     stages.length > 0 &&
       share("Healthy stages", stages.filter((stage) => !hasFault(stage)).length, stages.length),

@@ -388,7 +388,7 @@ static void add_stage_verdict(struct json_object *object, const struct node *n, 
         const struct sample_stage *stage = &sample->stages[i];
 
         if (bytes_equal_text(name, stage->name)) {
-            state = pipeline_state_name(stage->state);
+            state = monitor_state_name(stage->state);
             cause = stage->cause;
         }
     }

@@ -484,11 +484,11 @@ static void put_backlogs(struct page *p, const struct node *n)
     free(sums);
 }
 
-static void put_stage_state(struct page *p, const char *stage, enum pipeline_state state)
+static void put_stage_state(struct page *p, const char *stage, enum monitor_state state)
 {
-    for (enum pipeline_state s = PIPELINE_IDLE; s <= PIPELINE_STALLED; s++) {
+    for (enum monitor_state s = MONITOR_IDLE; s <= MONITOR_STALLED; s++) {
         put_series(p, "{cluster=\"%s\",stage=\"%s\",state=\"%s\"} %d", p->cluster, stage,
-                pipeline_state_name(s), state == s);
+                monitor_state_name(s), state == s);
     }
 }
 
@@ -509,7 +509,7 @@ static void put_stage_states(struct page *p, const struct node *n)
 
         if (node_is_failing_group(n, row) &&
                 (count == 0 || sample_find(sample, row->stage) == NULL)) {
-            put_stage_state(p, row->stage, PIPELINE_FAILING);
+            put_stage_state(p, row->stage, MONITOR_FAILING);
         }
     }
 }

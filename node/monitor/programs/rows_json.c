@@ -17,7 +17,7 @@
     .name = #member, .type = ROW_COUNT, .offset = offsetof(struct shuffle_stage_info, member)
 
 enum {
-    GATHERED = ROW_SUMMARY | ROW_PIPELINE,
+    GATHERED = ROW_SUMMARY | ROW_ANSWER,
 };
 
 /* Ages are not gossiped, so that the KV entry changes only when a source does. */
@@ -25,8 +25,8 @@ const struct row_field rows_source_fields[] = {
         {SOURCE(stage, ROW_TEXT), .uses = ROW_GOSSIP | ROW_SUMMARY},
         {SOURCE(name, ROW_TEXT), .uses = ROW_GOSSIP | GATHERED},
         {SOURCE(node, ROW_ID), .uses = ROW_GOSSIP | GATHERED},
-        {SOURCE(records, ROW_COUNT), .uses = ROW_PIPELINE},
-        {SOURCE(ended, ROW_FLAG), .uses = ROW_PIPELINE},
+        {SOURCE(records, ROW_COUNT), .uses = ROW_ANSWER},
+        {SOURCE(ended, ROW_FLAG), .uses = ROW_ANSWER},
         {SOURCE(state, ROW_TEXT), .uses = ROW_GOSSIP | GATHERED},
         {SOURCE(error, ROW_TEXT), .uses = ROW_GOSSIP | GATHERED},
         {SOURCE(error_ms, ROW_AGE), .uses = GATHERED},

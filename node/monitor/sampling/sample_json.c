@@ -48,11 +48,11 @@ size_t sample_count_current(const struct sample *sample, uint64_t now_ms)
 
 /* The age of a stall must not fall when its longest waiter leaves, so it continues from the
  * previous sample, as far as its cause has stood still since then. */
-static uint64_t stall_age_ms(const struct node *n, const struct pipeline_stage *stage)
+static uint64_t stall_age_ms(const struct node *n, const struct monitor_stage *stage)
 {
     const struct sample *previous = n->sampling.latest;
     const struct sample_stage *before = sample_find(previous, stage->name);
-    const struct pipeline_verdict *verdict = &stage->verdict;
+    const struct monitor_verdict *verdict = &stage->verdict;
     uint64_t continued_ms;
 
     if (verdict->stuck_ms == 0 || before == NULL || row_known_or_zero(before->stuck_ms) == 0) {
@@ -63,15 +63,15 @@ static uint64_t stall_age_ms(const struct node *n, const struct pipeline_stage *
 }
 
 static void write_peers(
-        struct json_object *row, const struct node *n, const struct pipeline_stage *stage)
+        struct json_object *row, const struct node *n, const struct monitor_stage *stage)
 {
-    const struct pipeline_peer *stuck = stage->verdict.stuck;
+    const struct monitor_peer *stuck = stage->verdict.stuck;
     uint64_t wait_percent = 0;
     uint64_t alignment_ms = 0;
     bool has_aligned = false;
 
     for (size_t i = 0; i < stage->peers_count; i++) {
-        const struct pipeline_peer *peer = &stage->peers[i];
+        const struct monitor_peer *peer = &stage->peers[i];
 
         wait_percent = MAX(wait_percent, peer->awaited_percent);
         alignment_ms = MAX(alignment_ms, peer->alignment_ms);
@@ -90,17 +90,17 @@ static void write_peers(
     }
 }
 
-static struct json_object *write_stage(const struct node *n, const struct pipeline_stage *stage,
-        const struct pipeline_diagnosis *diagnosis)
+static struct json_object *write_stage(const struct node *n, const struct monitor_stage *stage,
+        const struct monitor_diagnosis *diagnosis)
 {
     struct json_object *row = json_object_new_object();
 
     json_add_text(row, "name", stage->name);
-    json_add_text(row, "state", pipeline_state_name(diagnosis->state));
-    if (pipeline_state_is_fault(diagnosis->state)) {
+    json_add_text(row, "state", monitor_state_name(diagnosis->state));
+    if (monitor_state_is_fault(diagnosis->state)) {
         json_add_text(row, "summary", diagnosis->summary);
     }
-    if (pipeline_state_is_fault(diagnosis->state) || stage->peers_count > 0) {
+    if (monitor_state_is_fault(diagnosis->state) || stage->peers_count > 0) {
         json_add_text(row, "cause", diagnosis->cause);
     }
     if (stage->peers_count > 0) {
@@ -120,19 +120,19 @@ static struct json_object *write_stage(const struct node *n, const struct pipeli
 
 /* Appends the stages that have a fault, or those that have none, as far as they fit. */
 static void append_stages(struct json_object *rows, const struct node *n,
-        const struct pipeline_view *view, bool faults, size_t *room)
+        const struct monitor_view *view, bool faults, size_t *room)
 {
-    struct pipeline_diagnosis diagnosis;
+    struct monitor_diagnosis diagnosis;
 
     for (size_t i = 0; i < view->stages_count; i++) {
-        pipeline_diagnose(n, view, view->stages[i], NULL, &diagnosis);
-        if (pipeline_state_is_fault(diagnosis.state) == faults) {
+        monitor_diagnose(n, view, view->stages[i], NULL, &diagnosis);
+        if (monitor_state_is_fault(diagnosis.state) == faults) {
             (void)rows_append(rows, write_stage(n, view->stages[i], &diagnosis), room);
         }
     }
 }
 
-char *sample_write(const struct node *n, const struct pipeline_view *view, size_t bytes_max)
+char *sample_write(const struct node *n, const struct monitor_view *view, size_t bytes_max)
 {
     struct json_object *sample = json_object_new_object();
     struct json_object *rows = json_add_array(sample, "stages");
@@ -149,10 +149,10 @@ char *sample_write(const struct node *n, const struct pipeline_view *view, size_
 
 /* --- reading --- */
 
-static bool read_state(struct bytes name, enum pipeline_state *state)
+static bool read_state(struct bytes name, enum monitor_state *state)
 {
-    for (enum pipeline_state s = PIPELINE_IDLE; s <= PIPELINE_STALLED; s++) {
-        if (bytes_equal_text(name, pipeline_state_name(s))) {
+    for (enum monitor_state s = MONITOR_IDLE; s <= MONITOR_STALLED; s++) {
+        if (bytes_equal_text(name, monitor_state_name(s))) {
             *state = s;
             return true;
         }
@@ -162,7 +162,7 @@ static bool read_state(struct bytes name, enum pipeline_state *state)
 
 static char *read_cause(struct json_object *row, const char *name)
 {
-    struct bytes cause = bytes_shorten_utf8(json_text(row, name), PIPELINE_CAUSE_BYTES);
+    struct bytes cause = bytes_shorten_utf8(json_text(row, name), MONITOR_CAUSE_BYTES);
 
     return cause.size == 0 ? NULL : memcpy(xcalloc(1, cause.size + 1), cause.data, cause.size);
 }
@@ -207,7 +207,7 @@ struct sample *sample_read(struct bytes text, uint64_t now_ms)
 {
     struct json_object *document = json_parse(text);
     struct json_object *rows = json_field(document, "stages");
-    size_t count = MIN(json_count(rows), PIPELINE_STAGES_MAX);
+    size_t count = MIN(json_count(rows), MONITOR_STAGES_MAX);
     struct sample *sample = xcalloc(1, sizeof(*sample) + count * sizeof(sample->stages[0]));
 
     sample->taken_ms = now_ms - MIN(json_number(document, "age_ms"), now_ms);

@@ -6,8 +6,8 @@
 #pragma once
 
 #include "node/core/state/state.h"
-#include "node/monitor/pipeline/diagnose.h"
-#include "node/monitor/pipeline/view.h"
+#include "node/monitor/stages/diagnose.h"
+#include "node/monitor/stages/view.h"
 #include "shuffle/wire/wire.h"
 
 enum {
@@ -18,7 +18,7 @@ enum {
 
 struct sample_stage {
     char name[SHUFFLE_STAGE_MAX + 1];
-    enum pipeline_state state;
+    enum monitor_state state;
     char *cause; /* It may be NULL. Unless the state is a fault, it is only a remark about peers. */
     char *summary; /* The cause as the list of faults words it, or NULL. */
     uint64_t stuck_peer; /* The node of a peer that is unresponsive or blocking, or 0. */
@@ -54,7 +54,7 @@ size_t sample_count_current(const struct sample *sample, uint64_t now_ms);
 /* Diagnoses the stages of a completed view, and returns the text of their sample, which the caller
  * frees. If it would be longer than `bytes_max`, stages are left out, beginning with those that
  * have no fault, and the sample says so. */
-char *sample_write(const struct node *n, const struct pipeline_view *view, size_t bytes_max);
+char *sample_write(const struct node *n, const struct monitor_view *view, size_t bytes_max);
 
 /* Returns the sample in a text that has arrived at `now_ms`, or NULL if the text is not a sample.
  * The text is not trusted, and invalid stages are skipped. Free the result with sample_free. */

@@ -6,7 +6,7 @@
 #include "base/macros.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/health.h"
-#include "node/monitor/pipeline/gather.h"
+#include "node/monitor/stages/gather.h"
 #include "node/monitor/sampling/sample_json.h"
 
 enum {
@@ -122,7 +122,7 @@ void node_receive_sample(struct node *n, struct bytes text)
     s->due_ms = MAX(s->due_ms, sample->taken_ms + SAMPLE_INTERVAL_MS);
 }
 
-static void distribute(struct node *n, const struct pipeline_view *view)
+static void distribute(struct node *n, const struct monitor_view *view)
 {
     size_t share = NODE_SAMPLING_TOTAL_BYTES / MAX(view->members_count, 1);
     char *text = sample_write(n, view, MIN(share, NODE_QUERY_ANSWER_BYTES));

@@ -36,19 +36,19 @@ static char *copy_cause(const char *text)
 }
 
 static void note_change(struct timeline *t, uint64_t at_ms, const struct sample_stage *stage,
-        enum pipeline_state previous)
+        enum monitor_state previous)
 {
     struct timeline_event *event = &t->events[t->events_count % TIMELINE_EVENTS_MAX];
 
     if (stage->state == previous ||
-            (!pipeline_state_is_fault(stage->state) && !pipeline_state_is_fault(previous))) {
+            (!monitor_state_is_fault(stage->state) && !monitor_state_is_fault(previous))) {
         return;
     }
     free(event->cause);
     free(event->summary);
     *event = (struct timeline_event){.at_ms = at_ms, .state = stage->state, .previous = previous};
     memcpy(event->stage, stage->name, sizeof(event->stage));
-    if (pipeline_state_is_fault(stage->state)) {
+    if (monitor_state_is_fault(stage->state)) {
         event->cause = copy_cause(stage->cause);
         event->summary = copy_cause(stage->summary);
     }
@@ -61,10 +61,10 @@ static void add_events(struct timeline *t, const struct sample *before, const st
         const struct sample_stage *was = sample_find(before, sample->stages[i].name);
 
         note_change(
-                t, sample->taken_ms, &sample->stages[i], was == NULL ? PIPELINE_IDLE : was->state);
+                t, sample->taken_ms, &sample->stages[i], was == NULL ? MONITOR_IDLE : was->state);
     }
     for (size_t i = 0; before != NULL && i < before->stages_count; i++) {
-        struct sample_stage absent = {.state = PIPELINE_IDLE};
+        struct sample_stage absent = {.state = MONITOR_IDLE};
 
         memcpy(absent.name, before->stages[i].name, sizeof(absent.name));
         if (sample_find(sample, absent.name) == NULL) {
@@ -118,7 +118,7 @@ static struct timeline_series *find_idlest(const struct timeline *t, const struc
     for (size_t i = 0; i < t->series_count; i++) {
         const struct sample_stage *stage = sample_find(sample, t->series[i]->name);
 
-        if ((stage == NULL || stage->state == PIPELINE_IDLE) &&
+        if ((stage == NULL || stage->state == MONITOR_IDLE) &&
                 (idlest == NULL || t->series[i]->active_ms < idlest->active_ms)) {
             idlest = t->series[i];
         }
@@ -135,7 +135,7 @@ static struct timeline_series *begin_series(
     if (t->series_count < TIMELINE_STAGES_MAX) {
         series = xmalloc(sizeof(*series));
         t->series[t->series_count++] = series;
-    } else if (stage->state != PIPELINE_IDLE) {
+    } else if (stage->state != MONITOR_IDLE) {
         series = find_idlest(t, sample);
     }
     if (series != NULL) {
@@ -187,7 +187,7 @@ void timeline_add(struct timeline *t, const struct sample *before, const struct 
         }
         series->points[series->points_count++ % TIMELINE_POINTS_MAX] =
                 point_of(before, sample, stage);
-        if (stage->state != PIPELINE_IDLE) {
+        if (stage->state != MONITOR_IDLE) {
             series->active_ms = sample->taken_ms;
         }
     }
@@ -250,8 +250,8 @@ static void add_event(struct json_object *row, const struct timeline_event *even
 {
     json_add_number(row, "age_ms", now_ms - event->at_ms);
     json_add_text(row, "stage", event->stage);
-    json_add_text(row, "state", pipeline_state_name(event->state));
-    json_add_text(row, "previous", pipeline_state_name(event->previous));
+    json_add_text(row, "state", monitor_state_name(event->state));
+    json_add_text(row, "previous", monitor_state_name(event->previous));
     json_add_text_or_null(row, "cause", event->cause == NULL ? "" : event->cause);
     if (event->summary != NULL) {
         json_add_text(row, "summary", event->summary);

@@ -42,8 +42,8 @@ struct timeline_series {
 struct timeline_event {
     uint64_t at_ms;
     char stage[SHUFFLE_STAGE_MAX + 1];
-    enum pipeline_state state;
-    enum pipeline_state previous;
+    enum monitor_state state;
+    enum monitor_state previous;
     char *cause; /* NULL if there is none. */
     char *summary; /* NULL if there is none. */
 };

@@ -14,7 +14,7 @@
 
 #include "base/macros.h"
 #include "base/text/read_json.h"
-#include "node/monitor/pipeline/gather.h"
+#include "node/monitor/stages/gather.h"
 #include "tests/sim/node/requests.h"
 
 /* Replaces story_end. */

@@ -1,5 +1,5 @@
 /* Waits for the network: a full connection is no fault, and a stuck connection is a stall. */
-#include "node/monitor/pipeline/gather.h"
+#include "node/monitor/stages/gather.h"
 #include "tests/sim/monitor/golden.h"
 
 TEST_SET(extended);

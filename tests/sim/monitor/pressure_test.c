@@ -1,6 +1,6 @@
 /* A node that lacks processor time is named in place of the network or its disk. */
 #include "node/monitor/health/health.h"
-#include "node/monitor/pipeline/gather.h"
+#include "node/monitor/stages/gather.h"
 #include "tests/sim/monitor/golden.h"
 
 TEST_SET(extended);

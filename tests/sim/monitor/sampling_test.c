@@ -140,7 +140,7 @@ TEST(full_timeline_keeps_the_latest_crashes_and_adds_their_exit_codes)
     timeline_free(t);
 }
 
-static struct sample *sample_of(size_t stages, enum pipeline_state state, uint64_t taken_ms)
+static struct sample *sample_of(size_t stages, enum monitor_state state, uint64_t taken_ms)
 {
     struct sample *sample = xcalloc(1, sizeof(*sample) + stages * sizeof(sample->stages[0]));
 
@@ -162,7 +162,7 @@ static char *answer_after(size_t stages, size_t samples)
 
     for (uint64_t i = 1; i <= samples; i++) {
         struct sample *sample = sample_of(
-                stages, i % 2 == 1 ? PIPELINE_FAILING : PIPELINE_OK, i * SAMPLE_INTERVAL_MS);
+                stages, i % 2 == 1 ? MONITOR_FAILING : MONITOR_OK, i * SAMPLE_INTERVAL_MS);
 
         timeline_add(t, before, sample);
         sample_free(before);

@@ -3,7 +3,7 @@
 
 #include "base/text/build_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "node/monitor/stages/backlog_gossip_json.h"
 #include "node/monitor/programs/sink_reports.h"
 
 TEST_SET(sanitized);

@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/gather.h"
+#include "node/monitor/stages/gather.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,9 +11,9 @@
 #include "base/xmalloc.h"
 #include "node/admission/destinations.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/pipeline/backlog_gossip_json.h"
-#include "node/monitor/pipeline/peer_states.h"
-#include "node/monitor/pipeline/summary_json.h"
+#include "node/monitor/stages/backlog_gossip_json.h"
+#include "node/monitor/stages/peer_states.h"
+#include "node/monitor/stages/summary_json.h"
 
 struct query {
     uint64_t peer;
@@ -21,7 +21,7 @@ struct query {
 };
 
 struct node_gathering {
-    struct pipeline_view *view;
+    struct monitor_view *view;
     uint64_t number; /* The number of all its queries. */
     size_t asked_count; /* The members of the view are asked in order. */
     struct query queries[NODE_GATHER_QUERIES_MAX]; /* The outstanding queries, oldest first. */
@@ -29,58 +29,58 @@ struct node_gathering {
     node_gathered *done[NODE_GATHER_PURPOSES]; /* NULL where the view is not needed. */
 };
 
-enum pipeline_presence pipeline_presence_of(
-        const struct node *n, const struct pipeline_view *view, uint64_t id)
+enum monitor_presence monitor_presence_of(
+        const struct node *n, const struct monitor_view *view, uint64_t id)
 {
-    const struct pipeline_member *asked = pipeline_view_member(view, id);
+    const struct monitor_member *asked = monitor_view_member(view, id);
     const struct gossip_member *m;
 
     if (id == 0 || id == n->options.id || (asked != NULL && asked->has_answered)) {
-        return PIPELINE_ANSWERED;
+        return MONITOR_ANSWERED;
     }
     m = node_member(n, id);
     if (m != NULL && node_member_has_left(m)) {
-        return PIPELINE_LEFT;
+        return MONITOR_LEFT;
     }
-    return m != NULL && gossip_member_is_live(m) ? PIPELINE_SILENT : PIPELINE_DEAD;
+    return m != NULL && gossip_member_is_live(m) ? MONITOR_SILENT : MONITOR_DEAD;
 }
 
 /* --- nodes that did not answer --- */
 
 /* Adds a sink that a member has announced, unless the member has also gossiped a report, which is
  * then the last row of the stage. */
-static void add_announced_sink(struct pipeline_view *view, uint64_t node,
-        enum pipeline_presence presence, const struct shuffle_member_sink *announced)
+static void add_announced_sink(struct monitor_view *view, uint64_t node,
+        enum monitor_presence presence, const struct shuffle_member_sink *announced)
 {
-    struct pipeline_sink sink = pipeline_sink_of(node, presence);
-    struct pipeline_stage *stage;
+    struct monitor_sink sink = monitor_sink_of(node, presence);
+    struct monitor_stage *stage;
 
-    if (presence != PIPELINE_SILENT && !announced->commits) {
+    if (presence != MONITOR_SILENT && !announced->commits) {
         return; /* An at-most-once sink leaves nothing behind. */
     }
-    stage = pipeline_view_stage(view, announced->stage);
-    if (stage == NULL || (presence != PIPELINE_SILENT && stage->has_database_worker)) {
+    stage = monitor_view_stage(view, announced->stage);
+    if (stage == NULL || (presence != MONITOR_SILENT && stage->has_database_worker)) {
         return; /* The other workers of a database take over a worker's batches. */
     }
     stage->is_exactly_once |= announced->commits;
     if (stage->sinks_count == 0 || stage->sinks[stage->sinks_count - 1].node != node) {
-        sink.is_stale = presence != PIPELINE_SILENT;
-        pipeline_view_add_sink(view, stage, &sink);
+        sink.is_stale = presence != MONITOR_SILENT;
+        monitor_view_add_sink(view, stage, &sink);
     }
 }
 
-static void add_absent_members(struct pipeline_view *view, const struct node *n)
+static void add_absent_members(struct monitor_view *view, const struct node *n)
 {
     for (size_t i = 0; i < n->streams.members.count; i++) {
         const struct shuffle_member *m = &n->streams.members.items[i].facts;
-        enum pipeline_presence presence = pipeline_presence_of(n, view, m->id);
+        enum monitor_presence presence = monitor_presence_of(n, view, m->id);
 
-        if (presence == PIPELINE_ANSWERED || node_member(n, m->id) == NULL) {
+        if (presence == MONITOR_ANSWERED || node_member(n, m->id) == NULL) {
             continue;
         }
-        pipeline_summary_read_gossip(view, n, m->id, presence);
+        monitor_summary_read_gossip(view, n, m->id, presence);
         for (size_t k = 0; k < m->sinks_count; k++) {
-            if (presence == PIPELINE_SILENT ||
+            if (presence == MONITOR_SILENT ||
                     !node_has_forgotten_stage(n, node_member(n, m->id), m->sinks[k].stage)) {
                 add_announced_sink(view, m->id, presence, &m->sinks[k]);
             }
@@ -90,13 +90,13 @@ static void add_absent_members(struct pipeline_view *view, const struct node *n)
 
 /* --- partitions --- */
 
-static struct pipeline_sink *find_report(
-        const struct pipeline_stage *stage, const struct shuffle_partition *partition)
+static struct monitor_sink *find_report(
+        const struct monitor_stage *stage, const struct shuffle_partition *partition)
 {
-    struct pipeline_sink *found = NULL;
+    struct monitor_sink *found = NULL;
 
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        struct pipeline_sink *sink = &stage->sinks[i];
+        struct monitor_sink *sink = &stage->sinks[i];
 
         if (sink->is_standby || sink->report.progress.partition != partition->index) {
             continue;
@@ -112,47 +112,46 @@ static struct pipeline_sink *find_report(
 
 /* Makes sure that a partition without a worker, or with an unreachable one, has a row. The
  * partitions of a finished job are free too, but nobody misses them. */
-static void add_partition(struct pipeline_view *view, const struct node *n,
-        struct pipeline_stage *stage, const struct shuffle_partition *partition)
+static void add_partition(struct monitor_view *view, const struct node *n,
+        struct monitor_stage *stage, const struct shuffle_partition *partition)
 {
-    enum pipeline_presence presence = pipeline_presence_of(n, view, partition->holder.node);
-    bool is_running = presence == PIPELINE_ANSWERED || presence == PIPELINE_SILENT;
+    enum monitor_presence presence = monitor_presence_of(n, view, partition->holder.node);
+    bool is_running = presence == MONITOR_ANSWERED || presence == MONITOR_SILENT;
     bool is_held = partition->holder.number != 0 && is_running;
     bool is_missing = !is_held && stage->wait.node != 0;
-    struct pipeline_sink *report = find_report(stage, partition);
+    struct monitor_sink *report = find_report(stage, partition);
 
     if (report != NULL) {
         report->is_missing = is_missing && report->is_stale;
-    } else if (is_missing || presence == PIPELINE_DEAD ||
-               (is_held && presence == PIPELINE_SILENT)) {
-        struct pipeline_sink sink = pipeline_sink_of(partition->holder.node, presence);
+    } else if (is_missing || presence == MONITOR_DEAD || (is_held && presence == MONITOR_SILENT)) {
+        struct monitor_sink sink = monitor_sink_of(partition->holder.node, presence);
 
         sink.report.progress.partition = partition->index;
         sink.is_missing = is_missing;
         sink.is_stale = !is_held;
-        pipeline_view_add_sink(view, stage, &sink);
+        monitor_view_add_sink(view, stage, &sink);
     }
 }
 
-static void add_decided_stages(struct pipeline_view *view, const struct node *n)
+static void add_decided_stages(struct monitor_view *view, const struct node *n)
 {
     const struct shuffle_partitions *table = &n->commit.decided.partitions.entries;
-    struct pipeline_stage *stage;
+    struct monitor_stage *stage;
 
     for (size_t i = 0; i < n->commit.decided.placements_count; i++) {
         struct bytes name = bytes_text(n->commit.decided.placements[i].stage);
 
         /* A forgotten stage keeps its placement, which is no reason to list it. */
-        if (node_has_forgotten_stage(n, NULL, name) && pipeline_view_find(view, name) == NULL) {
+        if (node_has_forgotten_stage(n, NULL, name) && monitor_view_find(view, name) == NULL) {
             continue;
         }
-        stage = pipeline_view_stage(view, name);
+        stage = monitor_view_stage(view, name);
         if (stage != NULL) {
             stage->is_exactly_once = true;
         }
     }
     for (size_t i = 0; i < table->count; i++) {
-        stage = pipeline_view_stage(view, bytes_text(table->items[i].stage));
+        stage = monitor_view_stage(view, bytes_text(table->items[i].stage));
         if (stage != NULL) {
             stage->is_exactly_once = true;
             stage->partitions = table->items[i].count;
@@ -163,16 +162,16 @@ static void add_decided_stages(struct pipeline_view *view, const struct node *n)
 
 /* The nodes of a stage may be the very nodes that this node cannot query. The leader's reports show
  * such a broken link. */
-static void add_broken_links(struct pipeline_view *view, const struct node *n)
+static void add_broken_links(struct monitor_view *view, const struct node *n)
 {
     for (size_t i = 0; i < n->commit.waiting.count; i++) {
         const struct stage_reason *wait = &n->commit.waiting.items[i];
-        struct pipeline_stage *stage = wait->code == SHUFFLE_WAIT_DISCONNECTED
-                                               ? pipeline_view_stage(view, wait->stage)
-                                               : NULL;
+        struct monitor_stage *stage = wait->code == SHUFFLE_WAIT_DISCONNECTED
+                                              ? monitor_view_stage(view, wait->stage)
+                                              : NULL;
 
         if (stage != NULL) {
-            pipeline_view_note_wait(stage, n->options.id, n->now_ms - wait->since_ms,
+            monitor_view_note_wait(stage, n->options.id, n->now_ms - wait->since_ms,
                     (struct shuffle_wire_reason){wait->code, wait->node}, wait->text);
         }
     }
@@ -180,15 +179,15 @@ static void add_broken_links(struct pipeline_view *view, const struct node *n)
 
 /* Reports do not survive a restart of their node, but a stage's destination does. The delay lets
  * running workers reconnect. */
-static void add_stages_without_workers(struct pipeline_view *view, const struct node *n)
+static void add_stages_without_workers(struct monitor_view *view, const struct node *n)
 {
     for (size_t i = 0; i < n->destinations.count; i++) {
         const struct node_destination *d = &n->destinations.items[i];
-        struct pipeline_stage *stage;
+        struct monitor_stage *stage;
 
         if (d->claim.is_held && !d->has_workers &&
-                n->now_ms >= d->seen_ms + PIPELINE_COMMIT_WAIT_MS &&
-                (stage = pipeline_view_stage(view, bytes_text(d->stage))) != NULL) {
+                n->now_ms >= d->seen_ms + MONITOR_COMMIT_WAIT_MS &&
+                (stage = monitor_view_stage(view, bytes_text(d->stage))) != NULL) {
             stage->is_exactly_once = true;
             stage->lacks_workers = true;
         }
@@ -200,8 +199,8 @@ static void add_stages_without_workers(struct pipeline_view *view, const struct 
 /* Sorts by partition, node, directory and worker, so that rows keep their places. */
 static int compare_sinks(const void *a, const void *b)
 {
-    const struct pipeline_sink *left = a;
-    const struct pipeline_sink *right = b;
+    const struct monitor_sink *left = a;
+    const struct monitor_sink *right = b;
     uint64_t left_partition = left->report.progress.partition;
     uint64_t right_partition = right->report.progress.partition;
     uint64_t left_worker = row_known_or_zero(left->report.worker);
@@ -219,20 +218,20 @@ static int compare_sinks(const void *a, const void *b)
     return bytes_compare(left->report.directory, right->report.directory);
 }
 
-void pipeline_complete(struct pipeline_view *view, const struct node *n)
+void monitor_complete(struct monitor_view *view, const struct node *n)
 {
     add_absent_members(view, n);
     add_decided_stages(view, n);
     add_broken_links(view, n);
     add_stages_without_workers(view, n);
-    pipeline_peers_complete(view, n);
+    monitor_peers_complete(view, n);
     for (size_t i = 0; i < view->stages_count; i++) {
-        struct pipeline_stage *stage = view->stages[i];
+        struct monitor_stage *stage = view->stages[i];
         const struct node_destination *d = node_find_destination(n, bytes_text(stage->name));
 
         stage->has_database |= d != NULL;
         if (stage->has_database) {
-            pipeline_view_add_database(stage, d != NULL ? d->claim.tables : 0);
+            monitor_view_add_database(stage, d != NULL ? d->claim.tables : 0);
         }
         if (stage->nodes_count > 0) {
             qsort(stage->nodes, stage->nodes_count, sizeof(stage->nodes[0]), sort_compare_id);
@@ -248,17 +247,17 @@ void pipeline_complete(struct pipeline_view *view, const struct node *n)
 static void begin(struct node *n)
 {
     struct node_gathering *g = xcalloc(1, sizeof(*g));
-    char *own = pipeline_summary_write(n, SIZE_MAX);
+    char *own = monitor_summary_write(n, SIZE_MAX);
 
-    g->view = pipeline_view_new(n->now_ms);
+    g->view = monitor_view_new(n->now_ms);
     g->number = NODE_QUERY_SUMMARY | ++n->gatherings_count;
-    (void)pipeline_summary_read(g->view, n->options.id, bytes_text(own));
+    (void)monitor_summary_read(g->view, n->options.id, bytes_text(own));
     free(own);
     for (size_t i = 0; i < n->streams.members.count; i++) {
         const struct shuffle_member *m = &n->streams.members.items[i].facts;
 
-        if (m->speaks_weft && pipeline_presence_of(n, g->view, m->id) == PIPELINE_SILENT) {
-            pipeline_view_add_member(g->view, m->id);
+        if (m->speaks_weft && monitor_presence_of(n, g->view, m->id) == MONITOR_SILENT) {
+            monitor_view_add_member(g->view, m->id);
         }
     }
     n->gathering = g;
@@ -267,7 +266,7 @@ static void begin(struct node *n)
 void node_gathering_close(struct node *n)
 {
     if (n->gathering != NULL) {
-        pipeline_view_free(n->gathering->view);
+        monitor_view_free(n->gathering->view);
         free(n->gathering);
         n->gathering = NULL;
     }
@@ -277,7 +276,7 @@ static void finish(struct node *n)
 {
     struct node_gathering *g = n->gathering;
 
-    pipeline_complete(g->view, n);
+    monitor_complete(g->view, n);
     for (size_t i = 0; i < COUNT_OF(g->done); i++) {
         if (g->done[i] != NULL) {
             g->done[i](n, g->view);
@@ -312,7 +311,7 @@ static void ask_more(struct node *n, struct node_gathering *g)
 /* Gives up the oldest query, unless a full connection delays it and the gathering has time left. */
 static void expire_query(const struct node *n, struct node_gathering *g)
 {
-    struct pipeline_member *member = pipeline_view_member(g->view, g->queries[0].peer);
+    struct monitor_member *member = monitor_view_member(g->view, g->queries[0].peer);
     uint64_t end_ms = g->view->began_ms + NODE_GATHER_MS;
 
     remove_query(g, 0);
@@ -351,9 +350,9 @@ void node_receive_summary(struct node *n, uint64_t peer, uint64_t number, struct
     for (size_t i = 0; g != NULL && number == g->number && i < g->queries_count; i++) {
         if (g->queries[i].peer == peer) {
             remove_query(g, i);
-            pipeline_view_member(g->view, peer)->has_answered =
+            monitor_view_member(g->view, peer)->has_answered =
                     text.size <= NODE_QUERY_ANSWER_BYTES &&
-                    pipeline_summary_read(g->view, peer, text);
+                    monitor_summary_read(g->view, peer, text);
             node_continue_gathering(n);
             return;
         }

@@ -5,23 +5,23 @@
 #pragma once
 
 #include "node/core/state/state.h"
-#include "node/monitor/pipeline/view.h"
+#include "node/monitor/stages/view.h"
 
 struct json_object;
 
 /* These write and read the fields `peer` and `receivers` of a stage's row in a summary. */
-void pipeline_peers_write(
+void monitor_peers_write(
         struct json_object *row, const struct node *n, const struct shuffle_stage *stage);
-void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stage,
-        const struct pipeline_node *node, struct json_object *row);
+void monitor_peers_read(struct monitor_view *view, struct monitor_stage *stage,
+        const struct monitor_node *node, struct json_object *row);
 
 /* Writes, for example, "crashed 5.0 s ago with exit code 1". */
-void pipeline_describe_crashes(const struct pipeline_peer *peer, struct error *note);
+void monitor_describe_crashes(const struct monitor_peer *peer, struct error *note);
 
 /* Writes a sentence about the peer, which is empty if there is nothing to report. */
-void pipeline_peer_note(const struct node *n, const struct pipeline_peer *peer, struct error *note);
+void monitor_peer_note(const struct node *n, const struct monitor_peer *peer, struct error *note);
 
 /* Appends at most `limit` rows, and returns how many it left out. Peers that have gone come
  * last. */
-size_t pipeline_peers_answer(struct json_object *rows, const struct node *n,
-        const struct pipeline_stage *stage, size_t limit);
+size_t monitor_peers_answer(struct json_object *rows, const struct node *n,
+        const struct monitor_stage *stage, size_t limit);

@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/peers_json.h"
+#include "node/monitor/stages/peers_json.h"
 
 #include <inttypes.h>
 
@@ -53,7 +53,7 @@ static void write_progress(
     const struct shuffle_sink_progress *p = &sink->progress;
 
     json_add_number(row, "unread", sink->output.delivered_records - p->latest.taken);
-    if (n->now_ms < p->taken_ms + PIPELINE_LONG_WAIT_MS) {
+    if (n->now_ms < p->taken_ms + MONITOR_LONG_WAIT_MS) {
         json_add_number(row, "taken_per_minute", p->taken_per_minute);
     }
     json_add_digits(row, "awaited", p->latest.awaited);
@@ -104,7 +104,7 @@ static void write_peer(
     write_late_peers(json_add_array(peer, "late"), n, &sink->stage->pairs);
 }
 
-void pipeline_peers_write(
+void monitor_peers_write(
         struct json_object *row, const struct node *n, const struct shuffle_stage *stage)
 {
     if (stage->sink != NULL && shuffle_sink_is_handle(stage->sink)) {
@@ -128,7 +128,7 @@ void pipeline_peers_write(
 }
 
 /* Finds or adds the peer whose node is in a field of the row. Returns NULL if there is none. */
-static struct pipeline_peer *peer_in(struct pipeline_view *view, struct pipeline_stage *stage,
+static struct monitor_peer *peer_in(struct monitor_view *view, struct monitor_stage *stage,
         struct json_object *row, const char *field)
 {
     uint64_t id;
@@ -136,19 +136,19 @@ static struct pipeline_peer *peer_in(struct pipeline_view *view, struct pipeline
     if (!bytes_to_u64(json_text(row, field), &id) || id == 0) {
         return NULL;
     }
-    return pipeline_peer_of(view, stage, id);
+    return monitor_peer_of(view, stage, id);
 }
 
 /* Reads a node's waits and losses towards other peers. Returns the largest share of its time that
  * it waits for one of them. */
-static uint64_t read_pairs(struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node,
+static uint64_t read_pairs(struct monitor_view *view, struct monitor_stage *stage, uint64_t node,
         struct json_object *rows, bool are_receivers)
 {
     uint64_t waiting_percent = 0;
 
     for (size_t i = 0; i < json_count(rows); i++) {
         struct json_object *row = json_item(rows, i);
-        struct pipeline_peer *peer = peer_in(view, stage, row, "node");
+        struct monitor_peer *peer = peer_in(view, stage, row, "node");
         uint64_t percent = MIN(json_number(row, "wait_percent"), 100);
         uint64_t lost = json_number(row, "lost_messages");
 
@@ -171,9 +171,9 @@ static uint64_t read_pairs(struct pipeline_view *view, struct pipeline_stage *st
 
 /* Notes the node's wait for credit. Returns the node of the awaited receiver, or 0. */
 static uint64_t read_credit_wait(
-        struct pipeline_view *view, struct pipeline_stage *stage, struct json_object *row)
+        struct monitor_view *view, struct monitor_stage *stage, struct json_object *row)
 {
-    struct pipeline_peer *receiver;
+    struct monitor_peer *receiver;
 
     if (json_number(row, "obstacle_code") != SHUFFLE_WAIT_SINK_NOT_READING ||
             (receiver = peer_in(view, stage, row, "obstacle_node")) == NULL) {
@@ -183,7 +183,7 @@ static uint64_t read_credit_wait(
     return receiver->node;
 }
 
-static void read_progress(struct pipeline_peer *peer, struct json_object *own)
+static void read_progress(struct monitor_peer *peer, struct json_object *own)
 {
     peer->taken_per_minute = json_number(own, "taken_per_minute");
     peer->wait_ms = json_number(own, "wait_ms");
@@ -197,13 +197,13 @@ static void read_progress(struct pipeline_peer *peer, struct json_object *own)
     (void)bytes_to_u64(json_text(own, "process"), &peer->process);
 }
 
-void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stage,
-        const struct pipeline_node *node, struct json_object *row)
+void monitor_peers_read(struct monitor_view *view, struct monitor_stage *stage,
+        const struct monitor_node *node, struct json_object *row)
 {
     struct json_object *own = json_field(row, "peer");
     uint64_t credit_percent = read_pairs(view, stage, node->id, json_field(row, "receivers"), true);
     uint64_t barrier_percent = read_pairs(view, stage, node->id, json_field(own, "late"), false);
-    struct pipeline_peer *peer;
+    struct monitor_peer *peer;
     uint64_t receiver;
 
     if (own == NULL) {
@@ -216,7 +216,7 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
     if (json_number(own, "wait") == SHUFFLE_PEER_WAIT_BARRIER) {
         (void)peer_in(view, stage, own, "awaited"); /* An absent peer has no other report. */
     }
-    peer = pipeline_peer_of(view, stage, node->id);
+    peer = monitor_peer_of(view, stage, node->id);
     if (peer == NULL) {
         return;
     }
@@ -226,7 +226,7 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
     peer->sent = node->counters.records_in;
     peer->received = node->counters.records_out;
     peer->receiver = receiver;
-    peer->waits_in = pipeline_view_stage(view, json_text(own, "waits_in"));
+    peer->waits_in = monitor_view_stage(view, json_text(own, "waits_in"));
     peer->waiting_percent = MAX(credit_percent, barrier_percent);
     read_progress(peer, own);
 }
@@ -236,7 +236,7 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
 /* Gossip may have forgotten the node of an incident. */
 static struct bytes name_of(const struct node *n, uint64_t node)
 {
-    struct bytes name = pipeline_cut_text(node_value_of(n, node, NODE_NAME_KEY));
+    struct bytes name = monitor_cut_text(node_value_of(n, node, NODE_NAME_KEY));
 
     for (size_t i = 0; i < n->incidents.count; i++) {
         if (name.size == 0 && n->incidents.items[i].node == node) {
@@ -247,7 +247,7 @@ static struct bytes name_of(const struct node *n, uint64_t node)
 }
 
 /* True for the earlier ids of a container that keeps crashing, whose latest row has the note. */
-static bool is_superseded(const struct node *n, const struct pipeline_peer *peer)
+static bool is_superseded(const struct node *n, const struct monitor_peer *peer)
 {
     for (size_t i = 0; i < n->incidents.count; i++) {
         if (n->incidents.items[i].kind == NODE_INCIDENT_CRASH &&
@@ -258,7 +258,7 @@ static bool is_superseded(const struct node *n, const struct pipeline_peer *peer
     return false;
 }
 
-void pipeline_describe_crashes(const struct pipeline_peer *peer, struct error *note)
+void monitor_describe_crashes(const struct monitor_peer *peer, struct error *note)
 {
     struct error ending = {.text = ""};
     char count[FORMAT_TEXT_BYTES];
@@ -280,13 +280,13 @@ void pipeline_describe_crashes(const struct pipeline_peer *peer, struct error *n
 }
 
 /* Completes the sentence "the peer on node 2", unless there is nothing to report. */
-static void describe(const struct pipeline_peer *peer, struct error *note)
+static void describe(const struct monitor_peer *peer, struct error *note)
 {
     char count[FORMAT_TEXT_BYTES];
     char time[FORMAT_TEXT_BYTES];
 
     if (peer->is_crash_loop || peer->has_open_crash) {
-        pipeline_describe_crashes(peer, note);
+        monitor_describe_crashes(peer, note);
         return;
     }
     if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
@@ -304,11 +304,11 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
                !peer->is_wait_a_stall) {
         (void)error_set(note, 0, "has been waiting for %s until the stage has %s peers",
                 format_ms(peer->wait_ms, time), format_count(peer->awaited, count));
-    } else if (peer->state == PEER_SLOW && peer->awaited_percent >= PIPELINE_SLOW_PERCENT) {
+    } else if (peer->state == PEER_SLOW && peer->awaited_percent >= MONITOR_SLOW_PERCENT) {
         (void)error_set(note, 0, "is slow, and a peer waits for it %" PRIu64 "%% of the time",
                 peer->awaited_percent);
     } else if (peer->crashes > 0) {
-        pipeline_describe_crashes(peer, note);
+        monitor_describe_crashes(peer, note);
     } else if (peer->crashed_sender != 0) {
         (void)error_set(note, 0, "has missed messages from the crashed peer on node %" PRIu64,
                 peer->crashed_sender);
@@ -318,7 +318,7 @@ static void describe(const struct pipeline_peer *peer, struct error *note)
     }
 }
 
-void pipeline_peer_note(const struct node *n, const struct pipeline_peer *peer, struct error *note)
+void monitor_peer_note(const struct node *n, const struct monitor_peer *peer, struct error *note)
 {
     struct bytes name = name_of(n, peer->node);
 
@@ -335,8 +335,7 @@ void pipeline_peer_note(const struct node *n, const struct pipeline_peer *peer, 
     (void)error_prefix(note, 0, "the peer on node %" PRIu64 " ", peer->node);
 }
 
-static void add_peer(
-        struct json_object *row, const struct node *n, const struct pipeline_peer *peer)
+static void add_peer(struct json_object *row, const struct node *n, const struct monitor_peer *peer)
 {
     struct bytes name = name_of(n, peer->node);
     struct error note;
@@ -356,12 +355,12 @@ static void add_peer(
     json_add_number_or_null(row, "crashed_ms", peer->crashes > 0, peer->crashed_ms);
     json_add_number_or_null(row, "exit_code", peer->exit_code != 0, peer->exit_code);
     json_add_number_or_null(row, "signal", peer->signal != 0, peer->signal);
-    pipeline_peer_note(n, peer, &note);
+    monitor_peer_note(n, peer, &note);
     json_add_text_or_null(row, "note", note.text);
 }
 
-size_t pipeline_peers_answer(struct json_object *rows, const struct node *n,
-        const struct pipeline_stage *stage, size_t limit)
+size_t monitor_peers_answer(struct json_object *rows, const struct node *n,
+        const struct monitor_stage *stage, size_t limit)
 {
     for (size_t state = 0; state < COUNT_OF(state_names); state++) {
         for (size_t i = 0; i < stage->peers_count; i++) {

@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/diagnose.h"
+#include "node/monitor/stages/diagnose.h"
 
 #include <inttypes.h>
 
@@ -6,28 +6,28 @@
 #include "commit/state/detours.h"
 #include "commit/state/participants.h"
 #include "node/monitor/health/health.h"
-#include "node/monitor/pipeline/gather.h"
-#include "node/monitor/pipeline/peers_json.h"
-#include "node/monitor/pipeline/sink_findings.h"
+#include "node/monitor/stages/gather.h"
+#include "node/monitor/stages/peers_json.h"
+#include "node/monitor/stages/sink_findings.h"
 
 enum {
     RECENT_COMMIT_MS = 10000, /* An exactly-once stage without a more recent commit is idle. */
 };
 
-const char *pipeline_state_name(enum pipeline_state state)
+const char *monitor_state_name(enum monitor_state state)
 {
-    static const char *const names[] = {[PIPELINE_IDLE] = "idle",
-            [PIPELINE_OK] = "ok",
-            [PIPELINE_BEHIND] = "behind",
-            [PIPELINE_FAILING] = "failing",
-            [PIPELINE_STALLED] = "stalled"};
+    static const char *const names[] = {[MONITOR_IDLE] = "idle",
+            [MONITOR_OK] = "ok",
+            [MONITOR_BEHIND] = "behind",
+            [MONITOR_FAILING] = "failing",
+            [MONITOR_STALLED] = "stalled"};
 
     return names[state];
 }
 
-bool pipeline_state_is_fault(enum pipeline_state state)
+bool monitor_state_is_fault(enum monitor_state state)
 {
-    return state >= PIPELINE_BEHIND;
+    return state >= MONITOR_BEHIND;
 }
 
 /* --- waits --- */
@@ -65,22 +65,21 @@ static bool add_any_starved(struct findings *f)
     return false;
 }
 
-static bool blames_network_or_disk(const struct pipeline_wait *wait)
+static bool blames_network_or_disk(const struct monitor_wait *wait)
 {
-    return pipeline_is_broken_link(wait->reason) ||
-           wait->reason.code == SHUFFLE_WAIT_NETWORK_FULL ||
+    return monitor_is_broken_link(wait->reason) || wait->reason.code == SHUFFLE_WAIT_NETWORK_FULL ||
            wait->reason.code == SHUFFLE_WAIT_SINK_SYNCING;
 }
 
 /* The text of a wait contains its own advice, if there is any. */
 static const char *remedy_for_wait(const struct findings *f, uint64_t node)
 {
-    const struct pipeline_stage *stage = f->stage;
+    const struct monitor_stage *stage = f->stage;
 
-    if (pipeline_presence_of(f->n, f->view, node) != PIPELINE_ANSWERED) {
+    if (monitor_presence_of(f->n, f->view, node) != MONITOR_ANSWERED) {
         return "That node is down or does not answer. Start it, or repair its network.";
     }
-    if (pipeline_is_broken_link(stage->wait.reason)) {
+    if (monitor_is_broken_link(stage->wait.reason)) {
         return "Check both nodes, and look for a firewall or a wrong MTU between them.";
     }
     if (stage->wait.reason.code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
@@ -103,22 +102,22 @@ static const char *remedy_for_wait(const struct findings *f, uint64_t node)
  * node only by its id, so the name of that node is added. */
 static void add_wait(struct findings *f)
 {
-    const struct pipeline_wait *wait = &f->stage->wait;
+    const struct monitor_wait *wait = &f->stage->wait;
     uint64_t mentioned = wait->reason.node;
     uint64_t blamed = mentioned != 0 ? mentioned : wait->node;
-    enum pipeline_presence presence = pipeline_presence_of(f->n, f->view, mentioned);
+    enum monitor_presence presence = monitor_presence_of(f->n, f->view, mentioned);
 
     if (blames_network_or_disk(wait) && (add_starved(f, mentioned) || add_starved(f, wait->node))) {
         return;
     }
-    if (presence != PIPELINE_ANSWERED) {
+    if (presence != MONITOR_ANSWERED) {
         finding_say_node(f, "", mentioned);
         finding_say(f, " %s, and ", finding_presence_text(presence));
     }
     finding_say_node(f, "", wait->node);
     finding_say(f, " %s %s", wait->reason.code == SHUFFLE_REASON_UNKNOWN ? "reports:" : "is",
             wait->text);
-    if (presence == PIPELINE_ANSWERED && blamed != wait->node) {
+    if (presence == MONITOR_ANSWERED && blamed != wait->node) {
         finding_say_node(f, "; check ", mentioned);
     }
     finding_summarize(f, "%s", wait->text);
@@ -142,16 +141,16 @@ static void add_full_sink(struct findings *f)
 
 static void add_peer(struct findings *f, bool has_crashed)
 {
-    const struct pipeline_peer *peer = f->stage->verdict.named;
+    const struct monitor_peer *peer = f->stage->verdict.named;
     struct error note;
 
-    pipeline_peer_note(f->n, peer, &note);
+    monitor_peer_note(f->n, peer, &note);
     finding_say(f, "%s", note.text);
     if (has_crashed) {
         finding_advise(f,
                 "Check the log of its program, and the memory limit of its container. If it was "
                 "stopped on purpose, give it a handler for SIGTERM that closes its "
-                "handle. " PIPELINE_FORGET_REMEDY,
+                "handle. " MONITOR_FORGET_REMEDY,
                 f->stage->name);
     } else if (peer == f->stage->verdict.stuck) {
         finding_advise(f, stuck_peer_remedy);
@@ -159,15 +158,15 @@ static void add_peer(struct findings *f, bool has_crashed)
     finding_end_plain(f, peer->node);
 }
 
-static void say_source(struct findings *f, const struct pipeline_source *source)
+static void say_source(struct findings *f, const struct monitor_source *source)
 {
-    enum pipeline_presence presence = pipeline_presence_of(f->n, f->view, source->row.node);
+    enum monitor_presence presence = monitor_presence_of(f->n, f->view, source->row.node);
     char duration[FORMAT_TEXT_BYTES];
 
     finding_say(f, source->row.name.size == 0 ? "a source" : "the source");
     finding_say_text(f, " ", source->row.name);
     finding_say_node(f, " on ", source->row.node);
-    if (presence == PIPELINE_DEAD || presence == PIPELINE_LEFT) {
+    if (presence == MONITOR_DEAD || presence == MONITOR_LEFT) {
         finding_say(f, ", which %s,", finding_presence_text(presence));
     }
     if (source->state == NODE_SOURCE_RUNNING) {
@@ -186,7 +185,7 @@ static void say_source(struct findings *f, const struct pipeline_source *source)
     }
 }
 
-static void add_source(struct findings *f, const struct pipeline_source *source, bool is_main_fault)
+static void add_source(struct findings *f, const struct monitor_source *source, bool is_main_fault)
 {
     const struct source_row *row = &source->row;
 
@@ -214,7 +213,7 @@ static void add_source(struct findings *f, const struct pipeline_source *source,
 /* Adds the main fault unless it belongs to a sink or a source, or else the main remark. */
 static void add_main_finding(struct findings *f, struct stage_fault fault)
 {
-    const struct pipeline_stage *stage = f->stage;
+    const struct monitor_stage *stage = f->stage;
 
     if (fault.kind == FAULT_FULL) {
         add_full_sink(f);
@@ -319,7 +318,7 @@ static void add_kept_out(struct findings *f)
 /* --- the list --- */
 
 /* Where the time of the last commit is unknown, an attached source counts as activity. */
-static bool is_active(const struct pipeline_stage *stage)
+static bool is_active(const struct monitor_stage *stage)
 {
     if (stage->reported.progress.batches > 0 || stage->congestion[0] != '\0') {
         return true;
@@ -328,28 +327,28 @@ static bool is_active(const struct pipeline_stage *stage)
                                          : stage->total.sources > 0 && stage->total.records_in > 0;
 }
 
-static enum pipeline_state state_of(const struct pipeline_stage *stage, struct stage_fault fault)
+static enum monitor_state state_of(const struct monitor_stage *stage, struct stage_fault fault)
 {
     if (stage_fault_stalls(fault)) {
-        return PIPELINE_STALLED;
+        return MONITOR_STALLED;
     }
     if (fault.kind >= FAULT_SOURCE ||
             row_known_or_zero(stage->reported.progress.failed_records) > 0) {
-        return PIPELINE_FAILING;
+        return MONITOR_FAILING;
     }
     if (fault.kind == FAULT_BEHIND) {
-        return PIPELINE_BEHIND;
+        return MONITOR_BEHIND;
     }
-    return is_active(stage) ? PIPELINE_OK : PIPELINE_IDLE;
+    return is_active(stage) ? MONITOR_OK : MONITOR_IDLE;
 }
 
 /* Returns the state of the stage. */
-static enum pipeline_state add_findings(struct findings *f)
+static enum monitor_state add_findings(struct findings *f)
 {
-    const struct pipeline_stage *stage = f->stage;
+    const struct monitor_stage *stage = f->stage;
     const struct stage_fault fault = stage_fault_find(stage);
-    const struct pipeline_source *main_source =
-            fault.kind == FAULT_SOURCE ? pipeline_find_faulty_source(stage) : NULL;
+    const struct monitor_source *main_source =
+            fault.kind == FAULT_SOURCE ? monitor_find_faulty_source(stage) : NULL;
     bool blames_program = fault.sink != NULL || main_source != NULL;
     bool is_cut_off;
 
@@ -358,7 +357,7 @@ static enum pipeline_state add_findings(struct findings *f)
     }
     sink_findings_add_faults(f, fault);
     for (size_t i = 0; i < stage->sources_count; i++) {
-        const struct pipeline_source *source = &stage->sources[i];
+        const struct monitor_source *source = &stage->sources[i];
 
         add_source(f, source, main_source != NULL && source == main_source);
     }
@@ -376,15 +375,15 @@ static enum pipeline_state add_findings(struct findings *f)
         finding_end_plain(f, 0);
     }
     sink_findings_add_records(f);
-    return is_cut_off ? PIPELINE_STALLED : state_of(stage, fault);
+    return is_cut_off ? MONITOR_STALLED : state_of(stage, fault);
 }
 
-void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
-        const struct pipeline_stage *stage, struct json_object *faults,
-        struct pipeline_diagnosis *result)
+void monitor_diagnose(const struct node *n, const struct monitor_view *view,
+        const struct monitor_stage *stage, struct json_object *faults,
+        struct monitor_diagnosis *result)
 {
     struct findings f = {.n = n, .view = view, .stage = stage, .result = result, .faults = faults};
 
-    *result = (struct pipeline_diagnosis){.node = 0};
+    *result = (struct monitor_diagnosis){.node = 0};
     result->state = add_findings(&f);
 }

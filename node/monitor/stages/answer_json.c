@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/answer_json.h"
+#include "node/monitor/stages/answer_json.h"
 
 #include <inttypes.h>
 
@@ -9,10 +9,10 @@
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
-#include "node/monitor/pipeline/diagnose.h"
-#include "node/monitor/pipeline/gather.h"
-#include "node/monitor/pipeline/groups_json.h"
-#include "node/monitor/pipeline/peers_json.h"
+#include "node/monitor/stages/diagnose.h"
+#include "node/monitor/stages/gather.h"
+#include "node/monitor/stages/groups_json.h"
+#include "node/monitor/stages/peers_json.h"
 #include "node/monitor/programs/crash_rules.h"
 #include "shuffle/exactly_once/placements.h"
 #include "shuffle/sources_sinks/open_send.h"
@@ -20,23 +20,21 @@
 static void add_identity(struct json_object *row, const struct node *n, uint64_t id)
 {
     struct bytes name =
-            id == 0 ? bytes_text("") : pipeline_cut_text(node_value_of(n, id, NODE_NAME_KEY));
+            id == 0 ? bytes_text("") : monitor_cut_text(node_value_of(n, id, NODE_NAME_KEY));
 
     json_add_digits_or_null(row, "node", id);
     json_add_bytes_or_null(row, "name", name);
 }
 
-static void add_node(
-        struct json_object *row, const struct node *n, const struct pipeline_node *node)
+static void add_node(struct json_object *row, const struct node *n, const struct monitor_node *node)
 {
     add_identity(row, n, node->id);
     json_add_digits(row, "generation", node->generation);
     json_add_flag(row, "live", true);
-    rows_write(rows_stage_fields, ROW_PIPELINE, &node->counters, row);
+    rows_write(rows_stage_fields, ROW_ANSWER, &node->counters, row);
 }
 
-static void add_sink(
-        struct json_object *row, const struct node *n, const struct pipeline_sink *sink)
+static void add_sink(struct json_object *row, const struct node *n, const struct monitor_sink *sink)
 {
     struct request_report report = sink->report;
     const struct request_progress *p = &report.progress;
@@ -45,7 +43,7 @@ static void add_sink(
         row_fill(request_report_fields, ROW_BACKLOG, &report, ROW_UNKNOWN);
     }
     add_identity(row, n, sink->node);
-    json_add_flag(row, "live", sink->presence != PIPELINE_DEAD && sink->presence != PIPELINE_LEFT);
+    json_add_flag(row, "live", sink->presence != MONITOR_DEAD && sink->presence != MONITOR_LEFT);
     json_add_bytes_or_null(row, "kind", report.kind);
     json_add_bytes_or_null(row, "to", report.to);
     rows_add_optional(row, "partition", p->partition);
@@ -53,7 +51,7 @@ static void add_sink(
     rows_add_optional(row, "worker", report.worker);
     rows_add_optional(row, "records", p->records);
     json_add_number_or_null(row, "age_ms", p->records != ROW_UNKNOWN, sink->age_ms);
-    rows_write(request_report_fields, ROW_PIPELINE, &report, row);
+    rows_write(request_report_fields, ROW_ANSWER, &report, row);
     json_add_flag(row, "is_stale", sink->is_stale);
     json_add_flag(row, "is_missing", sink->is_missing);
 }
@@ -61,7 +59,7 @@ static void add_sink(
 /* Each of the next two functions adds at most `limit` rows, and returns how many it left out. */
 
 static size_t add_nodes(struct json_object *rows, const struct node *n,
-        const struct pipeline_stage *stage, size_t limit)
+        const struct monitor_stage *stage, size_t limit)
 {
     size_t count = MIN(stage->nodes_count, limit);
 
@@ -73,17 +71,17 @@ static size_t add_nodes(struct json_object *rows, const struct node *n,
 
 /* The sinks that need attention are the last to be left out. */
 static size_t add_sinks(struct json_object *rows, const struct node *n,
-        const struct pipeline_stage *stage, size_t limit)
+        const struct monitor_stage *stage, size_t limit)
 {
     size_t urgent = 0;
     size_t others;
 
     for (size_t i = 0; i < stage->sinks_count && urgent < limit; i++) {
-        urgent += pipeline_sink_needs_attention(&stage->sinks[i]) ? 1 : 0;
+        urgent += monitor_sink_needs_attention(&stage->sinks[i]) ? 1 : 0;
     }
     others = limit - urgent;
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        size_t *room = pipeline_sink_needs_attention(&stage->sinks[i]) ? &urgent : &others;
+        size_t *room = monitor_sink_needs_attention(&stage->sinks[i]) ? &urgent : &others;
 
         if (*room > 0) {
             (*room)--;
@@ -95,16 +93,16 @@ static size_t add_sinks(struct json_object *rows, const struct node *n,
 
 /* If no node has reported the source, the table of names is all that is known about it. That table
  * cannot show a crash. */
-static struct pipeline_source describe_name(const struct node *n, const struct pipeline_view *view,
-        const struct pipeline_stage *stage, const struct shuffle_name *name)
+static struct monitor_source describe_name(const struct node *n, const struct monitor_view *view,
+        const struct monitor_stage *stage, const struct shuffle_name *name)
 {
-    const struct pipeline_source *reported = pipeline_find_source(stage, name->name);
-    struct pipeline_source source = {.row.node = name->node, .state = NODE_SOURCE_STOPPED};
+    const struct monitor_source *reported = monitor_find_source(stage, name->name);
+    struct monitor_source source = {.row.node = name->node, .state = NODE_SOURCE_STOPPED};
 
     if (reported != NULL) {
         source = *reported;
     } else if (commit_participants_hold_name(&n->commit, name) &&
-               pipeline_presence_of(n, view, name->node) != PIPELINE_LEFT) {
+               monitor_presence_of(n, view, name->node) != MONITOR_LEFT) {
         source.state = NODE_SOURCE_RUNNING;
     }
     if (source.state < NODE_SOURCE_CRASHED) {
@@ -115,7 +113,7 @@ static struct pipeline_source describe_name(const struct node *n, const struct p
 }
 
 static void add_source(struct json_object *rows, const struct shuffle_name *name,
-        const struct pipeline_source *source)
+        const struct monitor_source *source)
 {
     struct source_row row = source->row;
 
@@ -124,13 +122,13 @@ static void add_source(struct json_object *rows, const struct shuffle_name *name
     row.ended = name->ended != 0;
     row.state = bytes_text(node_source_state_name(source->state));
     row.error_ms = row.error.size > 0 ? row_known_or_zero(row.error_ms) : ROW_UNKNOWN;
-    rows_write(rows_source_fields, ROW_PIPELINE, &row, json_append_object(rows));
+    rows_write(rows_source_fields, ROW_ANSWER, &row, json_append_object(rows));
 }
 
 /* Adds at most `limit` rows, and returns how many it left out. The standbys come last, so that the
  * first row of a name is always that of its holder. */
 static size_t add_sources(struct json_object *rows, const struct node *n,
-        const struct pipeline_view *view, const struct pipeline_stage *stage, size_t limit)
+        const struct monitor_view *view, const struct monitor_stage *stage, size_t limit)
 {
     const struct shuffle_names *names = &n->commit.decided.named_sources;
     struct bytes stage_name = bytes_text(stage->name);
@@ -138,13 +136,13 @@ static size_t add_sources(struct json_object *rows, const struct node *n,
 
     for (size_t i = 0; i < names->count; i++) {
         if (bytes_equal(names->items[i].stage, stage_name) && count++ < limit) {
-            struct pipeline_source source = describe_name(n, view, stage, &names->items[i]);
+            struct monitor_source source = describe_name(n, view, stage, &names->items[i]);
 
             add_source(rows, &names->items[i], &source);
         }
     }
     for (size_t i = 0; i < stage->sources_count; i++) {
-        const struct pipeline_source *source = &stage->sources[i];
+        const struct monitor_source *source = &stage->sources[i];
         const struct shuffle_name *name =
                 source->state == NODE_SOURCE_STANDBY
                         ? shuffle_names_find(names, stage_name, source->row.name)
@@ -157,7 +155,7 @@ static size_t add_sources(struct json_object *rows, const struct node *n,
     return count - MIN(count, limit);
 }
 
-static void add_backlog(struct json_object *object, const struct pipeline_stage *stage)
+static void add_backlog(struct json_object *object, const struct monitor_stage *stage)
 {
     struct json_object *backlog;
 
@@ -171,13 +169,13 @@ static void add_backlog(struct json_object *object, const struct pipeline_stage 
     json_add_flag(backlog, "is_partial", stage->has_unknown_backlog);
 }
 
-static struct bytes newest_error(const struct pipeline_stage *stage)
+static struct bytes newest_error(const struct monitor_stage *stage)
 {
-    const struct pipeline_source *source = pipeline_find_faulty_source(stage);
-    const struct pipeline_sink *newest = NULL;
+    const struct monitor_source *source = monitor_find_faulty_source(stage);
+    const struct monitor_sink *newest = NULL;
 
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        const struct pipeline_sink *sink = &stage->sinks[i];
+        const struct monitor_sink *sink = &stage->sinks[i];
 
         if (sink->report.error.size > 0 &&
                 (newest == NULL ||
@@ -192,17 +190,17 @@ static struct bytes newest_error(const struct pipeline_stage *stage)
 }
 
 static void add_stage(struct json_object *object, struct json_object *faults, const struct node *n,
-        const struct pipeline_view *view, const struct pipeline_stage *stage, size_t limit)
+        const struct monitor_view *view, const struct monitor_stage *stage, size_t limit)
 {
-    struct pipeline_diagnosis diagnosis;
-    uint64_t remaining_ms = pipeline_remaining_ms(stage);
+    struct monitor_diagnosis diagnosis;
+    uint64_t remaining_ms = monitor_remaining_ms(stage);
     uint64_t left_out = stage->rows_left_out;
 
-    pipeline_diagnose(n, view, stage, faults, &diagnosis);
+    monitor_diagnose(n, view, stage, faults, &diagnosis);
     json_add_text(object, "name", stage->name);
     json_add_text(object, "mode", stage->is_exactly_once ? "exactly-once" : "at-most-once");
     json_add_number_or_null(object, "partitions", stage->partitions > 0, stage->partitions);
-    json_add_text(object, "state", pipeline_state_name(diagnosis.state));
+    json_add_text(object, "state", monitor_state_name(diagnosis.state));
     json_add_text_or_null(object, "cause", diagnosis.cause);
     json_add_digits_or_null(object, "cause_node", diagnosis.node);
     json_add_bytes_or_null(object, "error", newest_error(stage));
@@ -222,7 +220,7 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
     if (stage->peers_count > 0) {
         rows_add_optional(object, "last_read_ms", stage->last_read_ms);
         rows_add_optional(object, "last_alignment_ms", stage->last_alignment_ms);
-        left_out += pipeline_peers_answer(json_add_array(object, "peer_rows"), n, stage, limit);
+        left_out += monitor_peers_answer(json_add_array(object, "peer_rows"), n, stage, limit);
     }
     json_add_number(object, "rows_left_out", left_out);
 }
@@ -267,7 +265,7 @@ static void add_commits(struct json_object *object, const struct node *n)
 }
 
 /* Lists the members that have not answered, and says if full connections explain all of them. */
-static void add_unanswered(struct json_object *object, const struct pipeline_view *view)
+static void add_unanswered(struct json_object *object, const struct monitor_view *view)
 {
     struct json_object *ids = json_add_array(object, "unanswered");
     bool are_congested = true;
@@ -286,13 +284,13 @@ static void add_unanswered(struct json_object *object, const struct pipeline_vie
 static void add_crash_note(struct json_object *row, const struct node *n,
         const struct node_incident *latest, uint64_t crashes)
 {
-    const struct pipeline_peer program = {.crashes = crashes,
+    const struct monitor_peer program = {.crashes = crashes,
             .crashed_ms = node_incident_age_ms(n, latest),
             .exit_code = latest->exit_code,
             .signal = latest->signal};
     struct error note = {.text = ""};
 
-    pipeline_describe_crashes(&program, &note);
+    monitor_describe_crashes(&program, &note);
     if (latest->name[0] != '\0') {
         (void)error_prefix(&note, 0, "(%s) ", latest->name);
     }
@@ -322,14 +320,14 @@ static void add_crashed_programs(struct json_object *rows, const struct node *n)
     }
 }
 
-static bool is_finished(const struct pipeline_stage *stage)
+static bool is_finished(const struct monitor_stage *stage)
 {
     return stage->finished_count > 0 && stage->finished_count == stage->nodes_count &&
            stage->peers_count + stage->sinks_count + stage->sources_count == 0;
 }
 
-char *pipeline_answer(const struct node *n, const struct pipeline_view *view, struct bytes name,
-        const struct pipeline_stage *only)
+char *monitor_answer(const struct node *n, const struct monitor_view *view, struct bytes name,
+        const struct monitor_stage *only)
 {
     struct json_object *object = json_object_new_object();
     struct json_object *stages;
@@ -345,16 +343,16 @@ char *pipeline_answer(const struct node *n, const struct pipeline_view *view, st
     if (only != NULL) {
         struct json_object *stage = json_append_object(stages);
 
-        add_stage(stage, faults, n, view, only, PIPELINE_ANSWER_ROWS_MAX);
+        add_stage(stage, faults, n, view, only, MONITOR_ANSWER_ROWS_MAX);
         add_balance(stage, n, name);
     }
     for (size_t i = 0; name.size == 0 && i < view->stages_count; i++) {
         if (!is_finished(view->stages[i])) {
             add_stage(json_append_object(stages), faults, n, view, view->stages[i],
-                    PIPELINE_ANSWER_ROWS_MAX / view->stages_count);
+                    MONITOR_ANSWER_ROWS_MAX / view->stages_count);
         }
     }
     add_crashed_programs(json_add_array(object, "crashed_programs"), n);
-    pipeline_groups_answer(json_add_array(object, "groups"), faults, n, view, name);
+    monitor_groups_answer(json_add_array(object, "groups"), faults, n, view, name);
     return json_finish(object);
 }

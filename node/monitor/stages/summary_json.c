@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/summary_json.h"
+#include "node/monitor/stages/summary_json.h"
 
 #include <json-c/json.h>
 
@@ -6,9 +6,9 @@
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/pipeline/backlog_gossip_json.h"
-#include "node/monitor/pipeline/groups_json.h"
-#include "node/monitor/pipeline/peers_json.h"
+#include "node/monitor/stages/backlog_gossip_json.h"
+#include "node/monitor/stages/groups_json.h"
+#include "node/monitor/stages/peers_json.h"
 #include "node/monitor/programs/crash_detector_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/data_path/sink_state.h"
@@ -49,7 +49,7 @@ static void add_stage(
     json_add_bytes(row, "name", stage->name);
     rows_write(rows_stage_fields, ROW_SUMMARY, &counters, row);
     json_add_text_or_null(row, "mode", stage->mode);
-    pipeline_peers_write(row, n, stage->stage);
+    monitor_peers_write(row, n, stage->stage);
     if (stage->partitions > 0) {
         json_add_number(row, "partitions", stage->partitions);
     }
@@ -110,7 +110,7 @@ static void add_kept_out(struct json_object *names, const struct node *n, size_t
     }
 }
 
-char *pipeline_summary_write(const struct node *n, size_t bytes_max)
+char *monitor_summary_write(const struct node *n, size_t bytes_max)
 {
     struct json_object *all = json_object_new_object();
     struct json_object *all_stages = json_add_array(all, "stages");
@@ -135,7 +135,7 @@ char *pipeline_summary_write(const struct node *n, size_t bytes_max)
             add_stage(json_append_object(all_stages), n, &stage);
         }
     }
-    pipeline_groups_write(json_add_array(all, "groups"), n);
+    monitor_groups_write(json_add_array(all, "groups"), n);
     node_add_sink_rows(all, n);
     node_add_source_rows(all_sources, n);
     has_all = copy_rows(stages, all_stages, true, &room);
@@ -184,15 +184,15 @@ static void normalize_report(struct request_report *report)
 
 /* A program without a directory reports only a text. It is listed with the other sinks whose
  * backlog is unknown. */
-static void read_program(struct pipeline_view *view, uint64_t node, enum pipeline_presence presence,
+static void read_program(struct monitor_view *view, uint64_t node, enum monitor_presence presence,
         struct json_object *row)
 {
-    struct pipeline_sink sink = pipeline_sink_of(node, presence);
-    struct pipeline_stage *stage;
+    struct monitor_sink sink = monitor_sink_of(node, presence);
+    struct monitor_stage *stage;
 
     (void)rows_read(request_report_fields, ROW_SUMMARY, &sink.report, row);
     stage = sink.report.directory.size == 0 ? NULL
-                                            : pipeline_view_stage(view, json_text(row, "stage"));
+                                            : monitor_view_stage(view, json_text(row, "stage"));
     if (stage == NULL) {
         return;
     }
@@ -203,21 +203,21 @@ static void read_program(struct pipeline_view *view, uint64_t node, enum pipelin
     sink.is_stale = json_flag(row, "is_stale");
     normalize_report(&sink.report);
     stage->is_exactly_once = true;
-    pipeline_view_add_sink(view, stage, &sink);
+    monitor_view_add_sink(view, stage, &sink);
 }
 
 /* Notes a sink that has detached because its directory is full. Such a sink sends no report, so only
  * the text of its status reveals this. */
-static void read_full_sink(struct pipeline_view *view, uint64_t node, struct json_object *row)
+static void read_full_sink(struct monitor_view *view, uint64_t node, struct json_object *row)
 {
-    struct bytes status = pipeline_cut_text(json_text(row, "status"));
-    struct pipeline_stage *stage;
+    struct bytes status = monitor_cut_text(json_text(row, "status"));
+    struct monitor_stage *stage;
 
     if (json_text(row, "directory").size > 0 ||
             !shuffle_text_contains(status, SHUFFLE_TEXT_AT_LIMIT)) {
         return;
     }
-    stage = pipeline_view_stage(view, json_text(row, "stage"));
+    stage = monitor_view_stage(view, json_text(row, "stage"));
     if (stage != NULL) {
         stage->full_node = node;
         (void)format_shortened(status, stage->full_status, sizeof(stage->full_status));
@@ -226,10 +226,10 @@ static void read_full_sink(struct pipeline_view *view, uint64_t node, struct jso
 
 /* Adds a row for each attached sink of the node that has sent no report. The node's reports are the
  * last rows of the stage, because they were added just before. */
-static void add_unreported(struct pipeline_view *view, struct pipeline_stage *stage,
-        const struct pipeline_node *node, uint64_t *allowance)
+static void add_unreported(struct monitor_view *view, struct monitor_stage *stage,
+        const struct monitor_node *node, uint64_t *allowance)
 {
-    struct pipeline_sink sink = pipeline_sink_of(node->id, PIPELINE_ANSWERED);
+    struct monitor_sink sink = monitor_sink_of(node->id, MONITOR_ANSWERED);
     uint64_t reported = 0;
 
     if (node->counters.sinks == 1) {
@@ -239,19 +239,19 @@ static void add_unreported(struct pipeline_view *view, struct pipeline_stage *st
         reported += stage->sinks[i - 1].is_stale ? 0 : 1;
     }
     for (; *allowance > 0 && reported < node->counters.sinks; reported++, (*allowance)--) {
-        pipeline_view_add_sink(view, stage, &sink);
+        monitor_view_add_sink(view, stage, &sink);
     }
 }
 
 /* Reads the texts that explain why the stage is not moving. */
-static void read_reasons(struct pipeline_stage *stage, uint64_t node, struct json_object *row)
+static void read_reasons(struct monitor_stage *stage, uint64_t node, struct json_object *row)
 {
-    struct bytes obstacle = pipeline_cut_text(json_text(row, "obstacle"));
+    struct bytes obstacle = monitor_cut_text(json_text(row, "obstacle"));
     struct shuffle_wire_reason reason = {
             (uint8_t)json_number(row, "obstacle_code"), read_digits(row, "obstacle_node")};
 
     if (obstacle.size > 0) {
-        pipeline_view_note_wait(stage, node, json_number(row, "obstacle_ms"), reason, obstacle);
+        monitor_view_note_wait(stage, node, json_number(row, "obstacle_ms"), reason, obstacle);
     }
     if (stage->congestion[0] == '\0') {
         (void)format_shortened(
@@ -265,10 +265,10 @@ static void read_reasons(struct pipeline_stage *stage, uint64_t node, struct jso
     }
 }
 
-static void read_stage(struct pipeline_view *view, struct pipeline_node node,
-        struct json_object *row, uint64_t *allowance)
+static void read_stage(struct monitor_view *view, struct monitor_node node, struct json_object *row,
+        uint64_t *allowance)
 {
-    struct pipeline_stage *stage = pipeline_view_stage(view, json_text(row, "name"));
+    struct monitor_stage *stage = monitor_view_stage(view, json_text(row, "name"));
     uint64_t epoch = read_digits(row, "last_commit_epoch");
     uint64_t partitions = json_number(row, "partitions");
 
@@ -276,9 +276,9 @@ static void read_stage(struct pipeline_view *view, struct pipeline_node node,
         return;
     }
     (void)rows_read(rows_stage_fields, ROW_SUMMARY, &node.counters, row);
-    pipeline_view_add_node(view, stage, &node);
+    monitor_view_add_node(view, stage, &node);
     add_unreported(view, stage, &node, allowance);
-    pipeline_peers_read(view, stage, &node, row);
+    monitor_peers_read(view, stage, &node, row);
     stage->is_exactly_once |= bytes_equal_text(json_text(row, "mode"), "exactly-once");
     stage->finished_count += json_flag(row, "is_finished") ? 1 : 0;
     read_reasons(stage, node.id, row);
@@ -292,9 +292,9 @@ static void read_stage(struct pipeline_view *view, struct pipeline_node node,
     }
 }
 
-static bool read_source(struct json_object *row, struct pipeline_source *source)
+static bool read_source(struct json_object *row, struct monitor_source *source)
 {
-    *source = (struct pipeline_source){.state = NODE_SOURCE_STOPPED};
+    *source = (struct monitor_source){.state = NODE_SOURCE_STOPPED};
     if (!rows_read(rows_source_fields, ROW_SUMMARY, &source->row, row)) {
         return false;
     }
@@ -308,25 +308,25 @@ static bool read_source(struct json_object *row, struct pipeline_source *source)
 }
 
 /* Adds the rows that node_add_source_rows has written, on any node. */
-static void read_sources(struct pipeline_view *view, struct json_object *rows)
+static void read_sources(struct monitor_view *view, struct json_object *rows)
 {
     for (size_t i = 0; i < json_count(rows); i++) {
         struct json_object *row = json_item(rows, i);
-        struct pipeline_source source;
-        struct pipeline_stage *stage;
+        struct monitor_source source;
+        struct monitor_stage *stage;
 
         if (read_source(row, &source) &&
-                (stage = pipeline_view_stage(view, json_text(row, "stage"))) != NULL) {
+                (stage = monitor_view_stage(view, json_text(row, "stage"))) != NULL) {
             stage->is_exactly_once |= source.state != NODE_SOURCE_FAILED;
-            pipeline_view_add_source(view, stage, &source);
+            monitor_view_add_source(view, stage, &source);
         }
     }
 }
 
-static void read_kept_out(struct pipeline_view *view, uint64_t node, struct json_object *names)
+static void read_kept_out(struct monitor_view *view, uint64_t node, struct json_object *names)
 {
     for (size_t i = 0; i < json_count(names); i++) {
-        struct pipeline_stage *stage = pipeline_view_stage(view, json_string(json_item(names, i)));
+        struct monitor_stage *stage = monitor_view_stage(view, json_string(json_item(names, i)));
 
         if (stage != NULL) {
             stage->is_exactly_once = true;
@@ -335,17 +335,17 @@ static void read_kept_out(struct pipeline_view *view, uint64_t node, struct json
     }
 }
 
-bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct bytes text)
+bool monitor_summary_read(struct monitor_view *view, uint64_t node, struct bytes text)
 {
     struct json_object *summary = json_parse(text);
     struct json_object *stages = json_field(summary, "stages");
     struct json_object *programs = json_field(summary, "programs");
-    struct pipeline_node identity = {.id = node, .generation = read_digits(summary, "generation")};
+    struct monitor_node identity = {.id = node, .generation = read_digits(summary, "generation")};
     bool is_valid = json_object_is_type(stages, json_type_array);
     uint64_t allowance = UNREPORTED_MAX;
 
     for (size_t i = 0; is_valid && i < json_count(programs); i++) {
-        read_program(view, node, PIPELINE_ANSWERED, json_item(programs, i));
+        read_program(view, node, MONITOR_ANSWERED, json_item(programs, i));
         read_full_sink(view, node, json_item(programs, i));
     }
     for (size_t i = 0; i < json_count(stages); i++) {
@@ -353,7 +353,7 @@ bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct byt
     }
     read_sources(view, is_valid ? json_field(summary, "source_rows") : NULL);
     read_kept_out(view, node, is_valid ? json_field(summary, "kept_out") : NULL);
-    pipeline_groups_read(view, node, is_valid ? json_field(summary, "groups") : NULL);
+    monitor_groups_read(view, node, is_valid ? json_field(summary, "groups") : NULL);
     view->is_truncated |= is_valid && json_flag(summary, "is_truncated");
     json_close(summary);
     return is_valid;
@@ -372,8 +372,8 @@ static bool has_moved(const struct node *n, uint64_t node, struct json_object *r
     return holder != 0 && holder != node;
 }
 
-void pipeline_summary_read_gossip(struct pipeline_view *view, const struct node *n, uint64_t node,
-        enum pipeline_presence presence)
+void monitor_summary_read_gossip(struct monitor_view *view, const struct node *n, uint64_t node,
+        enum monitor_presence presence)
 {
     struct json_object *programs = node_read_backlog(n, node_member(n, node));
 
@@ -384,7 +384,7 @@ void pipeline_summary_read_gossip(struct pipeline_view *view, const struct node 
     }
     json_close(programs);
     /* The sources of a node that is dead or has left are in the summaries of the other nodes. */
-    if (presence == PIPELINE_SILENT) {
+    if (presence == MONITOR_SILENT) {
         struct json_object *sources = node_read_source_rows(node_member(n, node));
 
         read_sources(view, sources);

@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/peer_states.h"
+#include "node/monitor/stages/peer_states.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -6,7 +6,7 @@
 #include "base/array.h"
 #include "base/macros.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/pipeline/groups_json.h"
+#include "node/monitor/stages/groups_json.h"
 #include "node/monitor/programs/crash_rules.h"
 
 enum {
@@ -23,27 +23,27 @@ enum need {
 
 /* One link in a chain of waits. */
 struct link {
-    const struct pipeline_stage *stage;
-    struct pipeline_peer *peer; /* The awaited peer, or NULL if there is no wait. */
+    const struct monitor_stage *stage;
+    struct monitor_peer *peer; /* The awaited peer, or NULL if there is no wait. */
     enum need need;
     uint64_t duration_ms; /* How long the chain up to this link has stood still. */
 };
 
 /* Returns true if the peer has left messages unread for five seconds, and either a sender is
  * waiting for it, or its process does nothing else. */
-static bool is_unresponsive(const struct pipeline_peer *peer)
+static bool is_unresponsive(const struct monitor_peer *peer)
 {
     if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
         return true;
     }
-    if (peer->silent_ms < PIPELINE_LONG_WAIT_MS) {
+    if (peer->silent_ms < MONITOR_LONG_WAIT_MS) {
         return false;
     }
-    return peer->held_ms > 0 || (peer->quiet_ms >= PIPELINE_LONG_WAIT_MS && peer->waits_in == NULL);
+    return peer->held_ms > 0 || (peer->quiet_ms >= MONITOR_LONG_WAIT_MS && peer->waits_in == NULL);
 }
 
 /* Returns how long no peer of the stage has made progress, or UINT64_MAX if none is attached. */
-static uint64_t stage_quiet_ms(const struct pipeline_stage *stage)
+static uint64_t stage_quiet_ms(const struct monitor_stage *stage)
 {
     uint64_t quiet_ms = UINT64_MAX;
 
@@ -67,7 +67,7 @@ static bool has_caused(const struct node_incident *crash, const struct node_inci
  * reported, but a node forgets its losses when it restarts. The incident table survives restarts,
  * but arrives later through gossip. Either total may be too low, so use the larger. */
 static void add_loss(
-        struct pipeline_peer *peer, const struct node *n, const struct node_incident *loss)
+        struct monitor_peer *peer, const struct node *n, const struct node_incident *loss)
 {
     uint64_t total = 0;
 
@@ -90,18 +90,18 @@ static void add_loss(
 /* Adds a crash or a loss to its peer. A restarted container gets a new node id, so a crash on a
  * node that is gone is listed under the id of the latest run with the same node name. */
 static void add_incident(
-        struct pipeline_view *view, const struct node *n, const struct node_incident *incident)
+        struct monitor_view *view, const struct node *n, const struct node_incident *incident)
 {
-    struct pipeline_stage *stage = pipeline_view_stage(view, bytes_text(incident->stage));
+    struct monitor_stage *stage = monitor_view_stage(view, bytes_text(incident->stage));
     uint64_t node = incident->node;
-    struct pipeline_peer *peer;
+    struct monitor_peer *peer;
 
     if (incident->kind == NODE_INCIDENT_CRASH && !node_is_running(n, node)) {
         const struct node_incident *latest = node_latest_crash(n, incident);
 
         node = latest->successor != 0 ? latest->successor : latest->node;
     }
-    if (stage == NULL || (peer = pipeline_peer_of(view, stage, node)) == NULL) {
+    if (stage == NULL || (peer = monitor_peer_of(view, stage, node)) == NULL) {
         return;
     }
     if (incident->kind == NODE_INCIDENT_LOSS) {
@@ -120,9 +120,9 @@ static void add_incident(
 }
 
 static void add_failed_runs(
-        struct pipeline_view *view, const struct node *n, const struct node_incident *incident)
+        struct monitor_view *view, const struct node *n, const struct node_incident *incident)
 {
-    struct pipeline_group *group = pipeline_group_of(view, bytes_text(incident->stage));
+    struct monitor_group *group = monitor_group_of(view, bytes_text(incident->stage));
 
     if (group == NULL) {
         return;
@@ -137,7 +137,7 @@ static void add_failed_runs(
 }
 
 /* Adds each incident to the row of its peer or group, and creates the rows that are missing. */
-static void add_incidents(struct pipeline_view *view, const struct node *n)
+static void add_incidents(struct monitor_view *view, const struct node *n)
 {
     for (size_t i = 0; i < n->incidents.count; i++) {
         const struct node_incident *incident = &n->incidents.items[i];
@@ -152,31 +152,31 @@ static void add_incidents(struct pipeline_view *view, const struct node *n)
 
 /* --- chains of waits --- */
 
-static uint64_t waited_ms(const struct pipeline_peer *peer)
+static uint64_t waited_ms(const struct monitor_peer *peer)
 {
     return peer->wait == SHUFFLE_PEER_WAIT_NONE ? 0 : peer->wait_ms + REPORT_DELAY_MS;
 }
 
 /* Returns the wait of a peer for another peer of the same stage. */
-static struct link wait_of(const struct pipeline_stage *stage, const struct pipeline_peer *peer)
+static struct link wait_of(const struct monitor_stage *stage, const struct monitor_peer *peer)
 {
     if (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->awaited != peer->node) {
-        return (struct link){stage, pipeline_find_peer(stage, peer->awaited), NEED_BARRIER, 0};
+        return (struct link){stage, monitor_find_peer(stage, peer->awaited), NEED_BARRIER, 0};
     }
     if (peer->receiver != peer->node && peer->wait != SHUFFLE_PEER_WAIT_RESUME) {
-        return (struct link){stage, pipeline_find_peer(stage, peer->receiver), NEED_CREDIT, 0};
+        return (struct link){stage, monitor_find_peer(stage, peer->receiver), NEED_CREDIT, 0};
     }
     return (struct link){.peer = NULL};
 }
 
 /* Lets the peer's progress count in the other stages of its process. */
-static void share_progress(const struct pipeline_view *view, const struct pipeline_peer *peer)
+static void share_progress(const struct monitor_view *view, const struct monitor_peer *peer)
 {
     if (peer == NULL || !peer->is_attached) {
         return;
     }
     for (size_t i = 0; i < view->stages_count; i++) {
-        struct pipeline_peer *sibling = pipeline_find_peer(view->stages[i], peer->node);
+        struct monitor_peer *sibling = monitor_find_peer(view->stages[i], peer->node);
 
         if (sibling != NULL && sibling->is_attached && sibling->process == peer->process) {
             sibling->quiet_ms = MIN(sibling->quiet_ms, peer->quiet_ms);
@@ -186,16 +186,16 @@ static void share_progress(const struct pipeline_view *view, const struct pipeli
 
 /* Shares the progress of the peers that are awaited, or that are held back by a slower peer. A
  * brief wait does not count, because even a heartbeat causes one. */
-static void share_real_work(const struct pipeline_view *view, const struct pipeline_stage *stage)
+static void share_real_work(const struct monitor_view *view, const struct monitor_stage *stage)
 {
     for (size_t i = 0; i < stage->peers_count; i++) {
-        const struct pipeline_peer *peer = &stage->peers[i];
+        const struct monitor_peer *peer = &stage->peers[i];
 
-        if (MAX(peer->awaited_percent, peer->waiting_percent) >= PIPELINE_SLOW_PERCENT ||
-                peer->held_ms >= PIPELINE_LONG_WAIT_MS) {
+        if (MAX(peer->awaited_percent, peer->waiting_percent) >= MONITOR_SLOW_PERCENT ||
+                peer->held_ms >= MONITOR_LONG_WAIT_MS) {
             share_progress(view, peer);
         }
-        if (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && waited_ms(peer) >= PIPELINE_LONG_WAIT_MS) {
+        if (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && waited_ms(peer) >= MONITOR_LONG_WAIT_MS) {
             share_progress(view, wait_of(stage, peer).peer);
         }
     }
@@ -204,11 +204,11 @@ static void share_real_work(const struct pipeline_view *view, const struct pipel
 /* Returns what the awaited peer is itself waiting for, in any stage. */
 static struct link next_link(struct link link)
 {
-    const struct pipeline_stage *other = link.peer->waits_in;
+    const struct monitor_stage *other = link.peer->waits_in;
     struct link next = wait_of(link.stage, link.peer);
 
-    if (next.peer == NULL && other != NULL && pipeline_find_peer(other, link.peer->node) != NULL) {
-        next = wait_of(other, pipeline_find_peer(other, link.peer->node));
+    if (next.peer == NULL && other != NULL && monitor_find_peer(other, link.peer->node) != NULL) {
+        next = wait_of(other, monitor_find_peer(other, link.peer->node));
     }
     next.duration_ms = link.duration_ms;
     return next;
@@ -263,14 +263,14 @@ static struct link follow(struct link link)
 }
 
 /* Returns the first link of the peer's wait in an alignment. */
-static struct link alignment_of(const struct pipeline_stage *stage, struct pipeline_peer *peer)
+static struct link alignment_of(const struct monitor_stage *stage, struct monitor_peer *peer)
 {
     struct link link = {stage, NULL, NEED_BARRIER, waited_ms(peer)};
 
     if (peer->wait == SHUFFLE_PEER_WAIT_RESUME) {
         link.peer = peer;
     } else if (peer->wait == SHUFFLE_PEER_WAIT_BARRIER) {
-        link.peer = pipeline_find_peer(stage, peer->awaited);
+        link.peer = monitor_find_peer(stage, peer->awaited);
     }
     /* A program that keeps reading may well have decided to do without an absent peer. */
     if (link.peer != NULL && !link.peer->is_attached) {
@@ -287,11 +287,11 @@ struct stall {
 /* Follows one wait, and keeps it if it is the longest stall so far. */
 static void examine(struct stall *longest, uint64_t waiter, struct link link)
 {
-    if (link.peer == NULL || link.duration_ms < PIPELINE_LONG_WAIT_MS) {
+    if (link.peer == NULL || link.duration_ms < MONITOR_LONG_WAIT_MS) {
         return;
     }
     link = follow(link);
-    if (link.duration_ms < PIPELINE_LONG_WAIT_MS) {
+    if (link.duration_ms < MONITOR_LONG_WAIT_MS) {
         return;
     }
     link.peer->awaited_percent = 100; /* The measured share leaves out the waits of a flush. */
@@ -314,11 +314,11 @@ static const char *action_of(struct link cause)
     return cause.peer->is_attached ? "send its barrier" : "return and send its barrier";
 }
 
-static void blame(struct pipeline_stage *stage, struct stall stall)
+static void blame(struct monitor_stage *stage, struct stall stall)
 {
     bool is_elsewhere = stall.cause.stage != stage;
 
-    stage->wait = (struct pipeline_wait){.node = stall.waiter,
+    stage->wait = (struct monitor_wait){.node = stall.waiter,
             .duration_ms = stall.cause.duration_ms,
             .reason = {SHUFFLE_WAIT_SINK_NOT_READING, stall.cause.peer->node}};
     (void)snprintf(stage->wait.text, sizeof(stage->wait.text),
@@ -328,13 +328,13 @@ static void blame(struct pipeline_stage *stage, struct stall stall)
 }
 
 /* Replaces the wait that the nodes have reported with the stage's longest stall, if it has one. */
-static void find_stall(struct pipeline_stage *stage)
+static void find_stall(struct monitor_stage *stage)
 {
-    struct pipeline_peer *awaited = pipeline_find_peer(stage, stage->wait.reason.node);
+    struct monitor_peer *awaited = monitor_find_peer(stage, stage->wait.reason.node);
     struct stall longest = {.waiter = 0};
 
     if (stage->wait.node != 0 && stage->wait.reason.code != SHUFFLE_WAIT_SINK_NOT_READING &&
-            stage->wait.duration_ms >= PIPELINE_LONG_WAIT_MS) {
+            stage->wait.duration_ms >= MONITOR_LONG_WAIT_MS) {
         return;
     }
     /* The sender that waits longest may be an ordinary source. */
@@ -342,9 +342,9 @@ static void find_stall(struct pipeline_stage *stage)
         awaited->held_ms = stage->wait.duration_ms;
     }
     for (size_t i = 0; i < stage->peers_count; i++) {
-        struct pipeline_peer *peer = &stage->peers[i];
+        struct monitor_peer *peer = &stage->peers[i];
 
-        if (!pipeline_is_broken_link(stage->wait.reason)) {
+        if (!monitor_is_broken_link(stage->wait.reason)) {
             examine(&longest, peer->node, alignment_of(stage, peer));
         }
         if (peer->is_attached) {
@@ -355,25 +355,25 @@ static void find_stall(struct pipeline_stage *stage)
     if (longest.waiter != 0) {
         blame(stage, longest);
     } else if (awaited != NULL && awaited->is_attached) {
-        stage->wait = (struct pipeline_wait){.node = 0};
+        stage->wait = (struct monitor_wait){.node = 0};
     }
 }
 
 /* A wait for more peers, or for a `resume` that holds back no message, is a stall only while
  * nothing moves in the whole stage. */
-static void find_standstill(struct pipeline_stage *stage)
+static void find_standstill(struct monitor_stage *stage)
 {
     uint64_t quiet_ms = stage_quiet_ms(stage);
 
-    if (stage->wait.duration_ms >= PIPELINE_LONG_WAIT_MS || stage->congestion[0] != '\0') {
+    if (stage->wait.duration_ms >= MONITOR_LONG_WAIT_MS || stage->congestion[0] != '\0') {
         return;
     }
     for (size_t i = 0; i < stage->peers_count; i++) {
-        struct pipeline_peer *peer = &stage->peers[i];
+        struct monitor_peer *peer = &stage->peers[i];
         uint64_t duration_ms = MIN(waited_ms(peer), quiet_ms);
         bool is_longest = duration_ms > stage->wait.duration_ms;
 
-        if (duration_ms < PIPELINE_LONG_WAIT_MS) {
+        if (duration_ms < MONITOR_LONG_WAIT_MS) {
             continue;
         }
         peer->is_wait_a_stall = peer->wait == SHUFFLE_PEER_WAIT_PEERS;
@@ -383,7 +383,7 @@ static void find_standstill(struct pipeline_stage *stage)
                 blame(stage, (struct stall){{stage, peer, NEED_RESUME, duration_ms}, peer->node});
             }
         } else if (peer->wait == SHUFFLE_PEER_WAIT_PEERS && is_longest) {
-            stage->wait = (struct pipeline_wait){.node = peer->node,
+            stage->wait = (struct monitor_wait){.node = peer->node,
                     .duration_ms = duration_ms,
                     .reason.code = SHUFFLE_WAIT_MORE_SINKS};
             (void)snprintf(stage->wait.text, sizeof(stage->wait.text),
@@ -394,24 +394,24 @@ static void find_standstill(struct pipeline_stage *stage)
 
 /* --- states and the verdict --- */
 
-static bool is_waiting(const struct pipeline_peer *peer)
+static bool is_waiting(const struct monitor_peer *peer)
 {
     bool awaits_itself = peer->wait == SHUFFLE_PEER_WAIT_ALIGNED ||
                          (peer->wait == SHUFFLE_PEER_WAIT_BARRIER && peer->awaited == peer->node);
 
-    if (peer->waiting_percent >= PIPELINE_SLOW_PERCENT) {
+    if (peer->waiting_percent >= MONITOR_SLOW_PERCENT) {
         return true;
     }
-    if (peer->waits_in != NULL && peer->quiet_ms >= PIPELINE_LONG_WAIT_MS) {
+    if (peer->waits_in != NULL && peer->quiet_ms >= MONITOR_LONG_WAIT_MS) {
         return true;
     }
-    return waited_ms(peer) >= PIPELINE_LONG_WAIT_MS && !awaits_itself;
+    return waited_ms(peer) >= MONITOR_LONG_WAIT_MS && !awaits_itself;
 }
 
-static enum pipeline_peer_state state_of(
-        const struct pipeline_view *view, const struct node *n, const struct pipeline_peer *peer)
+static enum monitor_peer_state state_of(
+        const struct monitor_view *view, const struct node *n, const struct monitor_peer *peer)
 {
-    const struct pipeline_member *asked = pipeline_view_member(view, peer->node);
+    const struct monitor_member *asked = monitor_view_member(view, peer->node);
     const struct gossip_member *m = node_member(n, peer->node);
     bool has_answered = peer->node == n->options.id || (asked != NULL && asked->has_answered);
 
@@ -433,7 +433,7 @@ static enum pipeline_peer_state state_of(
     if (is_waiting(peer)) {
         return PEER_WAITING;
     }
-    if (peer->awaited_percent >= PIPELINE_SLOW_PERCENT) {
+    if (peer->awaited_percent >= MONITOR_SLOW_PERCENT) {
         return PEER_SLOW;
     }
     if (!peer->is_attached) {
@@ -443,15 +443,15 @@ static enum pipeline_peer_state state_of(
         return PEER_LEAVING;
     }
     /* The program may keep sending although its receiving thread has died. */
-    return peer->silent_ms >= PIPELINE_LONG_WAIT_MS ? PEER_SLOW : PEER_RUNNING;
+    return peer->silent_ms >= MONITOR_LONG_WAIT_MS ? PEER_SLOW : PEER_RUNNING;
 }
 
 /* Sets the states, and removes the peers that have gone and left nothing to report. */
 static void set_states(
-        const struct pipeline_view *view, const struct node *n, struct pipeline_stage *stage)
+        const struct monitor_view *view, const struct node *n, struct monitor_stage *stage)
 {
     for (size_t i = stage->peers_count; i > 0; i--) {
-        struct pipeline_peer *peer = &stage->peers[i - 1];
+        struct monitor_peer *peer = &stage->peers[i - 1];
 
         peer->state = state_of(view, n, peer);
         if (peer->state == PEER_GONE && peer->late_ms == 0 && peer->crashes == 0 &&
@@ -463,13 +463,13 @@ static void set_states(
 
 /* Returns the peer that makes the stage fail, or NULL. That is the latest crash of a loop, or else
  * the earliest open crash, which may have caused the others. */
-static const struct pipeline_peer *find_failure(const struct pipeline_stage *stage)
+static const struct monitor_peer *find_failure(const struct monitor_stage *stage)
 {
-    const struct pipeline_peer *looping = NULL;
-    const struct pipeline_peer *open = NULL;
+    const struct monitor_peer *looping = NULL;
+    const struct monitor_peer *open = NULL;
 
     for (size_t i = 0; i < stage->peers_count; i++) {
-        const struct pipeline_peer *peer = &stage->peers[i];
+        const struct monitor_peer *peer = &stage->peers[i];
 
         if (peer->is_crash_loop && (looping == NULL || peer->crashed_ms < looping->crashed_ms)) {
             looping = peer;
@@ -483,17 +483,17 @@ static const struct pipeline_peer *find_failure(const struct pipeline_stage *sta
 
 /* The verdict names the peer that has been unresponsive for the longest time. If all peers respond,
  * it names a slow peer for which a sender is waiting. */
-static struct pipeline_verdict judge_readers(const struct pipeline_stage *stage)
+static struct monitor_verdict judge_readers(const struct monitor_stage *stage)
 {
-    struct pipeline_verdict verdict = {.named = NULL};
+    struct monitor_verdict verdict = {.named = NULL};
 
     for (size_t i = 0; i < stage->peers_count; i++) {
-        const struct pipeline_peer *peer = &stage->peers[i];
+        const struct monitor_peer *peer = &stage->peers[i];
         uint64_t stuck_ms = MIN(peer->silent_ms, peer->quiet_ms);
 
         if (peer->state == PEER_UNRESPONSIVE && stuck_ms >= verdict.stuck_ms) {
-            verdict = (struct pipeline_verdict){.named = peer, .stuck = peer, .stuck_ms = stuck_ms};
-        } else if (peer->state == PEER_SLOW && peer->awaited_percent >= PIPELINE_SLOW_PERCENT &&
+            verdict = (struct monitor_verdict){.named = peer, .stuck = peer, .stuck_ms = stuck_ms};
+        } else if (peer->state == PEER_SLOW && peer->awaited_percent >= MONITOR_SLOW_PERCENT &&
                    verdict.named == NULL && stage->congestion[0] == '\0') {
             verdict.named = peer;
         }
@@ -501,13 +501,13 @@ static struct pipeline_verdict judge_readers(const struct pipeline_stage *stage)
     return verdict;
 }
 
-static bool is_stuck(const struct pipeline_peer *peer)
+static bool is_stuck(const struct monitor_peer *peer)
 {
     return peer->state == PEER_UNRESPONSIVE || peer->state == PEER_BLOCKING;
 }
 
 /* Returns how long the stuck peer, or else the whole stage, has done nothing to end a stall. */
-static uint64_t still_ms(const struct pipeline_stage *stage, const struct pipeline_peer *stuck)
+static uint64_t still_ms(const struct monitor_stage *stage, const struct monitor_peer *stuck)
 {
     uint64_t duration_ms = stage_quiet_ms(stage);
 
@@ -517,13 +517,13 @@ static uint64_t still_ms(const struct pipeline_stage *stage, const struct pipeli
     return duration_ms == UINT64_MAX ? 0 : duration_ms;
 }
 
-static struct pipeline_verdict judge(const struct pipeline_stage *stage)
+static struct monitor_verdict judge(const struct monitor_stage *stage)
 {
-    const struct pipeline_peer *cause = pipeline_find_peer(stage, stage->wait.reason.node);
-    const struct pipeline_peer *failed = find_failure(stage);
-    struct pipeline_verdict verdict = judge_readers(stage);
+    const struct monitor_peer *cause = monitor_find_peer(stage, stage->wait.reason.node);
+    const struct monitor_peer *failed = find_failure(stage);
+    struct monitor_verdict verdict = judge_readers(stage);
 
-    if (stage->wait.duration_ms >= PIPELINE_LONG_WAIT_MS) {
+    if (stage->wait.duration_ms >= MONITOR_LONG_WAIT_MS) {
         verdict.named = cause;
         verdict.stuck_ms = MAX(verdict.stuck_ms, stage->wait.duration_ms);
         /* A wait for more peers, or for a peer that keeps crashing, is only a symptom of a failure.
@@ -541,7 +541,7 @@ static struct pipeline_verdict judge(const struct pipeline_stage *stage)
     return verdict;
 }
 
-void pipeline_peers_complete(struct pipeline_view *view, const struct node *n)
+void monitor_peers_complete(struct monitor_view *view, const struct node *n)
 {
     add_incidents(view, n);
     for (size_t i = 0; i < view->stages_count; i++) {

@@ -8,14 +8,14 @@
  * processor time (node/monitor/health/health.h), the finding names that cause instead. */
 #pragma once
 
-#include "node/monitor/pipeline/finding_json.h"
+#include "node/monitor/stages/finding_json.h"
 
-const char *pipeline_state_name(enum pipeline_state state);
+const char *monitor_state_name(enum monitor_state state);
 
 /* Returns true for the states behind, failing and stalled. */
-bool pipeline_state_is_fault(enum pipeline_state state);
+bool monitor_state_is_fault(enum monitor_state state);
 
 /* Fills in `result`, and merges the stage's faults into the array `faults` unless that is NULL. */
-void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
-        const struct pipeline_stage *stage, struct json_object *faults,
-        struct pipeline_diagnosis *result);
+void monitor_diagnose(const struct node *n, const struct monitor_view *view,
+        const struct monitor_stage *stage, struct json_object *faults,
+        struct monitor_diagnosis *result);

@@ -1,8 +1,8 @@
 /* The findings about a stage's sinks and workers (finding_json.h). */
 #pragma once
 
-#include "node/monitor/pipeline/finding_json.h"
-#include "node/monitor/pipeline/stage_fault.h"
+#include "node/monitor/stages/finding_json.h"
+#include "node/monitor/stages/stage_fault.h"
 
 /* Adds a finding for each sink that has the stage's main fault, and then for each error. Only the
  * fault's own sink gets a cause. */

@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/stage_fault.h"
+#include "node/monitor/stages/stage_fault.h"
 
 #include "base/macros.h"
 
@@ -8,19 +8,19 @@ enum {
     EXPLAINED_WAIT_MS = 2000, /* for a wait whose cause is known to be a fault */
 };
 
-static bool has_waited(const struct pipeline_stage *stage, uint64_t duration_ms)
+static bool has_waited(const struct monitor_stage *stage, uint64_t duration_ms)
 {
     return stage->wait.node != 0 && stage->wait.duration_ms >= duration_ms;
 }
 
 /* Returns true if the stage would have to wait even if all of its sinks worked. */
-static bool waits_for_cluster(const struct pipeline_stage *stage)
+static bool waits_for_cluster(const struct monitor_stage *stage)
 {
     return stage->wait.reason.code == SHUFFLE_WAIT_CLUSTER ||
-           pipeline_is_broken_link(stage->wait.reason);
+           monitor_is_broken_link(stage->wait.reason);
 }
 
-static bool has_running_sink(const struct pipeline_stage *stage)
+static bool has_running_sink(const struct monitor_stage *stage)
 {
     /* Sinks of other kinds also report while they wait for such a stage. */
     if (stage->has_database) {
@@ -34,8 +34,8 @@ static bool has_running_sink(const struct pipeline_stage *stage)
     return stage->total.sinks > 0;
 }
 
-enum pipeline_fault stage_fault_of_sink(
-        const struct pipeline_stage *stage, const struct pipeline_sink *sink, bool has_sink)
+enum monitor_fault stage_fault_of_sink(
+        const struct monitor_stage *stage, const struct monitor_sink *sink, bool has_sink)
 {
     bool has_error = sink->report.error.size > 0;
     bool has_partition = sink->report.progress.partition != ROW_UNKNOWN;
@@ -48,11 +48,10 @@ enum pipeline_fault stage_fault_of_sink(
         return FAULT_DISK;
     }
     if (sink->report.progress.batches > 0 &&
-            (sink->presence == PIPELINE_DEAD || sink->presence == PIPELINE_LEFT)) {
+            (sink->presence == MONITOR_DEAD || sink->presence == MONITOR_LEFT)) {
         return FAULT_STRANDED;
     }
-    if (sink->report.progress.batches > 0 && sink->is_stale &&
-            sink->presence == PIPELINE_ANSWERED) {
+    if (sink->report.progress.batches > 0 && sink->is_stale && sink->presence == MONITOR_ANSWERED) {
         /* The error of a running worker explains better why a database's backlog remains. */
         return sink->is_database && stage->has_database_worker ? FAULT_LEFT_BEHIND
                                                                : FAULT_ABANDONED;
@@ -71,18 +70,18 @@ enum pipeline_fault stage_fault_of_sink(
     }
     /* A free partition may belong to a finished job, but any other row shows that a sink was still
      * attached when its node died. */
-    if (!has_sink && sink->presence == PIPELINE_DEAD && !has_partition) {
+    if (!has_sink && sink->presence == MONITOR_DEAD && !has_partition) {
         return FAULT_LAST_SINK;
     }
-    if (sink->presence == PIPELINE_DEAD && has_partition && !sink->has_backlog) {
+    if (sink->presence == MONITOR_DEAD && has_partition && !sink->has_backlog) {
         return FAULT_UNKNOWN_BACKLOG;
     }
-    return MIN(sink->report.progress.oldest_ms, delay_ms) > PIPELINE_BEHIND_MS ? FAULT_BEHIND
-                                                                               : FAULT_NONE;
+    return MIN(sink->report.progress.oldest_ms, delay_ms) > MONITOR_BEHIND_MS ? FAULT_BEHIND
+                                                                              : FAULT_NONE;
 }
 
 /* Of several sinks with the same fault, the one with the oldest batch is chosen. */
-struct stage_fault stage_fault_find(const struct pipeline_stage *stage)
+struct stage_fault stage_fault_find(const struct monitor_stage *stage)
 {
     bool awaits_commit = stage->is_exactly_once && stage->total.sources > 0;
     bool is_urgent = awaits_commit || stage->wait.reason.code == SHUFFLE_WAIT_UNFINISHED_SOURCE;
@@ -91,12 +90,12 @@ struct stage_fault stage_fault_find(const struct pipeline_stage *stage)
 
     if (stage->verdict.is_failing) {
         found.kind = FAULT_CRASH;
-    } else if (has_waited(stage, is_urgent ? PIPELINE_COMMIT_WAIT_MS : PIPELINE_LONG_WAIT_MS)) {
+    } else if (has_waited(stage, is_urgent ? MONITOR_COMMIT_WAIT_MS : MONITOR_LONG_WAIT_MS)) {
         found.kind = FAULT_WAIT;
     }
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        const struct pipeline_sink *sink = &stage->sinks[i];
-        enum pipeline_fault kind = stage_fault_of_sink(stage, sink, has_sink);
+        const struct monitor_sink *sink = &stage->sinks[i];
+        enum monitor_fault kind = stage_fault_of_sink(stage, sink, has_sink);
 
         if (kind > found.kind ||
                 (kind == found.kind && found.sink != NULL &&
@@ -111,7 +110,7 @@ struct stage_fault stage_fault_find(const struct pipeline_stage *stage)
             !has_sink && found.kind != FAULT_ERROR) {
         found = (struct stage_fault){FAULT_NO_WORKER, NULL, has_sink};
     }
-    if (found.kind < FAULT_SOURCE && pipeline_find_faulty_source(stage) != NULL) {
+    if (found.kind < FAULT_SOURCE && monitor_find_faulty_source(stage) != NULL) {
         found = (struct stage_fault){FAULT_SOURCE, NULL, has_sink};
     }
     return found;

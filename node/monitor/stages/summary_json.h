@@ -5,16 +5,16 @@
 #pragma once
 
 #include "node/core/state/state.h"
-#include "node/monitor/pipeline/view.h"
+#include "node/monitor/stages/view.h"
 
 /* Returns this node's summary, which the caller frees. If it would be longer than
  * `bytes_max`, rows are left out, beginning with those that show no fault, and it says so. */
-char *pipeline_summary_write(const struct node *n, size_t bytes_max);
+char *monitor_summary_write(const struct node *n, size_t bytes_max);
 
 /* Adds the summary of a node to the view. The text is not trusted. Returns false, and adds nothing,
  * if it is no summary. */
-bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct bytes text);
+bool monitor_summary_read(struct monitor_view *view, uint64_t node, struct bytes text);
 
 /* Adds the reports that a member has gossiped, in place of the summary that it has not sent. */
-void pipeline_summary_read_gossip(struct pipeline_view *view, const struct node *n, uint64_t node,
-        enum pipeline_presence presence);
+void monitor_summary_read_gossip(struct monitor_view *view, const struct node *n, uint64_t node,
+        enum monitor_presence presence);

@@ -22,9 +22,9 @@
 #pragma once
 
 #include "node/core/state/state.h"
-#include "node/monitor/pipeline/view.h"
+#include "node/monitor/stages/view.h"
 
 /* Adds recent crashes and message losses to the view, and sets the state of every peer and the
  * verdict on every stage. Changes a stage's `wait` to blame the cause of a stall, or clears it if
  * it is mere back-pressure. */
-void pipeline_peers_complete(struct pipeline_view *view, const struct node *n);
+void monitor_peers_complete(struct monitor_view *view, const struct node *n);

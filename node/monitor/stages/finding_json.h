@@ -11,48 +11,47 @@
 
 #include "base/text/format.h"
 #include "node/core/state/state.h"
-#include "node/monitor/pipeline/view.h"
+#include "node/monitor/stages/view.h"
 
 /* The end of the remedy for a crash. The format's argument is the name of the stage or group. */
-#define PIPELINE_FORGET_REMEDY "To clear this fault, run: weft forget stage %s"
+#define MONITOR_FORGET_REMEDY "To clear this fault, run: weft forget stage %s"
 
 /* The arguments of the conversion "%.*s". */
 #define FINDING_TEXT(bytes) (int)(bytes).size, ((bytes).size > 0 ? (const char *)(bytes).data : "")
 
-enum pipeline_state {
-    PIPELINE_IDLE,
-    PIPELINE_OK,
-    PIPELINE_BEHIND,
-    PIPELINE_FAILING,
-    PIPELINE_STALLED,
+enum monitor_state {
+    MONITOR_IDLE,
+    MONITOR_OK,
+    MONITOR_BEHIND,
+    MONITOR_FAILING,
+    MONITOR_STALLED,
 };
 
-struct pipeline_diagnosis {
-    enum pipeline_state state;
+struct monitor_diagnosis {
+    enum monitor_state state;
     uint64_t node; /* The first node that a cause blames, or 0. */
-    char cause[PIPELINE_CAUSE_BYTES]; /* The causes of all findings, or an empty text. */
-    char summary[PIPELINE_CAUSE_BYTES]; /* The first summary, or an empty text. */
+    char cause[MONITOR_CAUSE_BYTES]; /* The causes of all findings, or an empty text. */
+    char summary[MONITOR_CAUSE_BYTES]; /* The first summary, or an empty text. */
 };
 
 struct findings {
     const struct node *n;
-    const struct pipeline_view *view;
-    const struct pipeline_stage *stage;
-    struct pipeline_diagnosis *result;
+    const struct monitor_view *view;
+    const struct monitor_stage *stage;
+    struct monitor_diagnosis *result;
     struct json_object *faults; /* The list of faults, or NULL if it is not needed. */
     /* The finding that is being worded. Its remedy is empty if the summary contains advice. */
     struct {
-        char cause[PIPELINE_CAUSE_BYTES];
-        char summary[PIPELINE_CAUSE_BYTES];
-        char remedy[PIPELINE_CAUSE_BYTES];
+        char cause[MONITOR_CAUSE_BYTES];
+        char summary[MONITOR_CAUSE_BYTES];
+        char remedy[MONITOR_CAUSE_BYTES];
     } next;
 };
 
 /* These append to the cause, the summary and the remedy of the next finding. */
-#define finding_say(f, ...) format_append((f)->next.cause, PIPELINE_CAUSE_BYTES, __VA_ARGS__)
-#define finding_summarize(f, ...)                                                                  \
-    format_append((f)->next.summary, PIPELINE_CAUSE_BYTES, __VA_ARGS__)
-#define finding_advise(f, ...) format_append((f)->next.remedy, PIPELINE_CAUSE_BYTES, __VA_ARGS__)
+#define finding_say(f, ...) format_append((f)->next.cause, MONITOR_CAUSE_BYTES, __VA_ARGS__)
+#define finding_summarize(f, ...) format_append((f)->next.summary, MONITOR_CAUSE_BYTES, __VA_ARGS__)
+#define finding_advise(f, ...) format_append((f)->next.remedy, MONITOR_CAUSE_BYTES, __VA_ARGS__)
 
 /* Appends `before` and the text to the cause, unless the text is empty. */
 void finding_say_text(struct findings *f, const char *before, struct bytes text);
@@ -70,4 +69,4 @@ void finding_end_plain(struct findings *f, uint64_t node);
 void finding_list_group(struct json_object *faults, const char *name, const char *cause);
 
 /* Returns, for example, "is dead". */
-const char *finding_presence_text(enum pipeline_presence presence);
+const char *finding_presence_text(enum monitor_presence presence);

@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/sink_findings.h"
+#include "node/monitor/stages/sink_findings.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,7 +23,7 @@ static void say_batches(struct findings *f, const struct request_progress *backl
 }
 
 /* Appends, for example, "the worker in /data/w1 on node 3". */
-static void say_program(struct findings *f, const struct pipeline_sink *sink)
+static void say_program(struct findings *f, const struct monitor_sink *sink)
 {
     if (bytes_equal_text(sink->report.kind, "pipe")) {
         finding_say(f, "the pipe");
@@ -61,7 +61,7 @@ static const char *remedy_for(struct bytes fault)
     return "Remove the cause. The program keeps trying, and its log has the details.";
 }
 
-static void summarize_error(struct findings *f, const struct pipeline_sink *sink)
+static void summarize_error(struct findings *f, const struct monitor_sink *sink)
 {
     const struct request_report *report = &sink->report;
     struct bytes error = sink->is_database ? node_error_without_url(report) : report->error;
@@ -79,7 +79,7 @@ static void summarize_error(struct findings *f, const struct pipeline_sink *sink
     }
 }
 
-static void say_disk_error(struct findings *f, const struct pipeline_sink *sink)
+static void say_disk_error(struct findings *f, const struct monitor_sink *sink)
 {
     finding_say(f, "the disk");
     finding_say_text(f, " of ", sink->report.directory);
@@ -95,7 +95,7 @@ static void say_disk_error(struct findings *f, const struct pipeline_sink *sink)
     }
 }
 
-static void word_error(struct findings *f, const struct pipeline_sink *sink)
+static void word_error(struct findings *f, const struct monitor_sink *sink)
 {
     char duration[FORMAT_TEXT_BYTES];
 
@@ -126,7 +126,7 @@ static void summarize_slow_workers(struct findings *f)
                 f, "Look for an old transaction in pg_stat_activity, and restart its worker.");
         return;
     }
-    finding_summarize(f, pipeline_remaining_ms(f->stage) != ROW_UNKNOWN
+    finding_summarize(f, monitor_remaining_ms(f->stage) != ROW_UNKNOWN
                                  ? "the workers are catching up with a backlog"
                                  : "the workers are not keeping up");
     if (p->threads == ROW_UNKNOWN) {
@@ -142,9 +142,9 @@ static void summarize_slow_workers(struct findings *f)
 }
 
 /* If a pipe is behind because its output stage is stalled, the finding blames that stage. */
-static void word_behind(struct findings *f, const struct pipeline_sink *sink)
+static void word_behind(struct findings *f, const struct monitor_sink *sink)
 {
-    const struct pipeline_stage *next = pipeline_view_find(f->view, sink->report.to);
+    const struct monitor_stage *next = monitor_view_find(f->view, sink->report.to);
     char age[FORMAT_TEXT_BYTES];
 
     if (sink->is_database) {
@@ -166,7 +166,7 @@ static void word_behind(struct findings *f, const struct pipeline_sink *sink)
     finding_say(f, " waiting, the oldest for %s", format_ms(sink->report.progress.oldest_ms, age));
 }
 
-static void word_stranded(struct findings *f, const struct pipeline_sink *sink)
+static void word_stranded(struct findings *f, const struct monitor_sink *sink)
 {
     finding_say_node(f, "", sink->node);
     finding_say(f, " %s, and ", finding_presence_text(sink->presence));
@@ -177,7 +177,7 @@ static void word_stranded(struct findings *f, const struct pipeline_sink *sink)
     finding_advise(f, RESTART_NODE);
 }
 
-static void word_abandoned(struct findings *f, const struct pipeline_sink *sink)
+static void word_abandoned(struct findings *f, const struct monitor_sink *sink)
 {
     say_program(f, sink);
     finding_say(f, " has stopped, and ");
@@ -201,7 +201,7 @@ static void word_abandoned(struct findings *f, const struct pipeline_sink *sink)
 /* --- sinks that are gone --- */
 
 static void word_unknown_backlog(
-        struct findings *f, const struct pipeline_sink *sink, enum pipeline_fault kind)
+        struct findings *f, const struct monitor_sink *sink, enum monitor_fault kind)
 {
     finding_say_node(f, "", sink->node);
     if (kind == FAULT_LAST_SINK && f->stage->has_database) {
@@ -221,7 +221,7 @@ static void word_unknown_backlog(
     finding_advise(f, RESTART_NODE);
 }
 
-static void word_missing(struct findings *f, const struct pipeline_sink *sink)
+static void word_missing(struct findings *f, const struct monitor_sink *sink)
 {
     uint64_t partition = sink->report.progress.partition;
 
@@ -234,7 +234,7 @@ static void word_missing(struct findings *f, const struct pipeline_sink *sink)
     } else {
         finding_say_node(f, "; it was last held by ", sink->node);
     }
-    if (sink->presence != PIPELINE_ANSWERED) {
+    if (sink->presence != MONITOR_ANSWERED) {
         finding_say(f, ", which %s", finding_presence_text(sink->presence));
     }
 }
@@ -253,7 +253,7 @@ static void say_missing_count(struct findings *f)
     }
 }
 
-static void add_sink(struct findings *f, const struct pipeline_sink *sink, struct stage_fault fault)
+static void add_sink(struct findings *f, const struct monitor_sink *sink, struct stage_fault fault)
 {
     if (fault.kind == FAULT_STRANDED) {
         word_stranded(f, sink);
@@ -283,7 +283,7 @@ static void add_sink(struct findings *f, const struct pipeline_sink *sink, struc
 
 void sink_findings_add_faults(struct findings *f, struct stage_fault fault)
 {
-    const struct pipeline_stage *stage = f->stage;
+    const struct monitor_stage *stage = f->stage;
 
     for (size_t i = 0; fault.sink != NULL && i < stage->sinks_count; i++) {
         if (stage_fault_of_sink(stage, &stage->sinks[i], fault.has_sink) == fault.kind) {
@@ -306,7 +306,7 @@ static void add_failing_keys(struct findings *f)
     char count[FORMAT_TEXT_BYTES];
 
     for (size_t i = 0; keys > 0 && i < f->stage->sinks_count; i++) {
-        const struct pipeline_sink *sink = &f->stage->sinks[i];
+        const struct monitor_sink *sink = &f->stage->sinks[i];
 
         if (sink->report.failing_key.size > 0 && !sink->is_stale) {
             finding_say(f, "%s %s %.*s", format_count(keys, count),
@@ -322,14 +322,14 @@ static void add_failing_keys(struct findings *f)
     }
 }
 
-static uint64_t failed_records_of(const struct pipeline_sink *sink)
+static uint64_t failed_records_of(const struct monitor_sink *sink)
 {
     return row_known_or_zero(sink->report.progress.failed_records);
 }
 
 /* `total` is a text such as "3 records are". Only the sink with the most records gets a cause. */
 static void add_failed_records(
-        struct findings *f, const struct pipeline_sink *sink, const char *total, bool has_most)
+        struct findings *f, const struct monitor_sink *sink, const char *total, bool has_most)
 {
     bool has_all = failed_records_of(sink) == f->stage->reported.progress.failed_records;
 
@@ -354,9 +354,9 @@ static void add_failed_records(
 
 void sink_findings_add_records(struct findings *f)
 {
-    const struct pipeline_stage *stage = f->stage;
+    const struct monitor_stage *stage = f->stage;
     uint64_t count = row_known_or_zero(stage->reported.progress.failed_records);
-    const struct pipeline_sink *most = NULL;
+    const struct monitor_sink *most = NULL;
     char number[FORMAT_TEXT_BYTES];
     char total[2 * FORMAT_TEXT_BYTES];
 

@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/view.h"
+#include "node/monitor/stages/view.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -12,20 +12,20 @@
 #include "node/admission/workers.h"
 #include "shuffle/wire/reason.h"
 
-struct pipeline_view *pipeline_view_new(uint64_t now_ms)
+struct monitor_view *monitor_view_new(uint64_t now_ms)
 {
-    struct pipeline_view *view = xcalloc(1, sizeof(*view));
+    struct monitor_view *view = xcalloc(1, sizeof(*view));
 
     view->began_ms = now_ms;
     return view;
 }
 
-/* Replaces the borrowed texts of a row with copies, which are cut to PIPELINE_TEXT_BYTES. */
+/* Replaces the borrowed texts of a row with copies, which are cut to MONITOR_TEXT_BYTES. */
 static void copy_texts(const struct row_field *table, void *row)
 {
     for (const struct row_field *field = table; field->name != NULL; field++) {
         if (field->type == ROW_TEXT) {
-            struct bytes text = pipeline_cut_text(*row_text(row, field));
+            struct bytes text = monitor_cut_text(*row_text(row, field));
 
             *row_text(row, field) = text.size == 0
                                             ? bytes_text("")
@@ -43,7 +43,7 @@ static void free_texts(const struct row_field *table, const void *row)
     }
 }
 
-static void free_stage(struct pipeline_stage *stage)
+static void free_stage(struct monitor_stage *stage)
 {
     for (size_t i = 0; i < stage->sinks_count; i++) {
         free_texts(request_report_fields, &stage->sinks[i].report);
@@ -58,7 +58,7 @@ static void free_stage(struct pipeline_stage *stage)
     free(stage);
 }
 
-void pipeline_view_free(struct pipeline_view *view)
+void monitor_view_free(struct monitor_view *view)
 {
     for (size_t i = 0; i < view->stages_count; i++) {
         free_stage(view->stages[i]);
@@ -72,19 +72,19 @@ void pipeline_view_free(struct pipeline_view *view)
 
 static int compare_to_name(const void *name, const void *item)
 {
-    const struct pipeline_stage *const *stage = item;
+    const struct monitor_stage *const *stage = item;
 
     return bytes_compare(*(const struct bytes *)name, bytes_text((*stage)->name));
 }
 
 /* Returns the index of the first stage whose name is not less than `name`. */
-static size_t lower_bound(const struct pipeline_view *view, struct bytes name)
+static size_t lower_bound(const struct monitor_view *view, struct bytes name)
 {
     return sort_position(
             &name, view->stages, view->stages_count, sizeof(*view->stages), compare_to_name);
 }
 
-struct pipeline_stage *pipeline_view_find(const struct pipeline_view *view, struct bytes name)
+struct monitor_stage *monitor_view_find(const struct monitor_view *view, struct bytes name)
 {
     size_t at = lower_bound(view, name);
 
@@ -93,15 +93,15 @@ struct pipeline_stage *pipeline_view_find(const struct pipeline_view *view, stru
                    : NULL;
 }
 
-struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct bytes name)
+struct monitor_stage *monitor_view_stage(struct monitor_view *view, struct bytes name)
 {
-    struct pipeline_stage *stage = pipeline_view_find(view, name);
+    struct monitor_stage *stage = monitor_view_find(view, name);
     size_t at = lower_bound(view, name);
 
     if (stage != NULL || !shuffle_wire_is_stage(name)) {
         return stage;
     }
-    if (view->stages_count == PIPELINE_STAGES_MAX) {
+    if (view->stages_count == MONITOR_STAGES_MAX) {
         view->is_truncated = true;
         return NULL;
     }
@@ -115,13 +115,13 @@ struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct by
     return stage;
 }
 
-void pipeline_view_add_member(struct pipeline_view *view, uint64_t id)
+void monitor_view_add_member(struct monitor_view *view, uint64_t id)
 {
     assert(view->members_count == 0 || view->members[view->members_count - 1].id < id);
-    *ARRAY_PUSH(view->members, view->members_count) = (struct pipeline_member){.id = id};
+    *ARRAY_PUSH(view->members, view->members_count) = (struct monitor_member){.id = id};
 }
 
-struct pipeline_member *pipeline_view_member(const struct pipeline_view *view, uint64_t id)
+struct monitor_member *monitor_view_member(const struct monitor_view *view, uint64_t id)
 {
     size_t at = sort_position(
             &id, view->members, view->members_count, sizeof(view->members[0]), sort_compare_id);
@@ -129,14 +129,14 @@ struct pipeline_member *pipeline_view_member(const struct pipeline_view *view, u
     return at < view->members_count && view->members[at].id == id ? &view->members[at] : NULL;
 }
 
-void pipeline_view_add_node(
-        struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_node *node)
+void monitor_view_add_node(
+        struct monitor_view *view, struct monitor_stage *stage, const struct monitor_node *node)
 {
     const uint64_t identity[] = {node->id, node->generation};
 
     row_merge(rows_stage_fields, ROW_TOTAL, &stage->total, &node->counters);
     stage->counters_id ^= hash_words(identity, COUNT_OF(identity));
-    if (view->node_rows == PIPELINE_NODE_ROWS_MAX) {
+    if (view->node_rows == MONITOR_NODE_ROWS_MAX) {
         stage->rows_left_out++;
         return;
     }
@@ -144,43 +144,43 @@ void pipeline_view_add_node(
     view->node_rows++;
 }
 
-struct bytes pipeline_cut_text(struct bytes text)
+struct bytes monitor_cut_text(struct bytes text)
 {
-    return bytes_shorten_utf8(text, PIPELINE_TEXT_BYTES - 1);
+    return bytes_shorten_utf8(text, MONITOR_TEXT_BYTES - 1);
 }
 
-struct pipeline_sink pipeline_sink_of(uint64_t node, enum pipeline_presence presence)
+struct monitor_sink monitor_sink_of(uint64_t node, enum monitor_presence presence)
 {
-    struct pipeline_sink sink = {
+    struct monitor_sink sink = {
             .node = node, .presence = presence, .report = request_report_empty()};
 
     row_fill(request_report_fields, ROW_BACKLOG, &sink.report, 0);
     return sink;
 }
 
-static bool holds_records(const struct pipeline_sink *sink)
+static bool holds_records(const struct monitor_sink *sink)
 {
     return sink->report.progress.batches > 0 ||
            row_known_or_zero(sink->report.progress.failed_records) > 0;
 }
 
-bool pipeline_sink_needs_attention(const struct pipeline_sink *sink)
+bool monitor_sink_needs_attention(const struct monitor_sink *sink)
 {
     return holds_records(sink) || sink->report.error.size > 0 || sink->is_missing;
 }
 
-static void add_backlog(struct pipeline_stage *stage, const struct pipeline_sink *sink)
+static void add_backlog(struct monitor_stage *stage, const struct monitor_sink *sink)
 {
     row_merge(request_report_fields, ROW_BACKLOG | ROW_TOTAL, &stage->reported, &sink->report);
     stage->has_unknown_backlog |= !sink->has_backlog;
 }
 
-void pipeline_view_add_sink(
-        struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_sink *sink)
+void monitor_view_add_sink(
+        struct monitor_view *view, struct monitor_stage *stage, const struct monitor_sink *sink)
 {
-    size_t limit = pipeline_sink_needs_attention(sink) ? PIPELINE_SINK_ROWS_MAX
-                                                       : PIPELINE_SINK_ROWS_MAX / 4 * 3;
-    struct pipeline_sink *copy;
+    size_t limit = monitor_sink_needs_attention(sink) ? MONITOR_SINK_ROWS_MAX
+                                                      : MONITOR_SINK_ROWS_MAX / 4 * 3;
+    struct monitor_sink *copy;
 
     stage->has_unknown_work |=
             !sink->is_stale && sink->report.progress.processed_per_minute == ROW_UNKNOWN;
@@ -193,7 +193,7 @@ void pipeline_view_add_sink(
     }
     if (view->sink_rows >= limit) {
         stage->rows_left_out++;
-        view->is_truncated |= pipeline_sink_needs_attention(sink);
+        view->is_truncated |= monitor_sink_needs_attention(sink);
         return;
     }
     copy = ARRAY_PUSH(stage->sinks, stage->sinks_count);
@@ -202,7 +202,7 @@ void pipeline_view_add_sink(
     view->sink_rows++;
 }
 
-static bool has_measured(const struct pipeline_sink *sink, uint64_t tables)
+static bool has_measured(const struct monitor_sink *sink, uint64_t tables)
 {
     return sink->is_database &&
            (sink->has_backlog || sink->report.progress.failed_records != ROW_UNKNOWN) &&
@@ -210,13 +210,13 @@ static bool has_measured(const struct pipeline_sink *sink, uint64_t tables)
 }
 
 /* A running worker reports every change, so its report is newer than that of a stopped worker. */
-static const struct pipeline_sink *find_newest(const struct pipeline_stage *stage, uint64_t tables)
+static const struct monitor_sink *find_newest(const struct monitor_stage *stage, uint64_t tables)
 {
-    static const struct pipeline_sink none = {.age_ms = UINT64_MAX, .is_stale = true};
-    const struct pipeline_sink *newest = &none;
+    static const struct monitor_sink none = {.age_ms = UINT64_MAX, .is_stale = true};
+    const struct monitor_sink *newest = &none;
 
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        const struct pipeline_sink *sink = &stage->sinks[i];
+        const struct monitor_sink *sink = &stage->sinks[i];
 
         if (has_measured(sink, tables) &&
                 (sink->is_stale == newest->is_stale ? sink->age_ms <= newest->age_ms
@@ -227,11 +227,11 @@ static const struct pipeline_sink *find_newest(const struct pipeline_stage *stag
     return newest;
 }
 
-void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables)
+void monitor_view_add_database(struct monitor_stage *stage, uint64_t tables)
 {
-    const struct pipeline_sink *newest_row = find_newest(stage, tables);
-    const struct pipeline_sink newest =
-            newest_row->is_database ? *newest_row : pipeline_sink_of(0, PIPELINE_ANSWERED);
+    const struct monitor_sink *newest_row = find_newest(stage, tables);
+    const struct monitor_sink newest =
+            newest_row->is_database ? *newest_row : monitor_sink_of(0, MONITOR_ANSWERED);
     size_t kept = 0;
 
     if (stage->has_unknown_work) {
@@ -240,7 +240,7 @@ void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables)
     add_backlog(stage, &newest);
     stage->has_unknown_backlog |= newest.is_stale && newest.report.progress.batches > 0;
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        struct pipeline_sink sink = stage->sinks[i];
+        struct monitor_sink sink = stage->sinks[i];
         bool is_newest = &stage->sinks[i] == newest_row;
 
         if (!is_newest &&
@@ -255,7 +255,7 @@ void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables)
         } else if (!is_newest && sink.is_database && sink.is_stale && holds_records(&sink)) {
             add_backlog(stage, &sink); /* The stage has moved, and left these records behind. */
         }
-        if (sink.is_database && sink.is_stale && !pipeline_sink_needs_attention(&sink) &&
+        if (sink.is_database && sink.is_stale && !monitor_sink_needs_attention(&sink) &&
                 (!is_newest || sink.has_backlog)) {
             free_texts(request_report_fields, &sink.report);
         } else {
@@ -265,22 +265,22 @@ void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables)
     stage->sinks_count = kept;
 }
 
-uint64_t pipeline_remaining_ms(const struct pipeline_stage *stage)
+uint64_t monitor_remaining_ms(const struct monitor_stage *stage)
 {
     const struct request_progress *p = &stage->reported.progress;
     uint64_t processed = row_known_or_zero(p->processed_per_minute);
 
-    if (row_known_or_zero(p->delay_ms) < PIPELINE_LONG_WAIT_MS ||
+    if (row_known_or_zero(p->delay_ms) < MONITOR_LONG_WAIT_MS ||
             processed <= p->stored_per_minute || p->waiting_records >= ROW_UNKNOWN / 60000) {
         return ROW_UNKNOWN;
     }
     return p->waiting_records * 60000 / (processed - p->stored_per_minute);
 }
 
-struct pipeline_source *pipeline_find_source(const struct pipeline_stage *stage, struct bytes name)
+struct monitor_source *monitor_find_source(const struct monitor_stage *stage, struct bytes name)
 {
     for (size_t i = 0; i < stage->sources_count; i++) {
-        struct pipeline_source *source = &stage->sources[i];
+        struct monitor_source *source = &stage->sources[i];
 
         if (source->state != NODE_SOURCE_STANDBY && bytes_equal(name, source->row.name)) {
             return source;
@@ -291,12 +291,12 @@ struct pipeline_source *pipeline_find_source(const struct pipeline_stage *stage,
 
 /* Several nodes report a source whose node has died, and they may disagree for a moment after it
  * has returned. */
-void pipeline_view_add_source(struct pipeline_view *view, struct pipeline_stage *stage,
-        const struct pipeline_source *source)
+void monitor_view_add_source(
+        struct monitor_view *view, struct monitor_stage *stage, const struct monitor_source *source)
 {
-    struct pipeline_source *known = source->state == NODE_SOURCE_STANDBY
-                                            ? NULL
-                                            : pipeline_find_source(stage, source->row.name);
+    struct monitor_source *known = source->state == NODE_SOURCE_STANDBY
+                                           ? NULL
+                                           : monitor_find_source(stage, source->row.name);
 
     if (known != NULL) {
         if (source->state > known->state) {
@@ -304,7 +304,7 @@ void pipeline_view_add_source(struct pipeline_view *view, struct pipeline_stage 
             *known = *source;
             copy_texts(rows_source_fields, &known->row);
         }
-    } else if (view->source_rows == PIPELINE_SOURCE_ROWS_MAX) {
+    } else if (view->source_rows == MONITOR_SOURCE_ROWS_MAX) {
         view->is_truncated = true;
     } else {
         stage->sources = xreallocarray(stage->sources, stage->sources_count + 1, sizeof(*source));
@@ -314,12 +314,12 @@ void pipeline_view_add_source(struct pipeline_view *view, struct pipeline_stage 
     }
 }
 
-const struct pipeline_source *pipeline_find_faulty_source(const struct pipeline_stage *stage)
+const struct monitor_source *monitor_find_faulty_source(const struct monitor_stage *stage)
 {
-    const struct pipeline_source *found = NULL;
+    const struct monitor_source *found = NULL;
 
     for (size_t i = 0; i < stage->sources_count; i++) {
-        const struct pipeline_source *source = &stage->sources[i];
+        const struct monitor_source *source = &stage->sources[i];
 
         if (source->state == NODE_SOURCE_CRASHED) {
             return source;
@@ -329,19 +329,19 @@ const struct pipeline_source *pipeline_find_faulty_source(const struct pipeline_
     return found;
 }
 
-bool pipeline_is_broken_link(struct shuffle_wire_reason reason)
+bool monitor_is_broken_link(struct shuffle_wire_reason reason)
 {
     return reason.code == SHUFFLE_WAIT_DISCONNECTED ||
            reason.code == SHUFFLE_WAIT_SINK_UNREACHABLE ||
            reason.code == SHUFFLE_WAIT_NETWORK_STUCK;
 }
 
-void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64_t duration_ms,
+void monitor_view_note_wait(struct monitor_stage *stage, uint64_t node, uint64_t duration_ms,
         struct shuffle_wire_reason reason, struct bytes text)
 {
-    struct pipeline_wait *wait = &stage->wait;
-    bool is_link = pipeline_is_broken_link(reason);
-    bool has_link = pipeline_is_broken_link(wait->reason);
+    struct monitor_wait *wait = &stage->wait;
+    bool is_link = monitor_is_broken_link(reason);
+    bool has_link = monitor_is_broken_link(wait->reason);
     bool is_longer = duration_ms > wait->duration_ms;
 
     if (wait->node == 0 || (is_link == has_link ? is_longer : is_link)) {
@@ -354,7 +354,7 @@ void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64
     }
 }
 
-struct pipeline_peer *pipeline_find_peer(const struct pipeline_stage *stage, uint64_t node)
+struct monitor_peer *monitor_find_peer(const struct monitor_stage *stage, uint64_t node)
 {
     size_t at = sort_position(
             &node, stage->peers, stage->peers_count, sizeof(*stage->peers), sort_compare_id);
@@ -362,8 +362,8 @@ struct pipeline_peer *pipeline_find_peer(const struct pipeline_stage *stage, uin
     return at < stage->peers_count && stage->peers[at].node == node ? &stage->peers[at] : NULL;
 }
 
-struct pipeline_peer *pipeline_peer_of(
-        struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node)
+struct monitor_peer *monitor_peer_of(
+        struct monitor_view *view, struct monitor_stage *stage, uint64_t node)
 {
     size_t at = sort_position(
             &node, stage->peers, stage->peers_count, sizeof(*stage->peers), sort_compare_id);
@@ -371,12 +371,12 @@ struct pipeline_peer *pipeline_peer_of(
     if (at < stage->peers_count && stage->peers[at].node == node) {
         return &stage->peers[at];
     }
-    if (view->peer_rows == PIPELINE_PEER_ROWS_MAX) {
+    if (view->peer_rows == MONITOR_PEER_ROWS_MAX) {
         view->is_truncated = true;
         return NULL;
     }
     view->peer_rows++;
     *ARRAY_PUSH_AT(stage->peers, stage->peers_count, at) =
-            (struct pipeline_peer){.node = node, .lost_ms = UINT64_MAX};
+            (struct monitor_peer){.node = node, .lost_ms = UINT64_MAX};
     return &stage->peers[at];
 }

@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/finding_json.h"
+#include "node/monitor/stages/finding_json.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -137,7 +137,7 @@ void finding_list_group(struct json_object *faults, const char *name, const char
     (void)error_set(&remedy, 0,
             "Check the logs of its members, and the memory limits of their containers. To stop a "
             "group on purpose, let all members call finish after the same "
-            "round. " PIPELINE_FORGET_REMEDY,
+            "round. " MONITOR_FORGET_REMEDY,
             name);
     add_once(json_field(add_fault(faults, cause, remedy.text), "stages"), name);
 }
@@ -160,7 +160,7 @@ void finding_say_node(struct findings *f, const char *before, uint64_t id)
 
 void finding_end(struct findings *f, uint64_t node)
 {
-    struct pipeline_diagnosis *d = f->result;
+    struct monitor_diagnosis *d = f->result;
 
     if (f->next.cause[0] != '\0' && strstr(d->cause, f->next.cause) == NULL) {
         format_append(
@@ -186,10 +186,10 @@ void finding_end_plain(struct findings *f, uint64_t node)
     finding_end(f, node);
 }
 
-const char *finding_presence_text(enum pipeline_presence presence)
+const char *finding_presence_text(enum monitor_presence presence)
 {
-    if (presence == PIPELINE_DEAD) {
+    if (presence == MONITOR_DEAD) {
         return "is dead";
     }
-    return presence == PIPELINE_LEFT ? "has left the cluster" : "is not answering";
+    return presence == MONITOR_LEFT ? "has left the cluster" : "is not answering";
 }

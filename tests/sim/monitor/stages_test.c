@@ -5,9 +5,9 @@
 #include "base/text/read_json.h"
 #include "node/core/requests/remote.h"
 #include "node/monitor/answers/report_json.h"
-#include "node/monitor/pipeline/answer_json.h"
-#include "node/monitor/pipeline/gather.h"
-#include "node/monitor/pipeline/summary_json.h"
+#include "node/monitor/stages/answer_json.h"
+#include "node/monitor/stages/gather.h"
+#include "node/monitor/stages/summary_json.h"
 
 TEST_SET(extended);
 
@@ -30,30 +30,30 @@ static size_t report(struct world *w, uint64_t node, const char *stage, const ch
     return program;
 }
 
-static void add_summary(struct pipeline_view *view, uint64_t node, const char *summary)
+static void add_summary(struct monitor_view *view, uint64_t node, const char *summary)
 {
-    pipeline_view_add_member(view, node);
-    assert_true(pipeline_summary_read(view, node, bytes_text(summary)));
-    pipeline_view_member(view, node)->has_answered = true;
+    monitor_view_add_member(view, node);
+    assert_true(monitor_summary_read(view, node, bytes_text(summary)));
+    monitor_view_member(view, node)->has_answered = true;
 }
 
 /* Checks a part of the answer that node 1 would give if node 2 had sent this summary. */
 static void expect_from_summary(struct world *w, const char *summary, const char *part)
 {
-    struct pipeline_view *view = pipeline_view_new(0);
+    struct monitor_view *view = monitor_view_new(0);
     char *answer;
 
     add_summary(view, 2, summary);
-    pipeline_complete(view, world_node(w, 1));
-    answer = pipeline_answer(world_node(w, 1), view, bytes_text(""), NULL);
+    monitor_complete(view, world_node(w, 1));
+    answer = monitor_answer(world_node(w, 1), view, bytes_text(""), NULL);
     assert_contains(answer, part);
     free(answer);
-    pipeline_view_free(view);
+    monitor_view_free(view);
 }
 
 /* --- gathering --- */
 
-TEST(pipeline_adds_up_the_programs_of_all_nodes)
+TEST(answer_adds_up_the_programs_of_all_nodes)
 {
     struct world *w = begin_with_disks(3, NULL);
     const char *json;
@@ -74,7 +74,7 @@ TEST(pipeline_adds_up_the_programs_of_all_nodes)
     golden_end(w);
 }
 
-TEST(pipeline_gives_up_on_a_paused_node_and_answers_all_waiting_clients)
+TEST(answer_gives_up_on_a_paused_node_and_answers_all_waiting_clients)
 {
     struct world *w = begin_with_disks(3, NULL);
     size_t first;
@@ -100,7 +100,7 @@ TEST(pipeline_gives_up_on_a_paused_node_and_answers_all_waiting_clients)
     golden_end(w);
 }
 
-TEST(pipeline_asks_more_nodes_than_it_may_ask_at_once)
+TEST(answer_asks_more_nodes_than_it_may_ask_at_once)
 {
     enum {
         NODES = NODE_GATHER_QUERIES_MAX + 8
@@ -123,7 +123,7 @@ TEST(pipeline_asks_more_nodes_than_it_may_ask_at_once)
 
 /* --- the diagnosis --- */
 
-TEST(pipeline_names_a_slow_worker_a_failing_program_and_a_full_disk)
+TEST(answer_names_a_slow_worker_a_failing_program_and_a_full_disk)
 {
     struct world *w = begin_with_disks(2, NULL);
 
@@ -156,7 +156,7 @@ TEST(pipeline_names_a_slow_worker_a_failing_program_and_a_full_disk)
     golden_end(w);
 }
 
-TEST(pipeline_shows_the_batches_that_are_stranded_on_a_dead_node)
+TEST(answer_shows_the_batches_that_are_stranded_on_a_dead_node)
 {
     struct world *w = begin_with_disks(3, NULL);
 
@@ -231,7 +231,7 @@ TEST(refusal_stays_visible_until_another_sink_does_the_work)
 
 #define DATABASE(worker) "\"kind\":\"postgres\",\"worker\":" #worker ","
 
-TEST(pipeline_counts_only_the_newest_backlog_of_a_database)
+TEST(answer_counts_only_the_newest_backlog_of_a_database)
 {
     struct world *w = begin_with_disks(3, NULL);
     const char *json;
@@ -249,7 +249,7 @@ TEST(pipeline_counts_only_the_newest_backlog_of_a_database)
     golden_end(w);
 }
 
-TEST(pipeline_shows_nothing_stranded_when_a_worker_of_a_database_is_lost)
+TEST(answer_shows_nothing_stranded_when_a_worker_of_a_database_is_lost)
 {
     struct world *w = begin_with_disks(3, NULL);
 
@@ -265,7 +265,7 @@ TEST(pipeline_shows_nothing_stranded_when_a_worker_of_a_database_is_lost)
     golden_end(w);
 }
 
-TEST(pipeline_shows_what_the_last_worker_of_a_database_has_left)
+TEST(answer_shows_what_the_last_worker_of_a_database_has_left)
 {
     static const struct {
         const char *report;
@@ -289,7 +289,7 @@ TEST(pipeline_shows_what_the_last_worker_of_a_database_has_left)
     golden_end(w);
 }
 
-TEST(pipeline_shows_a_worker_of_a_database_that_retries_as_failing)
+TEST(answer_shows_a_worker_of_a_database_that_retries_as_failing)
 {
     struct world *w = begin_with_disks(1, NULL);
 
@@ -298,7 +298,7 @@ TEST(pipeline_shows_a_worker_of_a_database_that_retries_as_failing)
     golden_end(w);
 }
 
-TEST(pipeline_prefers_the_error_of_a_database_to_the_wait_that_it_causes)
+TEST(answer_prefers_the_error_of_a_database_to_the_wait_that_it_causes)
 {
     struct world *w = begin_with_disks(2, NULL);
 
@@ -321,7 +321,7 @@ static void start_worker(struct world *w, uint64_t node, uint32_t partition)
                           .partitions = 3});
 }
 
-TEST(pipeline_names_a_missing_partition_and_its_last_holder)
+TEST(answer_names_a_missing_partition_and_its_last_holder)
 {
     struct world *w = begin_with_disks(3, NULL);
 
@@ -368,7 +368,7 @@ TEST(stale_report_is_dropped_when_another_node_holds_its_partition)
     golden_end(w);
 }
 
-TEST(pipeline_ignores_the_backlog_of_a_dead_node_whose_partition_has_moved)
+TEST(answer_ignores_the_backlog_of_a_dead_node_whose_partition_has_moved)
 {
     struct world *w = begin_with_disks(3, NULL);
 
@@ -383,7 +383,7 @@ TEST(pipeline_ignores_the_backlog_of_a_dead_node_whose_partition_has_moved)
     golden_end(w);
 }
 
-TEST(pipeline_names_a_dead_holder_whose_backlog_is_unknown)
+TEST(answer_names_a_dead_holder_whose_backlog_is_unknown)
 {
     struct world *w = begin_with_disks(3, NULL);
 
@@ -398,7 +398,7 @@ TEST(pipeline_names_a_dead_holder_whose_backlog_is_unknown)
     golden_end(w);
 }
 
-TEST(pipeline_reports_a_source_without_a_sink_only_after_some_seconds)
+TEST(answer_reports_a_source_without_a_sink_only_after_some_seconds)
 {
     struct world *w = begin_with_disks(2, NULL);
 
@@ -412,7 +412,7 @@ TEST(pipeline_reports_a_source_without_a_sink_only_after_some_seconds)
     golden_end(w);
 }
 
-TEST(pipeline_names_a_full_directory_as_the_cause_of_a_wait)
+TEST(answer_names_a_full_directory_as_the_cause_of_a_wait)
 {
     struct world *w = begin_with_disks(3, NULL);
     size_t status = call(w, 3,
@@ -481,7 +481,7 @@ TEST(forgotten_stage_drops_the_end_of_an_exited_source)
     "\"programs\":[{\"stage\":\"s\",\"directory\":\"/"                                             \
     "d\",\"kind\":\"recv\",\"error\":\"boom\",\"is_stale\":true}]"
 
-TEST(pipeline_prefers_the_error_of_a_stopped_program_to_the_wait_that_it_causes)
+TEST(answer_prefers_the_error_of_a_stopped_program_to_the_wait_that_it_causes)
 {
     struct world *w = begin_with_disks(1, NULL);
 
@@ -499,7 +499,7 @@ TEST(pipeline_prefers_the_error_of_a_stopped_program_to_the_wait_that_it_causes)
 
 /* --- the answers of other nodes --- */
 
-TEST(pipeline_shows_an_unknown_backlog_for_a_sink_without_a_report)
+TEST(answer_shows_an_unknown_backlog_for_a_sink_without_a_report)
 {
     struct world *w = begin_with_disks(1, NULL);
 
@@ -514,16 +514,16 @@ TEST(pipeline_shows_an_unknown_backlog_for_a_sink_without_a_report)
     golden_end(w);
 }
 
-TEST(pipeline_rejects_or_bounds_malformed_summaries)
+TEST(answer_rejects_or_bounds_malformed_summaries)
 {
     static const char *const invalid[] = {
             "", "[]", "{\"error\":\"x\"}", "{\"stages\":7}", "{\"stages\":["};
-    struct pipeline_view *view = pipeline_view_new(0);
-    const struct pipeline_stage *stage;
+    struct monitor_view *view = monitor_view_new(0);
+    const struct monitor_stage *stage;
     char summary[256];
 
     for (size_t i = 0; i < COUNT_OF(invalid); i++) {
-        assert_false(pipeline_summary_read(view, 2, bytes_text(invalid[i])));
+        assert_false(monitor_summary_read(view, 2, bytes_text(invalid[i])));
     }
     add_summary(view, 2,
             "{\"stages\":[1,null,{\"name\":\"a "
@@ -534,32 +534,32 @@ TEST(pipeline_rejects_or_bounds_malformed_summaries)
                 "{\"stages\":[{\"name\":\"s\",\"sinks\":18446744073709551615,\"partitions\":999}]"
                 "}");
     }
-    stage = pipeline_view_find(view, bytes_text("s"));
+    stage = monitor_view_find(view, bytes_text("s"));
     assert_true(stage->total.sinks == UINT64_MAX);
     assert_int_equal(stage->partitions, 0);
-    assert_true(view->sink_rows < PIPELINE_SINK_ROWS_MAX && stage->rows_left_out > 0);
+    assert_true(view->sink_rows < MONITOR_SINK_ROWS_MAX && stage->rows_left_out > 0);
     assert_false(view->is_truncated);
-    for (uint64_t node = 40; node < 40 + PIPELINE_STAGES_MAX; node++) {
+    for (uint64_t node = 40; node < 40 + MONITOR_STAGES_MAX; node++) {
         (void)snprintf(
                 summary, sizeof(summary), "{\"stages\":[{\"name\":\"n%" PRIu64 "\"}]}", node);
         add_summary(view, node, summary);
     }
-    assert_int_equal(view->stages_count, PIPELINE_STAGES_MAX);
+    assert_int_equal(view->stages_count, MONITOR_STAGES_MAX);
     assert_true(view->is_truncated);
-    pipeline_view_free(view);
+    monitor_view_free(view);
 }
 
 /* --- limits --- */
 
-TEST(pipeline_finds_one_fault_among_512_stages_on_many_nodes)
+TEST(answer_finds_one_fault_among_512_stages_on_many_nodes)
 {
     enum {
         STAGES = 512,
         NODES = 140
     };
     struct world *w = begin_with_disks(1, NULL);
-    struct pipeline_view *view = pipeline_view_new(0);
-    struct pipeline_sink sink = pipeline_sink_of(0, PIPELINE_ANSWERED);
+    struct monitor_view *view = monitor_view_new(0);
+    struct monitor_sink sink = monitor_sink_of(0, MONITOR_ANSWERED);
     struct json_object *answer;
     struct json_object *first;
     char name[16];
@@ -572,13 +572,13 @@ TEST(pipeline_finds_one_fault_among_512_stages_on_many_nodes)
             sink.has_backlog = true;
             sink.report.error = bytes_text(node == 1 + NODES && i == 0 ? "exit 1" : "");
             sink.report.progress.error_ms = sink.report.error.size > 0 ? 0 : ROW_UNKNOWN;
-            pipeline_view_add_node(view, pipeline_view_stage(view, bytes_text(name)),
-                    &(struct pipeline_node){.id = node, .counters.sinks = 1});
-            pipeline_view_add_sink(view, pipeline_view_stage(view, bytes_text(name)), &sink);
+            monitor_view_add_node(view, monitor_view_stage(view, bytes_text(name)),
+                    &(struct monitor_node){.id = node, .counters.sinks = 1});
+            monitor_view_add_sink(view, monitor_view_stage(view, bytes_text(name)), &sink);
         }
     }
-    pipeline_complete(view, world_node(w, 1));
-    text = pipeline_answer(world_node(w, 1), view, bytes_text(""), NULL);
+    monitor_complete(view, world_node(w, 1));
+    text = monitor_answer(world_node(w, 1), view, bytes_text(""), NULL);
     assert_true(strlen(text) < 2 << 20);
     assert_int_equal(times(text, "\"sources\":0,\"sinks\":140,"), STAGES);
     answer = json_parse(bytes_text(text));
@@ -590,7 +590,7 @@ TEST(pipeline_finds_one_fault_among_512_stages_on_many_nodes)
     assert_int_equal(json_number(first, "rows_left_out"), 2 * (NODES - 8));
     json_close(answer);
     free(text);
-    pipeline_view_free(view);
+    monitor_view_free(view);
     golden_end(w);
 }
 
@@ -608,10 +608,10 @@ TEST(summary_of_512_stages_fits_and_a_cut_one_keeps_its_faults)
         (void)snprintf(name, sizeof(name), "stage-%zu", i);
         report(w, 1, name, i == 499 ? "\"error\":\"exit 1\"" : NO_BACKLOG);
     }
-    summary = pipeline_summary_write(world_node(w, 1), NODE_QUERY_ANSWER_BYTES);
+    summary = monitor_summary_write(world_node(w, 1), NODE_QUERY_ANSWER_BYTES);
     assert_contains(summary, "\"is_truncated\":false");
     free(summary);
-    summary = pipeline_summary_write(world_node(w, 1), 2048);
+    summary = monitor_summary_write(world_node(w, 1), 2048);
     assert_true(strlen(summary) <= 2048);
     expect_from_summary(w, summary, "\"is_truncated\":true");
     expect_from_summary(w, summary, "\"state\":\"failing\"");

@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "node/monitor/stages/backlog_gossip_json.h"
 
 #include <inttypes.h>
 #include <stdio.h>

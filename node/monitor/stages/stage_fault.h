@@ -16,19 +16,19 @@
  *   failing   a peer has crashed and was not replaced, or keeps crashing
  *   failing   a program reports an error, a named source has crashed, or records have been set
  *             aside
- *   behind    a batch has been waiting for more than PIPELINE_BEHIND_MS
+ *   behind    a batch has been waiting for more than MONITOR_BEHIND_MS
  *
  * A stage waits only while a program needs it, so a finished job has no fault. */
 #pragma once
 
-#include "node/monitor/pipeline/view.h"
+#include "node/monitor/stages/view.h"
 
 enum {
-    PIPELINE_BEHIND_MS = 10000,
+    MONITOR_BEHIND_MS = 10000,
 };
 
 /* The faults in ascending order of precedence. */
-enum pipeline_fault {
+enum monitor_fault {
     FAULT_NONE,
     FAULT_UNKNOWN_BACKLOG,
     FAULT_BEHIND,
@@ -48,16 +48,16 @@ enum pipeline_fault {
 };
 
 struct stage_fault {
-    enum pipeline_fault kind;
-    const struct pipeline_sink *sink; /* NULL if no particular sink is at fault. */
+    enum monitor_fault kind;
+    const struct monitor_sink *sink; /* NULL if no particular sink is at fault. */
     bool has_sink; /* A sink of the stage is running. */
 };
 
-struct stage_fault stage_fault_find(const struct pipeline_stage *stage);
+struct stage_fault stage_fault_find(const struct monitor_stage *stage);
 
 /* Returns the fault of one sink. `has_sink` is true if any sink of the stage is running. */
-enum pipeline_fault stage_fault_of_sink(
-        const struct pipeline_stage *stage, const struct pipeline_sink *sink, bool has_sink);
+enum monitor_fault stage_fault_of_sink(
+        const struct monitor_stage *stage, const struct monitor_sink *sink, bool has_sink);
 
 static inline bool stage_fault_stalls(struct stage_fault fault)
 {

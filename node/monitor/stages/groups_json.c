@@ -1,4 +1,4 @@
-#include "node/monitor/pipeline/groups_json.h"
+#include "node/monitor/stages/groups_json.h"
 
 #include <string.h>
 
@@ -7,7 +7,7 @@
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/named_text.h"
-#include "node/monitor/pipeline/finding_json.h"
+#include "node/monitor/stages/finding_json.h"
 
 static void write_member(
         struct json_object *row, const struct node *n, const struct shuffle_group *g)
@@ -27,7 +27,7 @@ static void write_member(
     }
 }
 
-void pipeline_groups_write(struct json_object *rows, const struct node *n)
+void monitor_groups_write(struct json_object *rows, const struct node *n)
 {
     for (const struct shuffle_group *g = n->groups.first; g != NULL; g = g->next) {
         if (g->state != SHUFFLE_GROUP_LINGERING) {
@@ -36,7 +36,7 @@ void pipeline_groups_write(struct json_object *rows, const struct node *n)
     }
 }
 
-size_t pipeline_groups_find(const struct pipeline_view *view, struct bytes name)
+size_t monitor_groups_find(const struct monitor_view *view, struct bytes name)
 {
     size_t at = 0;
 
@@ -46,22 +46,22 @@ size_t pipeline_groups_find(const struct pipeline_view *view, struct bytes name)
     return at;
 }
 
-struct pipeline_group *pipeline_group_of(struct pipeline_view *view, struct bytes name)
+struct monitor_group *monitor_group_of(struct monitor_view *view, struct bytes name)
 {
-    size_t at = pipeline_groups_find(view, name);
+    size_t at = monitor_groups_find(view, name);
 
-    if (!shuffle_wire_is_stage(name) || at == PIPELINE_GROUPS_MAX) {
+    if (!shuffle_wire_is_stage(name) || at == MONITOR_GROUPS_MAX) {
         view->is_truncated = true;
         return NULL;
     }
     if (at == view->groups_count) {
-        view->groups[view->groups_count++] = (struct pipeline_group){.size = 0};
+        view->groups[view->groups_count++] = (struct monitor_group){.size = 0};
         memcpy(view->groups[at].name, name.data, name.size);
     }
     return &view->groups[at];
 }
 
-static void insert_member(struct pipeline_group *group, const struct pipeline_group_member *member)
+static void insert_member(struct monitor_group *group, const struct monitor_group_member *member)
 {
     size_t at = group->members_count;
 
@@ -76,9 +76,9 @@ static void insert_member(struct pipeline_group *group, const struct pipeline_gr
     group->members[at] = *member;
 }
 
-static void read_member(struct pipeline_group *group, uint64_t node, struct json_object *row)
+static void read_member(struct monitor_group *group, uint64_t node, struct json_object *row)
 {
-    struct pipeline_group_member member = {.node = node, .rank = rows_read_optional(row, "rank")};
+    struct monitor_group_member member = {.node = node, .rank = rows_read_optional(row, "rank")};
     struct bytes wait = json_text(row, "wait");
 
     group->size = json_number(row, "size");
@@ -97,11 +97,11 @@ static void read_member(struct pipeline_group *group, uint64_t node, struct json
     }
 }
 
-void pipeline_groups_read(struct pipeline_view *view, uint64_t node, struct json_object *rows)
+void monitor_groups_read(struct monitor_view *view, uint64_t node, struct json_object *rows)
 {
     for (size_t i = 0; i < json_count(rows); i++) {
         struct json_object *row = json_item(rows, i);
-        struct pipeline_group *group = pipeline_group_of(view, json_text(row, "name"));
+        struct monitor_group *group = monitor_group_of(view, json_text(row, "name"));
 
         if (group != NULL) {
             read_member(group, node, row);
@@ -110,11 +110,11 @@ void pipeline_groups_read(struct pipeline_view *view, uint64_t node, struct json
 }
 
 static void answer_members(
-        struct json_object *rows, const struct node *n, const struct pipeline_group *group)
+        struct json_object *rows, const struct node *n, const struct monitor_group *group)
 {
     for (size_t i = 0; i < group->members_count; i++) {
-        const struct pipeline_group_member *member = &group->members[i];
-        struct bytes name = pipeline_cut_text(node_value_of(n, member->node, NODE_NAME_KEY));
+        const struct monitor_group_member *member = &group->members[i];
+        struct bytes name = monitor_cut_text(node_value_of(n, member->node, NODE_NAME_KEY));
         struct json_object *row = json_append_object(rows);
 
         json_add_digits(row, "node", member->node);
@@ -129,11 +129,11 @@ static void answer_members(
     }
 }
 
-void pipeline_groups_answer(struct json_object *rows, struct json_object *faults,
-        const struct node *n, const struct pipeline_view *view, struct bytes name)
+void monitor_groups_answer(struct json_object *rows, struct json_object *faults,
+        const struct node *n, const struct monitor_view *view, struct bytes name)
 {
     for (size_t i = 0; i < view->groups_count; i++) {
-        const struct pipeline_group *group = &view->groups[i];
+        const struct monitor_group *group = &view->groups[i];
         struct json_object *row;
 
         if (name.size > 0 && !bytes_equal_text(name, group->name)) {

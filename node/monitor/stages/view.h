@@ -1,11 +1,11 @@
 /* The cluster's view of its stages, as one node assembles it for the request `pipeline`.
  *
- *   pipeline_view_new
- *   pipeline_summary_read      once for each node that answers     (summary_json.h)
- *   pipeline_complete          adds what gossip and epochs know    (gather.h)
- *   pipeline_diagnose          for each stage                      (diagnose.h)
- *   pipeline_answer            once for each waiting client        (answer_json.h)
- *   pipeline_view_free
+ *   monitor_view_new
+ *   monitor_summary_read      once for each node that answers     (summary_json.h)
+ *   monitor_complete          adds what gossip and epochs know    (gather.h)
+ *   monitor_diagnose          for each stage                      (diagnose.h)
+ *   monitor_answer            once for each waiting client        (answer_json.h)
+ *   monitor_view_free
  *
  * The input comes from other nodes, so all tables and texts are bounded, and sums saturate. A row
  * that does not fit is left out but still counts towards the totals of its stage. A stage that does
@@ -19,33 +19,33 @@
 #include "shuffle/wire/wire.h"
 
 enum {
-    PIPELINE_STAGES_MAX = 2048,
-    PIPELINE_GROUPS_MAX = 64,
+    MONITOR_STAGES_MAX = 2048,
+    MONITOR_GROUPS_MAX = 64,
     /* The limits on the rows of all stages together. A quarter of the sink rows is reserved for
      * sinks with a backlog or an error. */
-    PIPELINE_NODE_ROWS_MAX = 65536,
-    PIPELINE_SINK_ROWS_MAX = 32768,
-    PIPELINE_SOURCE_ROWS_MAX = 8192,
-    PIPELINE_PEER_ROWS_MAX = 8192,
-    PIPELINE_TEXT_BYTES = 1024, /* Longer directories, errors and obstacles are cut. */
-    PIPELINE_CAUSE_BYTES = 2048,
-    PIPELINE_COMMIT_WAIT_MS = 2000, /* Such a wait is a fault for a commit or a job. */
-    PIPELINE_LONG_WAIT_MS = 5000, /* A wait of this length is a fault, whatever its reason. */
-    PIPELINE_SLOW_PERCENT = 50, /* A peer that is awaited for this share of the time is slow. */
+    MONITOR_NODE_ROWS_MAX = 65536,
+    MONITOR_SINK_ROWS_MAX = 32768,
+    MONITOR_SOURCE_ROWS_MAX = 8192,
+    MONITOR_PEER_ROWS_MAX = 8192,
+    MONITOR_TEXT_BYTES = 1024, /* Longer directories, errors and obstacles are cut. */
+    MONITOR_CAUSE_BYTES = 2048,
+    MONITOR_COMMIT_WAIT_MS = 2000, /* Such a wait is a fault for a commit or a job. */
+    MONITOR_LONG_WAIT_MS = 5000, /* A wait of this length is a fault, whatever its reason. */
+    MONITOR_SLOW_PERCENT = 50, /* A peer that is awaited for this share of the time is slow. */
 };
 
 /* How much is known about the node of a sink. */
-enum pipeline_presence {
-    PIPELINE_ANSWERED,
-    PIPELINE_SILENT, /* The node is live, but has not answered. */
-    PIPELINE_DEAD,
-    PIPELINE_LEFT,
+enum monitor_presence {
+    MONITOR_ANSWERED,
+    MONITOR_SILENT, /* The node is live, but has not answered. */
+    MONITOR_DEAD,
+    MONITOR_LEFT,
 };
 
 /* A program that reads a stage, or a partition that lacks such a program. */
-struct pipeline_sink {
+struct monitor_sink {
     uint64_t node; /* 0 for a partition that was never held. */
-    enum pipeline_presence presence;
+    enum monitor_presence presence;
     struct request_report report;
     uint64_t age_ms; /* The age of the report. Valid only if it contains `records`. */
     bool has_backlog; /* If this is false, the backlog is unknown, although its numbers are set. */
@@ -56,20 +56,20 @@ struct pipeline_sink {
 };
 
 /* A source that a node has reported. */
-struct pipeline_source {
+struct monitor_source {
     struct source_row row;
     enum node_source_state state;
 };
 
 /* The programs and counters of one stage on one node. */
-struct pipeline_node {
+struct monitor_node {
     uint64_t id;
     uint64_t generation;
     struct shuffle_stage_info counters; /* Only the fields with ROW_SUMMARY are set. */
 };
 
 /* The rows of an answer are in this order. The manual defines the states. */
-enum pipeline_peer_state {
+enum monitor_peer_state {
     PEER_UNRESPONSIVE,
     PEER_BLOCKING,
     PEER_CRASHED,
@@ -82,7 +82,7 @@ enum pipeline_peer_state {
 };
 
 /* The peer of a stage on one node, as that node and its senders report it. */
-struct pipeline_peer {
+struct monitor_peer {
     uint64_t node;
     bool is_attached; /* Its own node has reported it, with the fields up to `waits_in`. */
     uint64_t wait; /* An enum shuffle_peer_wait. */
@@ -101,7 +101,7 @@ struct pipeline_peer {
     uint64_t alignment_ms;
     uint64_t process; /* The same for the peers of one process. */
     uint64_t receiver; /* The node for whose credit it is waiting, or 0. */
-    const struct pipeline_stage *waits_in; /* Another stage in which its process waits, or NULL. */
+    const struct monitor_stage *waits_in; /* Another stage in which its process waits, or NULL. */
     bool has_sender;
     uint64_t held_ms; /* The longest present wait of a sender for this peer's credit. */
     uint64_t awaited_percent; /* The largest share of its time that a sender waits for this peer. */
@@ -109,8 +109,8 @@ struct pipeline_peer {
     uint64_t lost_messages;
     uint64_t lost_ms; /* The age of the latest loss. */
 
-    /* pipeline_peers_complete sets the remaining fields. */
-    enum pipeline_peer_state state;
+    /* monitor_peers_complete sets the remaining fields. */
+    enum monitor_peer_state state;
     uint64_t late_ms; /* How long this peer has stalled an alignment, or 0. */
     uint64_t crashes;
     uint64_t crashed_ms; /* The age of the latest crash. */
@@ -123,25 +123,25 @@ struct pipeline_peer {
 };
 
 /* The reason why a node is waiting for a stage. */
-struct pipeline_wait {
+struct monitor_wait {
     uint64_t node; /* 0 if no node is waiting. */
     uint64_t duration_ms;
     struct shuffle_wire_reason reason;
-    char text[PIPELINE_TEXT_BYTES];
+    char text[MONITOR_TEXT_BYTES];
 };
 
 /* The verdict on the peers of a stage (peer_states.h). A stall is also the stage's `wait`. */
-struct pipeline_verdict {
-    const struct pipeline_peer *named; /* The peer that an operator should look at, or NULL. */
+struct monitor_verdict {
+    const struct monitor_peer *named; /* The peer that an operator should look at, or NULL. */
     bool is_failing; /* The named peer has crashed, and that crash is open or part of a loop. */
-    const struct pipeline_peer *stuck; /* A peer that is unresponsive or blocking, or NULL. */
+    const struct monitor_peer *stuck; /* A peer that is unresponsive or blocking, or NULL. */
     uint64_t stuck_ms; /* How long the stall, or the silence of that peer, has lasted. */
     /* How long the cause has stood still, or 0 if that is unknown. A stall that was seen within
      * this time is the present one. */
     uint64_t still_ms;
 };
 
-struct pipeline_stage {
+struct monitor_stage {
     char name[SHUFFLE_STAGE_MAX + 1];
     bool is_exactly_once;
     uint32_t partitions; /* 0 if the stage has no fixed partitions. */
@@ -158,20 +158,20 @@ struct pipeline_stage {
     uint64_t kept_out_node; /* A node whose sink waits because of the stage's destination, or 0. */
     uint64_t slow_sink_node; /* A node whose sink is slow to write to disk, or 0. */
     uint64_t full_node; /* A node whose sink has detached because it is full, or 0. */
-    char full_status[PIPELINE_TEXT_BYTES]; /* That sink's status, with its directory and limit. */
-    struct pipeline_wait wait; /* The longest wait. */
+    char full_status[MONITOR_TEXT_BYTES]; /* That sink's status, with its directory and limit. */
+    struct monitor_wait wait; /* The longest wait. */
     char congestion[SHUFFLE_REASON_BYTES]; /* A wait for a full connection, or empty. */
     char job[SHUFFLE_REASON_BYTES]; /* The sources that a sink's job still needs, if it knows any. */
-    struct pipeline_node *nodes;
+    struct monitor_node *nodes;
     size_t nodes_count;
     size_t finished_count; /* The nodes whose peer has finished (crash_detector_json.h). */
-    struct pipeline_sink *sinks;
+    struct monitor_sink *sinks;
     size_t sinks_count;
-    struct pipeline_source *sources;
+    struct monitor_source *sources;
     size_t sources_count;
-    struct pipeline_peer *peers; /* Sorted by node. */
+    struct monitor_peer *peers; /* Sorted by node. */
     size_t peers_count;
-    struct pipeline_verdict verdict;
+    struct monitor_verdict verdict;
     /* The smallest ages among the peers, or ROW_UNKNOWN. */
     uint64_t last_read_ms;
     uint64_t last_alignment_ms;
@@ -179,13 +179,13 @@ struct pipeline_stage {
 };
 
 /* Another node that was live when the view was begun. */
-struct pipeline_member {
+struct monitor_member {
     uint64_t id;
     bool has_answered;
     bool is_congested; /* Its answer was overdue while a connection with it was full. */
 };
 
-struct pipeline_group_member {
+struct monitor_group_member {
     uint64_t node;
     uint64_t rank; /* ROW_UNKNOWN while the member is joining. */
     /* The latest barrier that it has reached. Valid only if has_barrier is set. */
@@ -195,7 +195,7 @@ struct pipeline_group_member {
 };
 
 /* The members of all runs of a group with one name. */
-struct pipeline_group {
+struct monitor_group {
     char name[SHUFFLE_STAGE_MAX + 1];
     uint64_t size;
     uint64_t running_count;
@@ -206,83 +206,83 @@ struct pipeline_group {
     uint64_t crashed_ms; /* The age of the latest failure. */
     const char *cause; /* Why the group is failing, or NULL. */
     /* Sorted by node. Members beyond SHUFFLE_GROUP_SIZE_MAX are only counted. */
-    struct pipeline_group_member *members;
+    struct monitor_group_member *members;
     size_t members_count;
 };
 
-struct pipeline_view {
+struct monitor_view {
     uint64_t began_ms;
-    struct pipeline_stage *stages[PIPELINE_STAGES_MAX]; /* Sorted by name. */
+    struct monitor_stage *stages[MONITOR_STAGES_MAX]; /* Sorted by name. */
     size_t stages_count;
-    struct pipeline_group groups[PIPELINE_GROUPS_MAX];
+    struct monitor_group groups[MONITOR_GROUPS_MAX];
     size_t groups_count;
     size_t node_rows;
     size_t sink_rows;
     size_t source_rows;
     size_t peer_rows;
     bool is_truncated; /* Stages or reports were left out, by this node or by another. */
-    struct pipeline_member *members; /* Sorted by id. */
+    struct monitor_member *members; /* Sorted by id. */
     size_t members_count;
 };
 
-struct pipeline_view *pipeline_view_new(uint64_t now_ms);
-void pipeline_view_free(struct pipeline_view *view);
+struct monitor_view *monitor_view_new(uint64_t now_ms);
+void monitor_view_free(struct monitor_view *view);
 
 /* Members must be added in ascending order of their ids. */
-void pipeline_view_add_member(struct pipeline_view *view, uint64_t id);
+void monitor_view_add_member(struct monitor_view *view, uint64_t id);
 
 /* Returns the member, or NULL if the view does not contain it. */
-struct pipeline_member *pipeline_view_member(const struct pipeline_view *view, uint64_t id);
+struct monitor_member *monitor_view_member(const struct monitor_view *view, uint64_t id);
 
 /* Returns the stage, or NULL if the view does not contain it. */
-struct pipeline_stage *pipeline_view_find(const struct pipeline_view *view, struct bytes name);
+struct monitor_stage *monitor_view_find(const struct monitor_view *view, struct bytes name);
 
 /* Finds or adds the stage. Returns NULL if the name is invalid or the view is full. */
-struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct bytes name);
+struct monitor_stage *monitor_view_stage(struct monitor_view *view, struct bytes name);
 
 /* Returns the row of a sink that has reported nothing. */
-struct pipeline_sink pipeline_sink_of(uint64_t node, enum pipeline_presence presence);
+struct monitor_sink monitor_sink_of(uint64_t node, enum monitor_presence presence);
 
 /* These functions add a copy of a row and its texts to the stage, and update its totals. */
-void pipeline_view_add_node(
-        struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_node *node);
-void pipeline_view_add_sink(
-        struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_sink *sink);
-void pipeline_view_add_source(struct pipeline_view *view, struct pipeline_stage *stage,
-        const struct pipeline_source *source);
+void monitor_view_add_node(
+        struct monitor_view *view, struct monitor_stage *stage, const struct monitor_node *node);
+void monitor_view_add_sink(
+        struct monitor_view *view, struct monitor_stage *stage, const struct monitor_sink *sink);
+void monitor_view_add_source(struct monitor_view *view, struct monitor_stage *stage,
+        const struct monitor_source *source);
 
 /* Returns the peer on this node, or NULL. */
-struct pipeline_peer *pipeline_find_peer(const struct pipeline_stage *stage, uint64_t node);
+struct monitor_peer *monitor_find_peer(const struct monitor_stage *stage, uint64_t node);
 
 /* Finds or adds a peer, which is valid until the next call. Returns NULL if the view is full. */
-struct pipeline_peer *pipeline_peer_of(
-        struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node);
+struct monitor_peer *monitor_peer_of(
+        struct monitor_view *view, struct monitor_stage *stage, uint64_t node);
 
 /* Returns the source with this name, or NULL. Standbys are skipped. */
-struct pipeline_source *pipeline_find_source(const struct pipeline_stage *stage, struct bytes name);
+struct monitor_source *monitor_find_source(const struct monitor_stage *stage, struct bytes name);
 
 /* Returns the source that is at fault, or NULL. A crash has precedence over other errors. */
-const struct pipeline_source *pipeline_find_faulty_source(const struct pipeline_stage *stage);
+const struct monitor_source *monitor_find_faulty_source(const struct monitor_stage *stage);
 
 /* Adds the backlog of the stage's database to the totals, once all sinks have been added. The
  * newest report of it replaces the backlog in the rows of the other running workers, and the rows of
  * stopped workers remain only if they add something. `tables` is the stage's destination, or 0. */
-void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables);
+void monitor_view_add_database(struct monitor_stage *stage, uint64_t tables);
 
 /* Returns the time until the backlog is gone at the present rates, or ROW_UNKNOWN unless a backlog
  * has built up and is shrinking. */
-uint64_t pipeline_remaining_ms(const struct pipeline_stage *stage);
+uint64_t monitor_remaining_ms(const struct monitor_stage *stage);
 
 /* Returns true if the sink has a backlog, an error or failed records, or is missing. */
-bool pipeline_sink_needs_attention(const struct pipeline_sink *sink);
+bool monitor_sink_needs_attention(const struct monitor_sink *sink);
 
-/* Returns at most PIPELINE_TEXT_BYTES - 1 bytes of the text, without splitting a character. */
-struct bytes pipeline_cut_text(struct bytes text);
+/* Returns at most MONITOR_TEXT_BYTES - 1 bytes of the text, without splitting a character. */
+struct bytes monitor_cut_text(struct bytes text);
 
 /* Returns true if the reason of a wait names a connection that is missing or stuck. */
-bool pipeline_is_broken_link(struct shuffle_wire_reason reason);
+bool monitor_is_broken_link(struct shuffle_wire_reason reason);
 
 /* Notes that `node` is waiting for the stage. The stage keeps the longest wait, but prefers the
  * reason that names a broken link, because such a link causes other waits. */
-void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64_t duration_ms,
+void monitor_view_note_wait(struct monitor_stage *stage, uint64_t node, uint64_t duration_ms,
         struct shuffle_wire_reason reason, struct bytes text);

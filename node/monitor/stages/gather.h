@@ -3,14 +3,14 @@
  * One gathering runs at a time, and answers all clients that asked before it ended, so the cost does
  * not grow with the number of clients. It has at most NODE_GATHER_QUERIES_MAX queries outstanding,
  * gives up on a member after NODE_GATHER_QUERY_MS, and ends after NODE_GATHER_MS at the latest. Each
- * summary is merged into the view (pipeline/view.h) as it arrives, and is not kept.
+ * summary is merged into the view (stages/view.h) as it arrives, and is not kept.
  * A member with a full connection gets the whole time. */
 #pragma once
 
 #include "node/core/state/state.h"
-#include "node/monitor/pipeline/view.h"
+#include "node/monitor/stages/view.h"
 
-/* A query whose number has this bit asks for the node's summary (pipeline/summary_json.h). */
+/* A query whose number has this bit asks for the node's summary (stages/summary_json.h). */
 #define NODE_QUERY_SUMMARY (UINT64_C(1) << 63)
 
 /* No query has this number. An answer with it contains a sample (sampling.h). */
@@ -31,7 +31,7 @@ enum node_gather_purpose {
 };
 
 /* Receives the completed view, which is valid for the duration of the call. */
-typedef void node_gathered(struct node *n, const struct pipeline_view *view);
+typedef void node_gathered(struct node *n, const struct monitor_view *view);
 
 /* Begins a gathering or joins the running one, and calls `done` when it ends, which may be before
  * this function returns. A gathering remembers one such function for each purpose. */
@@ -49,11 +49,11 @@ void node_gathering_close(struct node *n);
 /* Completes a view with what this node knows without asking: the decided placements and partitions,
  * and what the nodes that did not answer last published through gossip. A gathering calls this
  * once, after all summaries have been read. It also sorts the rows of each stage. */
-void pipeline_complete(struct pipeline_view *view, const struct node *n);
+void monitor_complete(struct monitor_view *view, const struct node *n);
 
-/* Returns PIPELINE_ANSWERED for the id 0, which stands for no node. */
-enum pipeline_presence pipeline_presence_of(
-        const struct node *n, const struct pipeline_view *view, uint64_t id);
+/* Returns MONITOR_ANSWERED for the id 0, which stands for no node. */
+enum monitor_presence monitor_presence_of(
+        const struct node *n, const struct monitor_view *view, uint64_t id);
 
 /* Sends the answer with that number. It is lost if the peer cannot be reached. */
 void node_send_answer(struct node *n, uint64_t peer, uint64_t number, const char *json);

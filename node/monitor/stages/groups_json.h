@@ -3,23 +3,23 @@
 #pragma once
 
 #include "node/core/state/state.h"
-#include "node/monitor/pipeline/view.h"
+#include "node/monitor/stages/view.h"
 
 struct json_object;
 
 /* Appends a row for each local member to the array of a summary. */
-void pipeline_groups_write(struct json_object *rows, const struct node *n);
+void monitor_groups_write(struct json_object *rows, const struct node *n);
 
 /* Merges the rows of a summary into the view. */
-void pipeline_groups_read(struct pipeline_view *view, uint64_t node, struct json_object *rows);
+void monitor_groups_read(struct monitor_view *view, uint64_t node, struct json_object *rows);
 
 /* Returns the index of the group with that name, or `groups_count`. */
-size_t pipeline_groups_find(const struct pipeline_view *view, struct bytes name);
+size_t monitor_groups_find(const struct monitor_view *view, struct bytes name);
 
 /* Finds or adds the group. Returns NULL if the name is invalid or the view is full. */
-struct pipeline_group *pipeline_group_of(struct pipeline_view *view, struct bytes name);
+struct monitor_group *monitor_group_of(struct monitor_view *view, struct bytes name);
 
 /* Appends the group with that name to the array of an answer, or all groups if `name` is empty. A
  * failing group is also added to `faults`. */
-void pipeline_groups_answer(struct json_object *rows, struct json_object *faults,
-        const struct node *n, const struct pipeline_view *view, struct bytes name);
+void monitor_groups_answer(struct json_object *rows, struct json_object *faults,
+        const struct node *n, const struct monitor_view *view, struct bytes name);
