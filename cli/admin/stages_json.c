@@ -1,4 +1,6 @@
-/* In the tables, a cell shows "?" for a value that is unknown, and "-" for one that does not apply.
+/* The node decides every state, and this file only prints it.
+ *
+ * In the tables, a cell shows "?" for a value that is unknown, and "-" for one that does not apply.
  * All texts pass through base/text/columns.h, which escapes control characters. */
 #include "cli/admin/stages_json.h"
 
@@ -169,6 +171,27 @@ static void put_number(
             json_field(row, field) == NULL ? bytes_text(otherwise) : show_field(row, field, text));
 }
 
+/* A node of release 0.16 sends no `condition`, so the state of its sinks is unknown. */
+static void put_state(struct columns *c, struct json_object *row, const char *field)
+{
+    static const char *const faults[] = {
+            "behind", "failing", "stalled", "crashed", "missing", "node down"};
+    struct bytes state = json_text(row, json_field(row, field) != NULL ? field : "state");
+    enum columns_colour colour = COLUMNS_PLAIN;
+
+    if (bytes_equal_text(state, "ok")) {
+        colour = COLUMNS_GOOD;
+    } else if (bytes_equal_text(state, "idle")) {
+        colour = COLUMNS_FAINT;
+    }
+    for (size_t i = 0; i < COUNT_OF(faults); i++) {
+        if (bytes_equal_text(state, faults[i]) || json_flag(row, "is_stale")) {
+            colour = COLUMNS_BAD;
+        }
+    }
+    columns_coloured(c, state.size > 0 ? state : bytes_text("?"), colour);
+}
+
 /* Keeps the end of a long path, which tells the directories of a stage apart. */
 static void put_directory(struct columns *c, struct bytes path)
 {
@@ -221,14 +244,10 @@ static const char *absent_text(struct json_object *stage)
 
 static void put_stage(struct columns *c, struct json_object *stage)
 {
-    struct bytes state = json_text(stage, "state");
     char age[FORMAT_TEXT_BYTES];
 
     put_text(c, json_text(stage, "name"));
-    columns_coloured(c, state,
-            bytes_equal_text(state, "ok")     ? COLUMNS_GOOD
-            : bytes_equal_text(state, "idle") ? COLUMNS_FAINT
-                                              : COLUMNS_BAD);
+    put_state(c, stage, "state");
     put_number(c, stage, "sources", "?");
     put_number(c, stage, "sinks", "?");
     put_number(c, stage, "rate_out", "?");
@@ -319,31 +338,15 @@ static void put_node(struct columns *c, struct json_object *sink, const char *fi
             format_printable(json_text(sink, "name"), name, sizeof(name)));
 }
 
-static void cell_number(struct columns *c, struct json_object *row, const char *field)
-{
-    put_number(c, row, field, "?");
-}
-
-static void cell_group_state(struct columns *c, struct json_object *group, const char *field)
-{
-    if (bytes_equal_text(json_text(group, field), "failing")) {
-        columns_coloured(c, bytes_text("failing"), COLUMNS_BAD);
-    } else if (json_number(group, "running") > 0) {
-        put_cell(c, json_text(group, "wait").size > 0 ? "waiting" : "running");
-    } else {
-        put_cell(c, json_number(group, "joining") > 0 ? "joining" : "ended");
-    }
-}
-
 /* A group that is waiting is followed by its members, which reveals the missing or late ones. */
 static void put_groups(FILE *out, struct json_object *groups, const struct columns_style *style)
 {
     static const struct table_column groups_shown[] = {
             {{"GROUP", false, 0}, "name", NULL},
-            {{"SIZE", true, 0}, "size", cell_number},
-            {{"RUNNING", true, 0}, "running", cell_number},
-            {{"JOINING", true, 0}, "joining", cell_number},
-            {{"STATE", false, 0}, "state", cell_group_state},
+            {{"SIZE", true, 0}, "size", NULL},
+            {{"RUNNING", true, 0}, "running", NULL},
+            {{"JOINING", true, 0}, "joining", NULL},
+            {{"STATE", false, 0}, "condition", put_state},
     };
     static const struct table_column members_shown[] = {
             {{"NODE", false, 0}, "node", put_node},
@@ -447,13 +450,7 @@ void stages_show_all(struct json_object *answer, const struct columns_style *sty
 
 static void put_sink(struct columns *c, struct json_object *stage, struct json_object *sink)
 {
-    bool is_stale = json_flag(sink, "is_stale");
-    bool is_standby = bytes_equal_text(json_text(sink, "kind"), "standby");
-    const char *fault = !json_flag(sink, "live")            ? "node down"
-                        : json_flag(sink, "is_missing")     ? "missing"
-                        : is_stale                          ? "stopped"
-                        : json_text(sink, "error").size > 0 ? "failing"
-                                                            : NULL;
+    struct bytes kind = json_text(sink, "kind");
 
     put_node(c, sink, "node");
     if (json_field(sink, "partition") != NULL) {
@@ -462,13 +459,9 @@ static void put_sink(struct columns *c, struct json_object *stage, struct json_o
     } else {
         put_cell(c, "-");
     }
-    put_text(c, is_standby ? bytes_text("") : json_text(sink, "kind"));
-    columns_coloured(c,
-            bytes_text(fault != NULL ? fault
-                       : is_standby  ? "standby"
-                                     : "running"),
-            fault != NULL ? COLUMNS_BAD : COLUMNS_PLAIN);
-    put_number(c, sink, "rate", is_stale ? "-" : "?");
+    put_text(c, bytes_equal_text(kind, "standby") ? bytes_text("") : kind);
+    put_state(c, sink, "condition");
+    put_number(c, sink, "rate", json_flag(sink, "is_stale") ? "-" : "?");
     put_backlog(c, sink, absent_text(stage));
     if (json_number(sink, "batches") > 0) {
         put_number(c, sink, "oldest_ms", "?");
@@ -532,38 +525,18 @@ static void put_workers(FILE *out, struct json_object *sinks, const struct colum
     columns_finish(&c, out);
 }
 
-static void put_source_state(struct columns *c, struct json_object *source)
+static void put_answer(struct columns *c, struct json_object *row, const char *field)
 {
-    struct bytes state = json_text(source, "state");
-
-    if (bytes_equal_text(state, "crashed")) {
-        columns_coloured(c, state, COLUMNS_BAD);
-    } else if (json_text(source, "error").size > 0) {
-        columns_coloured(c, bytes_text("failing"), COLUMNS_BAD);
-    } else {
-        put_text(c, state);
-    }
+    put_cell(c, json_flag(row, field) ? "yes" : "no");
 }
 
-static void put_sources(FILE *out, struct json_object *sources, const struct columns_style *style)
-{
-    static const struct column columns[] = {{"SOURCE", false, 0}, {"NODE", true, 0},
-            {"COMMITTED", true, 0}, {"ENDED", false, 0}, {"STATE", false, 0}};
-    struct columns c;
-
-    columns_init(&c, columns, COUNT_OF(columns), style);
-    for (size_t i = 0; i < json_count(sources); i++) {
-        struct json_object *source = json_item(sources, i);
-
-        put_text(&c, json_text(source, "name"));
-        put_text(&c, json_text(source, "node"));
-        put_number(&c, source, "records", "?");
-        put_cell(&c, json_flag(source, "ended") ? "yes" : "no");
-        put_source_state(&c, source);
-    }
-    (void)fputc('\n', out);
-    columns_finish(&c, out);
-}
+static const struct table_column sources_shown[] = {
+        {{"SOURCE", false, 0}, "name", NULL},
+        {{"NODE", true, 0}, "node", NULL},
+        {{"COMMITTED", true, 0}, "records", NULL},
+        {{"ENDED", false, 0}, "ended", put_answer},
+        {{"STATE", false, 0}, "condition", put_state},
+};
 
 /* Each attached peer also has a row among the sinks. */
 static bool has_other_sinks(struct json_object *stage)
@@ -588,9 +561,7 @@ void stages_show_one(struct json_object *answer, const struct columns_style *sty
     if (json_field(stage, "processed_per_minute") != NULL) {
         put_workers(out, json_field(stage, "sink_rows"), style);
     }
-    if (json_count(json_field(stage, "source_rows")) > 0) {
-        put_sources(out, json_field(stage, "source_rows"), style);
-    }
+    show_rows(out, json_field(stage, "source_rows"), sources_shown, COUNT_OF(sources_shown), style);
     if (json_number(stage, "fullest_percent") > UNEVEN_PERCENT) {
         (void)fprintf(out,
                 "\nThe fullest sink owns %.2f times an equal share of the keys, because "

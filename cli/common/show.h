@@ -36,6 +36,10 @@ struct table_column {
 void show_table(FILE *out, struct json_object *rows, const struct table_column *shown, size_t count,
         const struct columns_style *style);
 
+/* Prints an empty line and such a table, unless there are no rows. */
+void show_rows(FILE *out, struct json_object *rows, const struct table_column *shown, size_t count,
+        const struct columns_style *style);
+
 /* A view prints one kind of answer. */
 typedef void show_view(struct json_object *answer, const struct columns_style *style, FILE *out);
 void show_answer(show_view *view, struct bytes json, const struct columns_style *style, FILE *out);

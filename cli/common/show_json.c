@@ -197,6 +197,15 @@ void show_table(FILE *out, struct json_object *rows, const struct table_column *
     columns_finish(&c, out);
 }
 
+void show_rows(FILE *out, struct json_object *rows, const struct table_column *shown, size_t count,
+        const struct columns_style *style)
+{
+    if (json_count(rows) > 0) {
+        (void)fputc('\n', out);
+        show_table(out, rows, shown, count, style);
+    }
+}
+
 /* --- cluster keys --- */
 
 /* Adds a cell with the number of nodes in an array. */
@@ -591,15 +600,6 @@ static const struct table_column names_shown[] = {
         {{"ENDED IN EPOCH", true, 0}, "ended", NULL},
 };
 
-static void put_rows(FILE *out, struct json_object *rows, const struct table_column *shown,
-        size_t count, const struct columns_style *style)
-{
-    if (json_count(rows) > 0) {
-        (void)fputc('\n', out);
-        show_table(out, rows, shown, count, style);
-    }
-}
-
 /* Prints, for example, "orders has 3 partitions; this node holds partitions 0, 2", and then the
  * reasons why stages are stalled. */
 static void put_stage_notes(FILE *out, struct json_object *stages)
@@ -691,13 +691,13 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
             "{memory.remote_bytes} of {memory.max_remote_bytes}\n"
             "loop       longest turn {loop.longest_turn_us}, latest round {loop.latest_round_ms} "
             "late\n");
-    put_rows(out, json_field(answer, "shuffle.peers"), peers_shown, COUNT_OF(peers_shown), style);
-    put_rows(out, json_field(answer, "stages"), stages_shown, COUNT_OF(stages_shown), style);
-    put_rows(out, json_field(answer, "shared_memory"), shared_memory_shown,
+    show_rows(out, json_field(answer, "shuffle.peers"), peers_shown, COUNT_OF(peers_shown), style);
+    show_rows(out, json_field(answer, "stages"), stages_shown, COUNT_OF(stages_shown), style);
+    show_rows(out, json_field(answer, "shared_memory"), shared_memory_shown,
             COUNT_OF(shared_memory_shown), style);
     put_stage_notes(out, json_field(answer, "stages"));
     put_programs(out, json_field(answer, "programs"));
-    put_rows(out, json_field(answer, "commits.names"), names_shown, COUNT_OF(names_shown), style);
+    show_rows(out, json_field(answer, "commits.names"), names_shown, COUNT_OF(names_shown), style);
 }
 
 /* --- checkpoints --- */

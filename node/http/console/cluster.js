@@ -58,7 +58,7 @@ function showNodes() {
     make("div", "label", `id ${member.id || "none"}, gossip ${member.gossip_addr}`),
     member.shuffle_addr && make("div", "label", `shuffle:addr ${member.shuffle_addr}`),
     make("div", "label", `version ${member.version || UNKNOWN}`,
-      member.id && member.id === leader && ", leader",
+      member.id && member.id === leader && ", leads checkpoints",
       voters.some((voter) => voter.id === member.id) && ", voter")),
   {title: `shuffle:addr ${member.shuffle_addr ?? UNKNOWN}`})));
   if (left.length > LEFT_NODES_MAX) {
@@ -67,7 +67,7 @@ function showNodes() {
 }
 
 function showCommits() {
-  const {epoch, leader, voters, stages} = latest.view;
+  const {epoch, commit_leader: leader, voters, stages} = latest.view;
   showSection("commits", voters.length > 0);
   update(at("voters"), figure("Epoch", epoch ?? "none"),
     figure("Leader", leader === null ? "none" : nameOf(leader)),

@@ -1,11 +1,10 @@
 /* The drawing of one pipeline: boxes for its sources, stages, pipes and sinks, joined by arrows. */
 
 const BOX_LINES_MAX = 6;
-const BEHIND_MS = 10000; // The same as MONITOR_BEHIND_MS in the node.
 const GENERATED_NAME = /^[0-9a-f]{32}$/;
 const ZOOM_MIN = 0.7;
 const STAGE_TONES = {ok: "good", idle: "none", behind: "warn", failing: "bad", stalled: "bad"};
-const SOURCE_TONES = {running: "good", crashed: "bad"};
+const PROGRAM_TONES = {running: "good", behind: "warn", failing: "bad", crashed: "bad"};
 
 const hasFault = (stage) => !["ok", "idle"].includes(stage.state);
 const stageTone = (stage) => STAGE_TONES[stage.state] ?? "warn";
@@ -39,28 +38,12 @@ function commitText(stage) {
   return stage.mode === "at-most-once" ? "no commits" : UNKNOWN;
 }
 
-/* Returns the tone and the word for a row of `sink_rows`. An absent sink is a fault only if the
- * node has found one in the stage, since the workers of a finished job are absent too. */
-function sinkState(stage, row) {
-  const absent = hasFault(stage) ? "bad" : "none";
-  if (row.node !== null && !row.live) return [absent, "node dead"];
-  if (row.error !== null) return ["bad", "failing"];
-  if (row.is_missing) return [absent, "missing"];
-  if (row.is_stale) return [absent, "gone"];
-  if (row.kind === "standby") return ["none", "standby"];
-  // The backlog in a database belongs to the stage, and not to one of its workers.
-  if (row.kind !== "postgres" && row.oldest_ms > BEHIND_MS) return ["warn", "behind"];
-  return ["good", "running"];
-}
+/* The workers of a finished job are absent too, so an absent sink is coloured only if the node has
+ * found a fault in its stage. `row` is a sink or a source. */
+const programTone = (stage, row) =>
+  PROGRAM_TONES[row.condition] ?? (row.is_stale && hasFault(stage) ? "bad" : "none");
 
-/* Returns the tone and the word for a row of `source_rows`. */
-function sourceState(row) {
-  const state = row.state ?? (row.ended ? "ended" : row.node === null ? "stopped" : "running");
-  if (row.error && state !== "crashed") return ["bad", "failing"];
-  return [SOURCE_TONES[state] ?? "none", state];
-}
-
-const isAttached = (row) => ["running", "standby"].includes(row.state ?? sourceState(row)[1]);
+const isAttached = (source) => ["running", "standby"].includes(source.state);
 
 /* A box that lists programs, given as {tone, name, value}. If there are too many to list, those
  * with a fault come first. */
@@ -81,12 +64,13 @@ function programBox(title, programs, none) {
 
 function sinkBox(title, stage, rows) {
   return programBox(title, rows.map((row) => {
-    const [tone, word] = sinkState(stage, row);
+    const tone = programTone(stage, row);
     const rate = processedRate(row) ?? sinkRate(stage, row);
     const name = [row.partition !== null && `${row.partition}/${stage.partitions ?? "?"}`,
       row.node !== null && shortNameOf(row.node), row.pid && `pid ${row.pid}`]
       .filter(Boolean).join(" · ");
-    return {tone, name, value: tone !== "good" ? word : rate === null ? "" : perSecond(rate)};
+    const rateText = rate === null ? "" : perSecond(rate);
+    return {tone, name, value: tone === "good" ? rateText : row.condition};
   }), stage.sinks > 0 ? `${count(stage.sinks)} attached` : "none attached");
 }
 
@@ -95,11 +79,11 @@ function sourceBox(stage, pipeCount) {
   const generated = stage.source_rows.filter((row) => GENERATED_NAME.test(row.name));
   // Pipes and `send --from` generate their names. If they outnumber the pipes, show them all.
   const hasSpool = generated.filter(isAttached).length > pipeCount;
-  const named = stage.source_rows.filter((row) =>
-    pipeCount === 0 || hasSpool || !generated.includes(row) || sourceState(row)[0] === "bad");
+  const named = stage.source_rows.filter((row) => pipeCount === 0 || hasSpool ||
+    !generated.includes(row) || programTone(stage, row) === "bad");
   const programs = named.map((row) => {
-    const [tone, word] = sourceState(row);
-    return {tone, name: row.name, value: tone === "good" ? shortNameOf(row.node) : word};
+    const tone = programTone(stage, row);
+    return {tone, name: row.name, value: tone === "good" ? shortNameOf(row.node) : row.condition};
   }).sort((a, b) => (a.tone === "none") - (b.tone === "none"));
   const others = stage.sources - pipeCount - named.filter(isAttached).length;
   if (others > 0) programs.unshift({tone: "good", name: `${others} unnamed`, value: ""});

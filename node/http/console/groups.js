@@ -8,12 +8,6 @@ const hasLongWait = (group) => group.wait !== null && group.wait_ms >= GROUP_LON
 
 const isFailing = (group) => group.state === "failing";
 
-function groupState(group) {
-  if (isFailing(group)) return "failing";
-  if (group.running > 0) return group.wait === null ? "running" : "waiting";
-  return group.joining > 0 ? "joining" : "ended";
-}
-
 const groupWaitText = (group) =>
   group.wait_ms === null ? group.wait : `For ${age(group.wait_ms)}, ${group.wait}`;
 
@@ -30,7 +24,7 @@ function groupCard(group) {
   const stateBadge = (state) =>
     badge(GROUP_TONES[state] ?? (hasLongWait(group) ? "warn" : "none"), state);
   return make("div", "card group",
-    make("div", "split", make("h3", "", group.name, " ", stateBadge(groupState(group))),
+    make("div", "split", make("h3", "", group.name, " ", stateBadge(group.condition)),
       make("span", "label", group.size === 0 ? "no members"
         : `${group.running + group.joining} of ${plural(group.size, "member")}`)),
     group.crashes > 0 && make("div", "label", failureText(group)),

@@ -48,7 +48,7 @@ function pipelinesOf(wanted, neighbours) {
     Math.max(...a.stages.map(urgency)) || byName(a.stages[0], b.stages[0]));
 }
 
-const stateCell = (row, state) => make("span", "", badge(...state),
+const stateCell = (stage, row) => make("span", "", badge(programTone(stage, row), row.condition),
   typeof row.error_ms === "number" && make("span", "label", ` for ${age(row.error_ms)}`));
 
 function workerTable(stage) {
@@ -56,7 +56,7 @@ function workerTable(stage) {
     [["Worker", ""], ["Node", ""], ["State", ""], ["Database", "text"], ["Stored", "number"],
       ["Processed", "number"], [stage.threads ? "Busy threads" : "", "number"]],
     stage.sink_rows, (row) => [row.pid ? `pid ${row.pid}` : row.kind ?? "sink",
-      row.node === null ? "" : nameOf(row.node), stateCell(row, sinkState(stage, row)),
+      row.node === null ? "" : nameOf(row.node), stateCell(stage, row),
       row.directory ?? "", perSecond(sinkRate(stage, row)), perSecond(processedRate(row)),
       threadsText(row)]);
 }
@@ -69,7 +69,7 @@ function sinkTable(stage) {
     stage.sink_rows, (row) => [
       (row.to !== null ? `pipe to ${row.to}` : row.kind ?? "sink") +
         (row.partition !== null ? `, partition ${row.partition}` : ""),
-      row.node === null ? "" : nameOf(row.node), stateCell(row, sinkState(stage, row)),
+      row.node === null ? "" : nameOf(row.node), stateCell(stage, row),
       row.directory ?? "", perSecond(sinkRate(stage, row)), count(row.batches), size(row.bytes),
       row.batches === 0 ? "" : age(row.oldest_ms)],
     stage.sinks > 0 ? "The sinks of this stage send no reports." : "No sink is attached.");
@@ -81,8 +81,7 @@ function sourceTable(stage) {
     stage.source_rows, (row) => [
       make("span", "", row.name,
         GENERATED_NAME.test(row.name) && make("span", "label", " (a pipe or send --from)")),
-      row.node === null ? "" : nameOf(row.node), stateCell(row, sourceState(row)),
-      count(row.records)]);
+      row.node === null ? "" : nameOf(row.node), stateCell(stage, row), count(row.records)]);
 }
 
 function stageDetails(stage) {

@@ -7,12 +7,14 @@
 #include "base/macros.h"
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
+#include "commit/state/leadership.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/stages/diagnose.h"
 #include "node/monitor/stages/gather.h"
 #include "node/monitor/stages/groups_json.h"
 #include "node/monitor/stages/peers_json.h"
+#include "node/monitor/stages/stage_fault.h"
 #include "node/monitor/programs/crash_rules.h"
 #include "shuffle/exactly_once/placements.h"
 #include "shuffle/sources_sinks/open_send.h"
@@ -32,6 +34,27 @@ static void add_node(struct json_object *row, const struct node *n, const struct
     json_add_digits(row, "generation", node->generation);
     json_add_flag(row, "live", true);
     rows_write(rows_stage_fields, ROW_ANSWER, &node->counters, row);
+}
+
+static const char *condition_of_sink(const struct monitor_sink *sink)
+{
+    if (sink->presence == MONITOR_DEAD || sink->presence == MONITOR_LEFT) {
+        return "node down";
+    }
+    if (sink->is_missing) {
+        return "missing";
+    }
+    if (sink->is_stale) {
+        return "stopped";
+    }
+    if (sink->report.error.size > 0) {
+        return "failing";
+    }
+    /* The backlog in a database belongs to the stage, and not to one of its workers. */
+    if (!sink->is_database && sink->report.progress.oldest_ms > MONITOR_BEHIND_MS) {
+        return "behind";
+    }
+    return sink->is_standby ? "standby" : "running";
 }
 
 static void add_sink(struct json_object *row, const struct node *n, const struct monitor_sink *sink)
@@ -54,6 +77,7 @@ static void add_sink(struct json_object *row, const struct node *n, const struct
     rows_write(request_report_fields, ROW_ANSWER, &report, row);
     json_add_flag(row, "is_stale", sink->is_stale);
     json_add_flag(row, "is_missing", sink->is_missing);
+    json_add_text(row, "condition", condition_of_sink(sink));
 }
 
 /* Each of the next two functions adds at most `limit` rows, and returns how many it left out. */
@@ -115,14 +139,17 @@ static struct monitor_source describe_name(const struct node *n, const struct mo
 static void add_source(struct json_object *rows, const struct shuffle_name *name,
         const struct monitor_source *source)
 {
+    struct json_object *object = json_append_object(rows);
     struct source_row row = source->row;
+    bool is_failing = row.error.size > 0 && source->state != NODE_SOURCE_CRASHED;
 
     row.name = name->name;
     row.records = name->records;
     row.ended = name->ended != 0;
     row.state = bytes_text(node_source_state_name(source->state));
     row.error_ms = row.error.size > 0 ? row_known_or_zero(row.error_ms) : ROW_UNKNOWN;
-    rows_write(rows_source_fields, ROW_ANSWER, &row, json_append_object(rows));
+    rows_write(rows_source_fields, ROW_ANSWER, &row, object);
+    json_add_bytes(object, "condition", is_failing ? bytes_text("failing") : row.state);
 }
 
 /* Adds at most `limit` rows, and returns how many it left out. The standbys come last, so that the
@@ -253,6 +280,8 @@ static void add_commits(struct json_object *object, const struct node *n)
 
     json_add_digits(object, "epoch", commit_head(&n->commit));
     json_add_digits_or_null(object, "leader", n->checkpoint.leader);
+    json_add_digits_or_null(object, "commit_leader",
+            roster->voters_count > 0 ? commit_leadership_find_leader(&n->commit) : 0);
     voters = json_add_array(object, "voters");
     for (size_t i = 0; i < roster->voters_count; i++) {
         struct json_object *row = json_append_object(voters);

@@ -129,6 +129,17 @@ static void answer_members(
     }
 }
 
+static const char *condition_of_group(const struct monitor_group *group)
+{
+    if (group->cause != NULL) {
+        return "failing";
+    }
+    if (group->running_count > 0) {
+        return group->wait[0] != '\0' ? "waiting" : "running";
+    }
+    return group->joining_count > 0 ? "joining" : "ended";
+}
+
 void monitor_groups_answer(struct json_object *rows, struct json_object *faults,
         const struct node *n, const struct monitor_view *view, struct bytes name)
 {
@@ -148,6 +159,7 @@ void monitor_groups_answer(struct json_object *rows, struct json_object *faults,
         json_add_number_or_null(row, "wait_ms", group->wait_ms != 0, group->wait_ms);
         json_add_number(row, "crashes", group->crashes);
         json_add_number_or_null(row, "crashed_ms", group->crashes > 0, group->crashed_ms);
+        json_add_text(row, "condition", condition_of_group(group));
         if (group->cause != NULL) {
             json_add_text(row, "state", "failing");
             json_add_text(row, "cause", group->cause);

@@ -323,7 +323,8 @@ class Crashes(ConsoleTest):
     def test_failing_group_makes_the_banner_red(self):
         self.serve(
             groups=[{"name": "ring", "size": 2, "running": 0, "joining": 0, "members": [],
-                     "wait": None, "state": "failing", "crashes": 3, "crashed_ms": 20000}],
+                     "wait": None, "state": "failing", "condition": "failing", "crashes": 3,
+                     "crashed_ms": 20000}],
             faults=[{"cause": "a member was lost", "remedy": None, "nodes": [],
                      "stages": ["ring"]}])
         self.page.wait_for("a member was lost\nGroup ring is failing", "#verdict")

@@ -94,13 +94,14 @@ TEST(one_stage_is_shown_with_its_sinks_and_named_sources)
             ANSWER(1,
                     "\"mode\":\"exactly-once\",\"partitions\":3,\"rows_left_out\":2,\"sink_rows\":["
                     "{\"node\":\"1\",\"live\":true,\"partition\":0,\"kind\":\"recv\",\"rate\":12,"
-                    "\"batches\":0,\"directory\":\"/d\"},"
+                    "\"batches\":0,\"directory\":\"/d\",\"condition\":\"running\"},"
                     "{\"node\":\"3\",\"live\":false,\"partition\":1,\"kind\":\"pipe\",\"batches\":"
                     "2,\"bytes\":9,\"oldest_ms\":360000,"
                     "\"is_stale\":true,\"directory\":\"/a/very/long/path/that/ends/with/"
-                    "w1\",\"error\":\"\\u001b\",\"error_ms\":5},"
-                    "{\"live\":true,\"partition\":2,\"is_missing\":true,\"is_stale\":true}],"
-                    "\"source_rows\":[{\"name\":\"import\",\"node\":\"1\",\"records\":5000},"
+                    "w1\",\"error\":\"\\u001b\",\"error_ms\":5,\"condition\":\"node down\"},"
+                    "{\"live\":true,\"partition\":2,\"condition\":\"missing\",\"is_stale\":true}],"
+                    "\"source_rows\":[{\"name\":\"import\",\"node\":\"1\",\"records\":5000,"
+                    "\"state\":\"running\",\"condition\":\"failing\"},"
                     "{\"name\":\"shop\",\"node\":\"2\",\"records\":7,\"state\":\"crashed\"}]"),
             "NODE  PARTITION  SINK  STATE      RATE  BACKLOG  OLDEST  DIRECTORY\n"
             "   1  0/3        recv  running    12/s        0       -  /d\n"
@@ -109,7 +110,7 @@ TEST(one_stage_is_shown_with_its_sinks_and_named_sources)
             "   -  2/3        -     missing       -        ?       -  -\n"
             "\n"
             "SOURCE  NODE  COMMITTED  ENDED  STATE\n"
-            "import     1      5,000  no     -\n"
+            "import     1      5,000  no     failing\n"
             "shop       2          7  no     crashed\n"
             "\n"
             "rows left out: 2\n");
@@ -119,7 +120,7 @@ TEST(standby_is_shown_with_the_name_of_its_node)
 {
     expect_shown(stages_show_one,
             ANSWER(1, "\"sink_rows\":[{\"node\":\"7\",\"name\":\"weft-2\",\"live\":true,"
-                      "\"kind\":\"standby\"}]"),
+                      "\"kind\":\"standby\",\"condition\":\"standby\"}]"),
             "7 (weft-2)  -          -     standby");
 }
 
@@ -166,7 +167,7 @@ TEST(workers_are_shown_with_their_rates_and_threads)
 
 #define GROUPS                                                                                     \
     "\"groups\":[{\"name\":\"rank\",\"size\":3,\"running\":0,\"joining\":2,"                       \
-    "\"wait\":\"waits for 1 member\"}]"
+    "\"wait\":\"waits for 1 member\",\"condition\":\"joining\"}]"
 #define GROUPS_SHOWN                                                                               \
     "GROUP  SIZE  RUNNING  JOINING  STATE\n"                                                       \
     "rank      3        0        2  joining\n"                                                     \
@@ -179,10 +180,10 @@ TEST(groups_are_shown_with_what_they_wait_for)
     expect_shown(stages_show_all, "{\"stages\":[{}]," GROUPS "}", "-\n\n" GROUPS_SHOWN);
 }
 
-TEST(group_without_members_is_failing_or_has_ended)
+TEST(row_without_a_condition_shows_its_state_or_is_unknown)
 {
     expect_shown(stages_show_all, "{\"groups\":[{\"state\":\"failing\"}]}", "  failing\n");
-    expect_shown(stages_show_all, "{\"groups\":[{\"running\":0}]}", "  ended\n");
+    expect_shown(stages_show_all, "{\"groups\":[{\"running\":0}]}", "  ?\n");
 }
 
 TEST(heading_of_the_peers_has_the_ages_that_are_known)
