@@ -13,6 +13,7 @@ const latest = {
   answers: 0, // How many such answers have arrived.
   receivedMs: null, // When that answer arrived, by Date.now(), which also counts a suspension.
   failure: null, // Why the last request for the members or the view failed.
+  isRefused: false, // Whether that failure came from a node that has no token to ask for.
   detailsFailure: null, // Why the last request for the checkpoints or KV entries failed.
   hasPolledNodes: false, // Whether every node has been asked for its health at least once.
   infos: new Map(), // By node id, either {info, time, before, seconds} or {error}.
@@ -60,13 +61,13 @@ async function ask(path, signal) {
   if (answer.ok) return answer;
   const message = await reason(answer);
   // The refusal of an earlier token says nothing about one that was entered since.
-  if ((answer.status === 401 || answer.status === 403) && sent === token) {
+  if (answer.status === 401 && sent === token) {
     token = null;
     at("login").hidden = false;
     at("main").hidden = true;
-    at("refusal").textContent = message;
+    if (sent) at("refusal").textContent = "The node has rejected this token.";
   }
-  throw new Error(message);
+  throw new Error(message, {cause: answer.status});
 }
 
 const get = async (path) => (await ask(path, AbortSignal.timeout(REQUEST_TIMEOUT_MS))).json();

@@ -1,4 +1,4 @@
-/* The sections below the pipelines: nodes, commits, checkpoints, traffic and KV entries. */
+/* The sections below the stages: nodes, commits, checkpoints, traffic and KV entries. */
 
 const MANY_NODES = 30;
 const LEFT_NODES_MAX = 2;

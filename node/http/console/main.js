@@ -41,7 +41,7 @@ async function pollView() {
     recordPoints(view.stages, latest.receivedMs);
     at("login").hidden = true;
   } catch (error) {
-    latest.failure = error.message;
+    Object.assign(latest, {failure: error.message, isRefused: error.cause === 403});
   }
   at("main").hidden = !at("login").hidden;
   show();

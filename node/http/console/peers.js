@@ -100,7 +100,7 @@ function peersCard(stage) {
     isOpen && peerCharts(stage),
     make("div", "scroll", fill(make("table"),
       [["Peer", ""], ["State", ""], ["Sends", "number"], ["Receives", "number"],
-        ["Others wait", "number"], ["Lost messages", "number"], ["Alignment", "number"],
+        ["Awaited", "number"], ["Lost messages", "number"], ["Alignment", "number"],
         ["Crashes", "number"]],
       [...present, ...exited.slice(0, EXITED_PEERS_MAX)], (peer) => [peerCell(peer),
         badge(PEER_TONES[peer.state] ?? "none", peer.state), ...rateCells(stage, peer),

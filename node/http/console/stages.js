@@ -1,4 +1,4 @@
-/* The section of pipelines. A pipeline is a set of stages that pipes connect. The pipelines that
+/* The section of stages. A pipeline is a set of stages that pipes connect. The pipelines that
  * need attention most are drawn, and the remaining stages are listed in a table. */
 
 const PIPELINES_DRAWN_MAX = 6;
@@ -140,12 +140,12 @@ function showStages() {
   const cards = pipelines.map((pipeline, i) => make("div", "card pipeline",
     make("div", "canvas", graphs[i].element),
     pipeline.total > pipeline.stages.length && make("p", "label note",
-      `Showing ${pipeline.stages.length} of this pipeline's ${pipeline.total} stages. ` +
+      `Showing ${pipeline.stages.length} of ${pipeline.total} connected stages. ` +
       "Select another stage below to see its neighbours."),
     pipeline.stages.includes(open) && stageDetails(open)));
   if (cards.length === 0) {
     cards.push(make("p", "card label", stages.length > 0 ? "No stage has such a name."
-      : "No stages yet. A stage appears when weft send or weft recv attaches to it."));
+      : "No stages yet. A stage appears when a peer opens it, or a source or sink attaches to it."));
   }
   update(at("pipelines"), ...cards);
   at("pipelines").querySelectorAll(".graph").forEach((graph, i) => {

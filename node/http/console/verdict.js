@@ -12,7 +12,8 @@ function staleness() {
   const ageMs = latest.receivedMs === null ? null : Date.now() - latest.receivedMs;
   const shown = ageMs === null ? "" : ` The data below is ${age(ageMs)} old.`;
   if (latest.failure !== null) {
-    return `The node that serves this page is not responding: ${latest.failure}.${shown}`;
+    const problem = latest.isRefused ? "refuses access" : "is not responding";
+    return `The node that serves this page ${problem}: ${latest.failure}.${shown}`;
   }
   return ageMs > STALE_MS ? `The node that serves this page has not answered yet.${shown}` : null;
 }

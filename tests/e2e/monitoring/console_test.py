@@ -99,10 +99,15 @@ class Console(ConsoleTest):
     def test_token_is_asked_for_if_there_is_one(self):
         node = self.cluster.node(1, **served(self.cluster)).start()
         page = self.browse(port_of(node), width=400, dark=True)
+        page.wait_for("secrets token", "#login")
+        self.assertEqual(page.text("#refusal"), "")
+        page.run("document.forms.login.token.value = 'wrong'; document.forms.login.requestSubmit()")
+        page.wait_for("The node has rejected this token", "#login")
+        self.keep(page, "login")
         self.log_in(page)
         page.wait_for("The only node is active")
         self.assertLessEqual(page.run("return document.documentElement.scrollWidth"), 400)
-        self.assertEqual(self.headings(page), ["Pipelines", "Nodes"])
+        self.assertEqual(self.headings(page), ["Stages", "Nodes"])
         self.keep(page, "narrow")
 
     @needs("nginx")

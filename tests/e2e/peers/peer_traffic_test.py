@@ -145,7 +145,7 @@ class Console(console_test.ConsoleTest):
         page.wait_for("3 peers", "#peers")
         wait_until("the rates are known", lambda: page.text("#peers").count("/s") == 6)
         page.wait_for("The only stage is healthy")
-        self.assertNotIn("Pipelines", self.headings(page))
+        self.assertNotIn("Stages", self.headings(page))
         page.run("document.querySelector('#peers h3 a').click()")
         page.wait_for("Back-pressure", "#peers")
         wait_until("the rate is charted", lambda: re.search("peak [1-9]", page.text(".rate")))
