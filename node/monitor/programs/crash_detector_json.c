@@ -99,7 +99,7 @@ static enum node_run_outcome outcome_so_far(const struct node *n, uint64_t began
     return n->now_ms >= began_ms + NODE_GOOD_RUN_MS ? NODE_RUN_LONG : NODE_RUN_UNPROVEN;
 }
 
-static void update_peer_run(struct node *n, struct shuffle_stage *stage)
+void node_update_stage_run(struct node *n, struct shuffle_stage *stage)
 {
     struct shuffle_peer_run *run = &stage->peer_run;
     const struct shuffle_sink *sink = stage->sink;
@@ -130,8 +130,9 @@ static void update_peer_run(struct node *n, struct shuffle_stage *stage)
 
 static void list_stages(struct json_object *names, const struct node *n)
 {
-    for (const struct shuffle_stage *s = n->streams.stages; s != NULL; s = s->next) {
-        if (is_running(&s->peer_run) && json_count(names) < LISTED_STAGES_MAX) {
+    for (const struct shuffle_stage *s = n->streams.stages;
+            s != NULL && json_count(names) < LISTED_STAGES_MAX; s = s->next) {
+        if (is_running(&s->peer_run)) {
             (void)json_object_array_add(names, json_object_new_string(s->name));
         }
     }
@@ -140,7 +141,7 @@ static void list_stages(struct json_object *names, const struct node *n)
     }
 }
 
-static void publish_runs(struct node *n)
+static void publish_entry(struct node *n)
 {
     struct json_object *object = json_object_new_object();
     struct json_object *names = json_add_array(object, "stages");
@@ -152,11 +153,8 @@ static void publish_runs(struct node *n)
     rows_publish(n, NODE_RUNS_KEY, object);
 }
 
-void node_update_runs(struct node *n)
+void node_publish_runs(struct node *n)
 {
-    for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
-        update_peer_run(n, stage);
-    }
     for (const struct shuffle_group *g = n->groups.first; g != NULL; g = g->next) {
         if (g->state == SHUFFLE_GROUP_RUNNING) {
             node_note_group_run(
@@ -167,9 +165,17 @@ void node_update_runs(struct node *n)
         node_note_later_run(n, "", n->runs.launched_ms, outcome_so_far(n, n->runs.launched_ms));
     }
     if (n->runs.launched_ms != 0 || n->runs.has_opened_stage) {
-        publish_runs(n);
+        publish_entry(n);
     }
     node_crash_log_write(n);
+}
+
+void node_update_runs(struct node *n)
+{
+    for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
+        node_update_stage_run(n, stage);
+    }
+    node_publish_runs(n);
 }
 
 void node_note_program_start(struct node *n)

@@ -27,7 +27,13 @@ void node_note_program_end(struct node *n, const struct request_end *end);
 /* Handles the end of a run of a group that has had a member on this node for `duration_ms`. */
 void node_note_group_end(struct node *n, struct bytes name, uint64_t duration_ms, bool has_failed);
 
-/* Records what has happened to the local peers, updates NODE_RUNS_KEY, and logs crashes. */
+/* Records what has happened to the local peer of one stage. */
+void node_update_stage_run(struct node *n, struct shuffle_stage *stage);
+
+/* Follows the runs of groups and of a launched program, updates NODE_RUNS_KEY, and logs crashes. */
+void node_publish_runs(struct node *n);
+
+/* Calls node_update_stage_run for every stage, and then node_publish_runs. */
 void node_update_runs(struct node *n);
 
 /* Handles a changed KV entry of another node. */
