@@ -14,7 +14,6 @@
 
 #include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
-#include "clients/c/weft.h"
 
 /* --- sockets --- */
 
@@ -23,31 +22,39 @@
 #define SOCKET_INPUT (EPOLLIN | EPOLLRDNORM)
 #define WAKER_INPUT EPOLLIN
 
-static int connect_socket(void *owner, struct peer_connection *c, struct error *err)
+static enum peer_io_outcome open_socket(const char *path, int *fd, struct error *err)
+{
+    struct client client;
+
+    switch (client_connect_or_advise(&client, path, err)) {
+    case 0:
+        *fd = client_release(&client);
+        return PEER_IO_CONNECTED;
+    case CLIENT_BUSY:
+        (void)error_set(err, 0, "the local node is not accepting connections at the moment");
+        return PEER_IO_BUSY;
+    case ERR_DENIED:
+        return PEER_IO_DENIED;
+    case ERR_FULL:
+        return PEER_IO_NO_MEMORY;
+    default:
+        return PEER_IO_NO_NODE;
+    }
+}
+
+static enum peer_io_outcome connect_socket(
+        void *owner, struct peer_connection *c, struct error *err)
 {
     const struct peer_port *port = owner;
     struct epoll_event event = {.events = SOCKET_INPUT, .data.u64 = c->key};
-    struct client client;
-    int rc = client_connect_or_advise(&client, port->path, err);
+    enum peer_io_outcome outcome = open_socket(port->path, &c->fd, err);
 
-    if (rc == CLIENT_BUSY) {
-        return error_set(
-                err, WEFT_AGAIN, "the local node is not accepting connections at the moment");
+    if (outcome == PEER_IO_CONNECTED && epoll_ctl(port->fd, EPOLL_CTL_ADD, c->fd, &event) != 0) {
+        (void)error_set_system(err, 0, errno, "cannot watch the connection to the node");
+        descriptor_close(&c->fd);
+        return PEER_IO_NO_MEMORY;
     }
-    if (rc == ERR_FULL) {
-        return PEER_NO_MEMORY;
-    }
-    if (rc != 0) {
-        return PEER_NODE_DOWN;
-    }
-    if (epoll_ctl(port->fd, EPOLL_CTL_ADD, client.fd, &event) != 0) {
-        rc = error_set_system(
-                err, PEER_NO_MEMORY, errno, "cannot watch the connection to the node");
-        client_close(&client);
-        return rc;
-    }
-    c->fd = client_release(&client);
-    return WEFT_OK;
+    return outcome;
 }
 
 /* A forked child must not change the socket or the epoll set, which it shares with its parent. */

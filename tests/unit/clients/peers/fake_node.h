@@ -28,7 +28,7 @@ struct fake_connection {
 
 struct fake_node {
     uint64_t now_ms;
-    int connect_result;
+    bool is_busy; /* It accepts no connection. */
     struct fake_connection connections[FAKE_KEYS];
     struct peer_thread threads[FAKE_THREADS]; /* The program's threads, by their ids. */
 };
@@ -70,20 +70,21 @@ static inline uint64_t fake_now_ms(void *node)
     return ((struct fake_node *)node)->now_ms;
 }
 
-static inline int fake_connect(void *node, struct peer_connection *c, struct error *err)
+static inline enum peer_io_outcome fake_connect(
+        void *node, struct peer_connection *c, struct error *err)
 {
     struct fake_connection *fake = fake_find(node, c);
-    int result = ((struct fake_node *)node)->connect_result;
 
-    if (result != WEFT_OK) {
-        return error_set(err, result, "no connection");
+    if (((struct fake_node *)node)->is_busy) {
+        (void)error_set(err, 0, "no connection");
+        return PEER_IO_BUSY;
     }
     (void)fake_pipe_take(&fake->to_handle, SIZE_MAX);
     fake->opened++;
     fake->events = PEER_IO_READABLE;
     fake->has_ended = false;
     c->fd = 0;
-    return WEFT_OK;
+    return PEER_IO_CONNECTED;
 }
 
 static inline void fake_watch(void *node, const struct peer_connection *c, unsigned events)
