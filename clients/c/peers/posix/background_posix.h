@@ -13,7 +13,7 @@
 #include <pthread.h>
 
 #include "clients/c/peers/peer_handle.h"
-#include "clients/c/peers/posix/peer_port_posix.h"
+#include "clients/c/port_posix.h"
 #include "clients/c/peers/posix/releases_posix.h"
 
 enum background_state {
@@ -27,7 +27,7 @@ enum background_state {
 struct background {
     pthread_mutex_t *mutex; /* The handle's lock, which protects this struct. */
     struct peer_handle *core;
-    struct peer_port *port;
+    struct port *port;
     struct releases *releases;
     void (*on_tended)(void *owner); /* Called with the lock held, after peer_handle_tend(). */
     void *owner;

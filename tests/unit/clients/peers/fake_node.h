@@ -1,4 +1,4 @@
-/* A struct peer_io whose connections are buffers, and whose clock the test sets. */
+/* A struct port_io whose connections are buffers, and whose clock the test sets. */
 #pragma once
 
 #include <stdlib.h>
@@ -60,7 +60,7 @@ static inline struct bytes fake_pipe_take(struct fake_pipe *pipe, size_t size)
     return rest;
 }
 
-static inline struct fake_connection *fake_find(void *node, const struct peer_connection *c)
+static inline struct fake_connection *fake_find(void *node, const struct port_connection *c)
 {
     return &((struct fake_node *)node)->connections[c->key];
 }
@@ -70,34 +70,34 @@ static inline uint64_t fake_now_ms(void *node)
     return ((struct fake_node *)node)->now_ms;
 }
 
-static inline enum peer_io_outcome fake_connect(
-        void *node, struct peer_connection *c, struct error *err)
+static inline enum port_outcome fake_connect(
+        void *node, struct port_connection *c, struct error *err)
 {
     struct fake_connection *fake = fake_find(node, c);
 
     if (((struct fake_node *)node)->is_busy) {
         (void)error_set(err, 0, "no connection");
-        return PEER_IO_BUSY;
+        return PORT_BUSY;
     }
     (void)fake_pipe_take(&fake->to_handle, SIZE_MAX);
     fake->opened++;
-    fake->events = PEER_IO_READABLE;
+    fake->events = PORT_READABLE;
     fake->has_ended = false;
     c->fd = 0;
-    return PEER_IO_CONNECTED;
+    return PORT_CONNECTED;
 }
 
-static inline void fake_watch(void *node, const struct peer_connection *c, unsigned events)
+static inline void fake_watch(void *node, const struct port_connection *c, unsigned events)
 {
     fake_find(node, c)->events = events;
 }
 
-static inline void fake_close(void *node, const struct peer_connection *c)
+static inline void fake_close(void *node, const struct port_connection *c)
 {
     fake_watch(node, c, 0);
 }
 
-static inline ptrdiff_t fake_read(void *node, struct peer_connection *c, uint8_t *to, size_t size)
+static inline ptrdiff_t fake_read(void *node, struct port_connection *c, uint8_t *to, size_t size)
 {
     struct bytes got = fake_pipe_take(&fake_find(node, c)->to_handle, size);
 
@@ -109,7 +109,7 @@ static inline ptrdiff_t fake_read(void *node, struct peer_connection *c, uint8_t
 }
 
 static inline ptrdiff_t fake_write(
-        void *node, const struct peer_connection *c, struct bytes head, struct bytes body)
+        void *node, const struct port_connection *c, struct bytes head, struct bytes body)
 {
     struct fake_connection *fake = fake_find(node, c);
 
@@ -129,8 +129,8 @@ static inline size_t fake_poll(void *node, uint64_t *keys, size_t capacity)
         const struct fake_connection *fake = &((struct fake_node *)node)->connections[key];
         bool has_input = fake->has_ended || fake->to_handle.start < fake->to_handle.end;
 
-        if (((fake->events & PEER_IO_READABLE) != 0 && has_input) ||
-                ((fake->events & PEER_IO_WRITABLE) != 0 && !fake->is_full)) {
+        if (((fake->events & PORT_READABLE) != 0 && has_input) ||
+                ((fake->events & PORT_WRITABLE) != 0 && !fake->is_full)) {
             keys[count++] = key;
         }
     }
@@ -139,7 +139,7 @@ static inline size_t fake_poll(void *node, uint64_t *keys, size_t capacity)
 
 static inline void fake_node_open(struct fake_node *node, struct peer_handle *h, unsigned options)
 {
-    const struct peer_io io = {.owner = node,
+    const struct port_io io = {.owner = node,
             .now_ms = fake_now_ms,
             .connect = fake_connect,
             .close = fake_close,

@@ -1,6 +1,6 @@
 #define _GNU_SOURCE /* mremap */
 
-#include "clients/c/peers/posix/peer_port_posix.h"
+#include "clients/c/port_posix.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -22,45 +22,44 @@
 #define SOCKET_INPUT (EPOLLIN | EPOLLRDNORM)
 #define WAKER_INPUT EPOLLIN
 
-static enum peer_io_outcome open_socket(const char *path, int *fd, struct error *err)
+static enum port_outcome open_socket(const char *path, int *fd, struct error *err)
 {
     struct client client;
 
     switch (client_connect_or_advise(&client, path, err)) {
     case 0:
         *fd = client_release(&client);
-        return PEER_IO_CONNECTED;
+        return PORT_CONNECTED;
     case CLIENT_BUSY:
         (void)error_set(err, 0, "the local node is not accepting connections at the moment");
-        return PEER_IO_BUSY;
+        return PORT_BUSY;
     case ERR_DENIED:
-        return PEER_IO_DENIED;
+        return PORT_DENIED;
     case ERR_FULL:
-        return PEER_IO_NO_MEMORY;
+        return PORT_NO_MEMORY;
     default:
-        return PEER_IO_NO_NODE;
+        return PORT_NO_NODE;
     }
 }
 
-static enum peer_io_outcome connect_socket(
-        void *owner, struct peer_connection *c, struct error *err)
+static enum port_outcome connect_socket(void *owner, struct port_connection *c, struct error *err)
 {
-    const struct peer_port *port = owner;
+    const struct port *port = owner;
     struct epoll_event event = {.events = SOCKET_INPUT, .data.u64 = c->key};
-    enum peer_io_outcome outcome = open_socket(port->path, &c->fd, err);
+    enum port_outcome outcome = open_socket(port->path, &c->fd, err);
 
-    if (outcome == PEER_IO_CONNECTED && epoll_ctl(port->fd, EPOLL_CTL_ADD, c->fd, &event) != 0) {
+    if (outcome == PORT_CONNECTED && epoll_ctl(port->fd, EPOLL_CTL_ADD, c->fd, &event) != 0) {
         (void)error_set_system(err, 0, errno, "cannot watch the connection to the node");
         descriptor_close(&c->fd);
-        return PEER_IO_NO_MEMORY;
+        return PORT_NO_MEMORY;
     }
     return outcome;
 }
 
 /* A forked child must not change the socket or the epoll set, which it shares with its parent. */
-static void close_socket(void *owner, const struct peer_connection *c)
+static void close_socket(void *owner, const struct port_connection *c)
 {
-    const struct peer_port *port = owner;
+    const struct port *port = owner;
 
     if (port->process == getpid()) {
         (void)epoll_ctl(port->fd, EPOLL_CTL_DEL, c->fd, NULL);
@@ -82,7 +81,7 @@ static ptrdiff_t result_of(ssize_t size)
 
 /* Reads from the socket, and saves any shared memory descriptor that the node has passed. The
  * descriptor may arrive before the frame that offers the memory. */
-static ptrdiff_t read_socket(void *owner, struct peer_connection *c, uint8_t *to, size_t size)
+static ptrdiff_t read_socket(void *owner, struct port_connection *c, uint8_t *to, size_t size)
 {
     _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
     struct iovec part = {.iov_len = size};
@@ -106,7 +105,7 @@ static ptrdiff_t read_socket(void *owner, struct peer_connection *c, uint8_t *to
 }
 
 static ptrdiff_t write_socket(
-        void *owner, const struct peer_connection *c, struct bytes head, struct bytes body)
+        void *owner, const struct port_connection *c, struct bytes head, struct bytes body)
 {
     struct iovec parts[] = {{(void *)head.data, head.size}, {(void *)body.data, body.size}};
     ptrdiff_t size = result_of(
@@ -120,15 +119,15 @@ static ptrdiff_t write_socket(
     return size;
 }
 
-static void watch_socket(void *owner, const struct peer_connection *c, unsigned events)
+static void watch_socket(void *owner, const struct port_connection *c, unsigned events)
 {
-    const struct peer_port *port = owner;
+    const struct port *port = owner;
     struct epoll_event event = {.events = 0, .data.u64 = c->key};
 
-    if ((events & PEER_IO_READABLE) != 0) {
+    if ((events & PORT_READABLE) != 0) {
         event.events |= SOCKET_INPUT;
     }
-    if ((events & PEER_IO_WRITABLE) != 0) {
+    if ((events & PORT_WRITABLE) != 0) {
         event.events |= EPOLLOUT;
     }
     if (events == 0) {
@@ -137,13 +136,13 @@ static void watch_socket(void *owner, const struct peer_connection *c, unsigned 
     (void)epoll_ctl(port->fd, EPOLL_CTL_MOD, c->fd, &event);
 }
 
-static size_t wait_for_keys(const struct peer_port *port, uint64_t *keys, int timeout_ms)
+static size_t wait_for_keys(const struct port *port, uint64_t *keys, int timeout_ms)
 {
-    struct epoll_event events[PEER_IO_POLL_MAX + 1];
-    int count = epoll_wait(port->fd, events, PEER_IO_POLL_MAX + 1, timeout_ms);
+    struct epoll_event events[PORT_POLL_MAX + 1];
+    int count = epoll_wait(port->fd, events, PORT_POLL_MAX + 1, timeout_ms);
     size_t found = 0;
 
-    for (int i = 0; i < count && found < PEER_IO_POLL_MAX; i++) {
+    for (int i = 0; i < count && found < PORT_POLL_MAX; i++) {
         if (events[i].events != WAKER_INPUT) {
             keys[found++] = events[i].data.u64;
         }
@@ -151,7 +150,7 @@ static size_t wait_for_keys(const struct peer_port *port, uint64_t *keys, int ti
     return found;
 }
 
-static void wait_for_sockets(struct peer_port *port, int wake_fd, uint64_t until_ms)
+static void wait_for_sockets(struct port *port, int wake_fd, uint64_t until_ms)
 {
     if (!port->has_waker && wake_fd >= 0) {
         struct epoll_event event = {.events = WAKER_INPUT};
@@ -159,7 +158,7 @@ static void wait_for_sockets(struct peer_port *port, int wake_fd, uint64_t until
         port->has_waker = epoll_ctl(port->fd, EPOLL_CTL_ADD, wake_fd, &event) == 0;
     }
     if (!port->has_waker) {
-        until_ms = MIN(until_ms, client_now_ms() + PEER_PORT_BLIND_MS);
+        until_ms = MIN(until_ms, client_now_ms() + PORT_BLIND_MS);
     }
     if (port->ready_count == 0) {
         port->ready_count = wait_for_keys(port, port->ready, client_remaining_ms(until_ms));
@@ -168,10 +167,10 @@ static void wait_for_sockets(struct peer_port *port, int wake_fd, uint64_t until
 
 static size_t poll_sockets(void *owner, uint64_t *keys, size_t capacity)
 {
-    struct peer_port *port = owner;
+    struct port *port = owner;
     size_t count = port->ready_count;
 
-    assert(capacity == PEER_IO_POLL_MAX);
+    assert(capacity == PORT_POLL_MAX);
     if (count == 0 || port->is_tending) {
         return wait_for_keys(port, keys, 0);
     }
@@ -210,7 +209,7 @@ static struct {
 
 static void pin_range(void *owner, size_t offset, size_t size)
 {
-    struct peer_port *port = owner;
+    struct port *port = owner;
     size_t end = size == 0 ? 0 : offset + size;
 
     atomic_store_explicit(
@@ -304,9 +303,9 @@ static uint8_t *map_file(int fd, size_t bytes, const atomic_uint *pins)
     return memory;
 }
 
-static uint8_t *map_area(void *owner, struct peer_connection *c, size_t bytes)
+static uint8_t *map_area(void *owner, struct port_connection *c, size_t bytes)
 {
-    const struct peer_port *port = owner;
+    const struct port *port = owner;
     bool holds_messages = c->key == 0 && bytes >= SHUFFLE_SHARED_MIN_BYTES;
     uint8_t *memory = map_file(c->area_fd, bytes, holds_messages ? port->pins : NULL);
 
@@ -316,7 +315,7 @@ static uint8_t *map_area(void *owner, struct peer_connection *c, size_t bytes)
 
 static void unmap_area(void *owner, uint8_t *memory, size_t bytes)
 {
-    const struct peer_port *port = owner;
+    const struct port *port = owner;
 
     if (port->process != getpid()) {
         return;
@@ -334,11 +333,11 @@ static void unmap_area(void *owner, uint8_t *memory, size_t bytes)
 /* --- life cycle --- */
 
 /* NOLINTNEXTLINE(cppcoreguidelines-avoid-non-const-global-variables): handles share no owner. */
-static peer_port_open_function *_Atomic open_embedded;
+static port_open_function *_Atomic open_embedded;
 
-bool weft_internal_register_port(unsigned version, peer_port_open_function *open)
+bool weft_internal_register_port(unsigned version, port_open_function *open)
 {
-    if (version != PEER_PORT_VERSION) {
+    if (version != PORT_VERSION) {
         return false;
     }
     open_embedded = open;
@@ -351,12 +350,12 @@ static uint64_t read_clock_ms(void *owner)
     return client_now_ms();
 }
 
-void peer_port_init(struct peer_port *port)
+void port_init(struct port *port)
 {
     port->fd = -1;
     port->process = getpid();
     port->wait = wait_for_sockets;
-    port->io = (struct peer_io){.owner = port,
+    port->io = (struct port_io){.owner = port,
             .now_ms = read_clock_ms,
             .connect = connect_socket,
             .close = close_socket,
@@ -369,9 +368,9 @@ void peer_port_init(struct peer_port *port)
             .unmap = unmap_area};
 }
 
-bool peer_port_open(struct peer_port *port, const char *path)
+bool port_open(struct port *port, const char *path)
 {
-    peer_port_open_function *open = open_embedded;
+    port_open_function *open = open_embedded;
     int result = 0;
 
     port->path = strdup(path);
@@ -387,7 +386,7 @@ bool peer_port_open(struct peer_port *port, const char *path)
     return port->fd >= 0;
 }
 
-void peer_port_close(struct peer_port *port)
+void port_close(struct port *port)
 {
     if (port->close != NULL) {
         port->close(port);
