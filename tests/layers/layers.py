@@ -110,7 +110,8 @@ ARROWS = {
 LIBRARIES = {
     r"uv\.h": r".*_uv\.[ch]",
     r"sanitizer/asan_interface\.h": r"base/frames/block\.c",
-    r"stdatomic\.h": r"shuffle/wire/area_frames\.h|.*_(posix|uv)\.[ch]",
+    r"stdatomic\.h":
+        r"shuffle/wire/area_frames\.h|clients/c/peers/peer_buffers\.h|.*_(posix|uv)\.[ch]",
     r"Python\.h": r"clients/python/native/stable_abi_posix\.h",
     r"bsd/sys/tree\.h": r"kv/tree\.h",
     r"ini\.h": r"conf/ini\.c",
