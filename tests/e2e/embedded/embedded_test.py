@@ -50,6 +50,9 @@ class InC(Programs):
     def test_life_cycle(self):
         self.run_file("embedded_c", "life_cycle", **EXACT_HEAP)
 
+    def test_zero_copy(self):
+        self.run_file("embedded_c", "zero_copy")
+
     def test_visits(self):
         self.run_file("embedded_c", "visits")
 
@@ -95,6 +98,9 @@ class PeersOnEmbeddedNodes(Programs):
 
     def test_limits(self):
         self.check("limits")
+
+    def test_loans(self):
+        self.check("loans")
 
     def test_options(self):
         self.check("options")

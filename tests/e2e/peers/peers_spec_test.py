@@ -26,6 +26,9 @@ class PeersInC(Files):
     def test_limits(self):
         self.run_file("limits")
 
+    def test_loans(self):
+        self.run_file("loans")
+
     def test_options(self):
         self.run_file("options")
 

@@ -45,6 +45,8 @@ class Races(ClusterTest):
         env = {f"SOCKET_{node.number}": node.socket for node in nodes}
         env |= environment_of(*nodes[1:])
         self.assertIn("cancelled", self.check_file("peers/c", "tasks", env))
+        self.check_file("peers/c", "loans", env)
+        self.check_file("embedded", "zero_copy", {})
         alone = self.cluster.node(1, seeds=[])
         for env in ({"WEFT_NODE_SOCKET": nodes[0].socket},
                     {"WEFT_NODE_SOCKET": alone.socket, **environment_of(alone)}):
