@@ -8,7 +8,8 @@ python must be beside the program. The groups are the kinds of connection, and Z
 where Weft encrypts. The group "eight" is an unencrypted mesh of eight peers, and all other groups
 have three. The group "unencrypted" also draws its rates in peers.svg, beside the program. The
 group "service" runs peers/service.py instead, on weft.aio and on zmq.asyncio. The rows "embedded"
-run the same C programs with a node inside each.
+run the same C programs with a node inside each, and the rows "lending" also lend and keep their
+large records.
 """
 
 import contextlib
@@ -36,7 +37,8 @@ TUNED = {"MALLOC_MMAP_THRESHOLD_": str(32 << 20), "MALLOC_TRIM_THRESHOLD_": str(
          "MALLOC_TOP_PAD_": str(64 << 20)}
 SYSTEMS = {"Weft": ("peers", {}), "ZeroMQ": ("zeromq", {}),
            "bare TCP": ("tcp", {}), "tuned ZeroMQ": ("zeromq", TUNED),
-           "embedded": ("embedded", {}), "receiving thread": ("peers", {"RECEIVING_THREAD": "1"})}
+           "embedded": ("embedded", {}), "receiving thread": ("peers", {"RECEIVING_THREAD": "1"}),
+           "lending": ("embedded", {"LENDING": "1"})}
 
 
 class Load(NamedTuple):
@@ -92,7 +94,8 @@ class Mesh:
             self.compile_programs(library)
         self.env = {**os.environ,
                     "PYTHONPATH": f"{library}/python:{ROOT}/build/pyzmq:{ROOT}/build/asyncio"}
-        self.env.pop("RECEIVING_THREAD", None)
+        for name in "RECEIVING_THREAD", "LENDING":
+            self.env.pop(name, None)
         settings, self.nodes = {"gossip.interval": "500ms", **self.encryption()}, []
         self.security = [f"{k}={v}" for k, v in settings.items() if k.startswith("security.")]
         self.launcher = settings.get("launcher", [])
@@ -159,7 +162,7 @@ class Mesh:
                        "words" if load is WORD_COUNT else "records"]
         env = {**self.env, **tuning, "STAGE": secrets.token_hex(8)}
         places = [{"WEFT_NODE_SOCKET": node.socket} for node in self.nodes]
-        if system == "embedded":
+        if name == "embedded":
             command, places = [*self.launcher, *command], self.new_embedded_cluster()
         nodes_began = self.node_seconds()
         with contextlib.ExitStack() as stack:
@@ -205,7 +208,7 @@ class Mesh:
             if load.records == 0:
                 systems.append("receiving thread")
         if self.group != "delayed" and load.language == "C":
-            systems.append("embedded")
+            systems += ["embedded"] + ["lending"] * (load.record_bytes >= 16 << 10)
         self.node_costs = []  # The seconds in which a node sends a gigabyte and receives another.
         results = [[self.measure(system, load) for system in systems] for _ in range(turns)]
         (rates, costs), *baselines = (tuple(zip(*column)) for column in zip(*results))
@@ -227,6 +230,10 @@ class Mesh:
                 rows.compare(f"{name}, embedded", units[0], "separate node", others, rates)
                 rows.compare(f"{name}, embedded, processor", units[1], "separate node", other_costs,
                              costs)
+            elif system == "lending":
+                rows.compare(f"{name}, lending", units[0], "ZeroMQ", others, baselines[0][0])
+                rows.compare(f"{name}, lending, processor", units[1], "ZeroMQ", other_costs,
+                             baselines[0][1])
             elif system == "receiving thread":
                 rows.compare(f"{name}, {system}", units[0], "one thread", others, rates)
             else:

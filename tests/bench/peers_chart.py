@@ -13,6 +13,7 @@ from collections.abc import Sequence
 LINES = {
     "Weft": ("Weft", "lc '#2f6f9f' pt 7"),
     "embedded": ("Embedded", "lc '#2f6f9f' pt 6 dt 2"),
+    "lending": ("Embedded, lending", "lc '#2f6f9f' pt 12 dt 4"),
     "ZeroMQ": ("ZeroMQ", "lc '#c2542d' pt 5"),
     "bare TCP": ("bare TCP", "lc '#777777' pt 9 dt 3"),
     "tuned ZeroMQ": ("ZeroMQ, tuned malloc", "lc '#c2542d' pt 4 dt 2"),

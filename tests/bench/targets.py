@@ -72,6 +72,8 @@ TARGETS = {
     "C peers, unencrypted, round trip, embedded": AtMost(0.45, 0.72),
     **{f"C peers, {group}, {size}, embedded": AtLeast(1, 0.6)
        for group in ("unencrypted", "AEGIS") for size in ("64 B", "4 KiB", "64 KiB", "1 MiB")},
+    **{f"C peers, {group}, {size}, lending": target for size in ("64 KiB", "1 MiB")
+       for group, target in (("unencrypted", AtLeast(2.3, 1.4)), ("eight", AtLeast(1.5, 0.9)))},
     "Python peers, unencrypted, round trip": AtMost(1.25, 2),
     "peers, unencrypted, node when busy": AtMost(64, 128),
     "GROUP BY, 1,000 keys, processor, timely": AtMost(0.9, 1.2),
