@@ -5,8 +5,8 @@
  * several lists. Iterate with an ordinary `for` loop.
  *
  * In these macros, `tag` is the items' struct tag, `head` is the address of the list, and `next`
- * is the name of the field that links the items. Both take time linear in the length of the list,
- * and evaluate `item` more than once.
+ * is the name of the field that links the items. The first two take time linear in the length of
+ * the list, and all evaluate `item` more than once.
  *
  *     LIST_APPEND(shuffle_worker, &sink->workers, worker, next);
  */
@@ -35,4 +35,24 @@
             list_at = &(*list_at)->next;                                                           \
         }                                                                                          \
         *list_at = (*list_at)->next;                                                               \
+    } while (0)
+
+/* In a list whose items also have the field `at`, which points to the pointer that leads to the
+ * item, these two macros take constant time. The first inserts `item` before `*place`. */
+#define LIST_INSERT_AT(place, item)                                                                \
+    do {                                                                                           \
+        (item)->at = (place);                                                                      \
+        (item)->next = *(item)->at;                                                                \
+        *(item)->at = (item);                                                                      \
+        if ((item)->next != NULL) {                                                                \
+            (item)->next->at = &(item)->next;                                                      \
+        }                                                                                          \
+    } while (0)
+
+#define LIST_REMOVE_AT(item)                                                                       \
+    do {                                                                                           \
+        *(item)->at = (item)->next;                                                                \
+        if ((item)->next != NULL) {                                                                \
+            (item)->next->at = (item)->at;                                                         \
+        }                                                                                          \
     } while (0)

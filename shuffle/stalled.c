@@ -457,7 +457,7 @@ bool shuffle_stalled_check_sources(const struct shuffle_streams *st, uint64_t no
 {
     bool is_in_use = false;
 
-    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+    for (const struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = s->next) {
         if (!needs_epochs(s, lacks_placement)) {
             continue;
         }
@@ -478,7 +478,8 @@ bool shuffle_stalled_check_sinks(const struct shuffle_streams *st, uint64_t now_
 {
     bool is_in_use = false;
 
-    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+    for (const struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink);
+            sink = sink->next) {
         if (!sink->mode->is_exactly_once) {
             continue;
         }

@@ -459,6 +459,7 @@ static void drain_one(struct world *w, struct world_node *n)
     if (!node_next(&n->core, &action)) {
         n->is_draining = false;
         node_check_fast_path(&n->core);
+        shuffle_streams_check_skipped(&n->core.streams);
         world_check_node(w, n);
         return;
     }

@@ -98,26 +98,20 @@ bool node_diskless_can_release_source(const struct node *n)
     return false;
 }
 
-static bool has_waiting_source(const struct shuffle_stage *stage)
-{
-    for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
-        if (s->state == SHUFFLE_SOURCE_WAITING) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void node_diskless_explain_waits(struct node *n)
 {
     struct stage_reasons found = {.items = NULL};
     struct shuffle_reason why;
 
     assert(!n->options.checkpoint.has_disk);
-    for (const struct shuffle_stage *s = n->streams.stages; s != NULL; s = s->next) {
-        if (has_waiting_source(s) && is_exactly_once(n, bytes_text(s->name))) {
+    /* Peers are left out, because a data directory would not let them use such a stage. */
+    for (const struct shuffle_source *s = n->streams.sources; shuffle_source_is_ordinary(s);
+            s = s->next) {
+        struct bytes stage = bytes_text(s->stage->name);
+
+        if (s->state == SHUFFLE_SOURCE_WAITING && is_exactly_once(n, stage)) {
             describe_wait(n, &why);
-            stage_reasons_add(&found, bytes_text(s->name), &why);
+            stage_reasons_add(&found, stage, &why);
         }
     }
     stage_reasons_update(&n->commit.waiting, &found, n->now_ms);

@@ -231,7 +231,8 @@ bool node_check_job_turns(struct node *n)
 {
     struct shuffle_sink *next;
 
-    for (struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = next) {
+    for (struct shuffle_sink *sink = n->streams.sinks; shuffle_sink_is_ordinary(sink);
+            sink = next) {
         next = sink->next;
         if (!shuffle_job_wants_turn(&n->streams, sink->stage)) {
             continue;

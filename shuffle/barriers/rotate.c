@@ -94,7 +94,7 @@ void shuffle_rotate_on_outcome(
     for (size_t i = 0; is_committed && i < outcome->placements_count; i++) {
         move_stage(st, &outcome->placements[i], is_in_time);
     }
-    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+    for (struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = next) {
         bool was_held = shuffle_cut_take_hold(s, outcome->cut_id, is_final);
 
         next = s->next;
@@ -187,12 +187,14 @@ size_t shuffle_rotate_find_stale_stages(const struct shuffle_streams *st,
 
     /* A draining source sends no more records, so its placement does not
      * matter. */
-    for (const struct shuffle_source *source = st->sources; source != NULL; source = source->next) {
+    for (const struct shuffle_source *source = st->sources; shuffle_source_is_ordinary(source);
+            source = source->next) {
         if (source->state == SHUFFLE_SOURCE_RUNNING && follows_rotations(source)) {
             check_placement(&s, bytes_text(source->stage->name), &source->placement.sinks);
         }
     }
-    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+    for (const struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink);
+            sink = sink->next) {
         if (shuffle_sink_uses_keys(sink)) {
             check_placement(&s, bytes_text(sink->stage->name), &sink->placement.sinks);
         }

@@ -98,12 +98,12 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
 
     assert(cut->phase != SHUFFLE_PHASE_NONE);
     shuffle_cut_unmark(st, cut, cut->cut_id);
-    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+    for (struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink); sink = sink->next) {
         if (sink->mode == cut->mode) {
             sink->cut.state = SHUFFLE_SINK_CUT_NONE;
         }
     }
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+    for (struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = s->next) {
         if (s->mode != cut->mode) {
             continue;
         }
@@ -223,8 +223,8 @@ uint64_t shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuff
     uint64_t checksum = 0;
 
     assert(shuffle_cut_is_running(cut));
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        if (s->mode != cut->mode || s->is_handle || shuffle_source_is_lingering(s) ||
+    for (struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = s->next) {
+        if (s->mode != cut->mode || shuffle_source_is_lingering(s) ||
                 !shuffle_cut_includes(cut, s->stage)) {
             continue;
         }
@@ -239,7 +239,7 @@ uint64_t shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuff
                     &s->cut.outcomes);
         }
     }
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+    for (struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = s->next) {
         if (s->mode == cut->mode && s->cut.marks == SHUFFLE_MARKS_OMITTED &&
                 s->stage->shared_cut_id != cut->cut_id) {
             s->stage->shared_cut_id = cut->cut_id;
@@ -252,7 +252,7 @@ uint64_t shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuff
 
 void shuffle_cut_release_sources(struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+    for (struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = s->next) {
         if (s->mode == cut->mode && s->spill.is_held) {
             shuffle_route_release(s);
             shuffle_program_make_due(st, &s->program);
@@ -290,10 +290,13 @@ struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *s
 {
     struct shuffle_instream *in = shuffle_instream_next(st, after);
 
-    while (in != NULL && (in->sink->mode != cut->mode || shuffle_instream_is_uncut(in))) {
+    while (in != NULL && shuffle_sink_is_ordinary(in->sink)) {
+        if (in->sink->mode == cut->mode && !shuffle_instream_is_uncut(in)) {
+            return in;
+        }
         in = shuffle_instream_next(st, in);
     }
-    return in;
+    return NULL;
 }
 
 void shuffle_cut_park_after_mark(struct shuffle_instream *in, const struct shuffle_wire_mark *mark)
@@ -353,8 +356,8 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
 {
     assert(shuffle_cut_is_running(cut));
     cut->phase = SHUFFLE_PHASE_WRITING;
-    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
-        if (sink->mode != cut->mode || shuffle_sink_is_handle(sink)) {
+    for (struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink); sink = sink->next) {
+        if (sink->mode != cut->mode) {
             continue;
         }
         if (sink->state != SHUFFLE_SINK_END_SENT && !shuffle_workers_await_partitions(sink) &&
@@ -420,7 +423,8 @@ bool shuffle_cut_on_echo(
 
 bool shuffle_cut_is_written(const struct shuffle_streams *st, const struct shuffle_cut *cut)
 {
-    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+    for (const struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink);
+            sink = sink->next) {
         if (sink->mode == cut->mode && sink->cut.state != SHUFFLE_SINK_CUT_NONE) {
             return false;
         }

@@ -89,8 +89,21 @@ void shuffle_programs_make_all_due(struct shuffle_streams *st)
     st->programs.are_all_due = true;
 }
 
+static void make_stage_due(struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    for (struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
+        shuffle_program_make_due(st, &s->program);
+    }
+    if (stage->sink != NULL) {
+        shuffle_program_make_due(st, &stage->sink->program);
+    }
+}
+
 struct shuffle_program *shuffle_programs_due(struct shuffle_streams *st)
 {
+    while (st->agenda.counts[SHUFFLE_AGENDA_WOKEN] > 0) {
+        make_stage_due(st, shuffle_agenda_pop(st, SHUFFLE_AGENDA_WOKEN));
+    }
     if (st->programs.are_all_due) {
         st->programs.are_all_due = false;
         for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {

@@ -2,14 +2,15 @@
  *
  * Each iteration of the event loop visits only the sources and sinks that are *due*, meaning that
  * they have pending work. When a frame arrives, only the program that it concerns becomes due. Any
- * other event makes all programs due. After a visit, a program stays due only if it is waiting for
- * something other than a frame, such as memory or an epoch. */
+ * other event makes the programs of its stage due (agenda.h), or those of all stages. After a
+ * visit, a program stays due only if it is waiting for something other than a frame, such as memory
+ * or an epoch. */
 #pragma once
 
 #include "base/bytes.h"
 
 enum {
-    SHUFFLE_PROGRAM_BUCKETS = 256,
+    SHUFFLE_PROGRAM_BUCKETS = 2048,
 };
 
 struct shuffle_sink;

@@ -143,6 +143,7 @@ struct shuffle_source_leave {
 struct shuffle_source {
     /* Written by source.c. */
     struct shuffle_source *next;
+    struct shuffle_source **at; /* The pointer that leads to the source in the list of all. */
     struct shuffle_source *next_of_stage;
     struct shuffle_stage *stage;
     uint32_t number;
@@ -207,6 +208,13 @@ struct shuffle_source {
     /* Written by stalled.c. */
     struct shuffle_source_stall stall;
 };
+
+/* False for the source of a peer, and for NULL. A loop with this condition therefore visits the
+ * ordinary sources of the node, and no others. */
+static inline bool shuffle_source_is_ordinary(const struct shuffle_source *source)
+{
+    return source != NULL && !source->is_handle;
+}
 
 static inline bool shuffle_source_is_established(const struct shuffle_source *source)
 {

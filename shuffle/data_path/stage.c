@@ -14,6 +14,11 @@
 #include "shuffle/tables/stage_reasons.h"
 #include "shuffle/data_path/network.h"
 
+enum {
+    /* So many unused stages are always kept, so that their last losses can still be reported. */
+    UNUSED_KEPT = 256,
+};
+
 static size_t stage_bucket(struct bytes name)
 {
     return (size_t)hash_xxh3(name) % SHUFFLE_STAGE_BUCKETS;
@@ -33,6 +38,13 @@ void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage)
 {
     size_t at = stage_bucket(bytes_text(stage->name));
 
+    if (st->last_stage == NULL) {
+        st->last_stage = stage;
+        LIST_INSERT_AT(&st->stages, stage);
+    } else {
+        LIST_INSERT_AT(st->last_stage->at, stage);
+        st->stages_count++;
+    }
     stage->next_in_bucket = st->stage_buckets[at];
     st->stage_buckets[at] = stage;
     st->exactly_once->stage_added(stage);
@@ -43,10 +55,24 @@ static bool is_unused(const struct shuffle_stage *stage)
     return stage->sink == NULL && stage->sources_count == 0;
 }
 
+void shuffle_stage_note_use(struct shuffle_streams *st, struct shuffle_stage *stage)
+{
+    if (is_unused(stage) && stage != st->last_stage) {
+        shuffle_agenda_add(st, SHUFFLE_AGENDA_UNUSED, stage);
+        shuffle_agenda_remove(st, SHUFFLE_AGENDA_TIMED, stage);
+    } else {
+        shuffle_agenda_remove(st, SHUFFLE_AGENDA_UNUSED, stage);
+    }
+}
+
 void shuffle_stage_remove(struct shuffle_streams *st, struct shuffle_stage *stage)
 {
-    assert(is_unused(stage) && stage->next != NULL);
-    LIST_UNLINK(shuffle_stage, &st->stages, stage, next);
+    assert(is_unused(stage) && stage != st->last_stage);
+    for (enum shuffle_agenda_list list = 0; list < SHUFFLE_AGENDA_LISTS; list++) {
+        shuffle_agenda_remove(st, list, stage);
+    }
+    LIST_REMOVE_AT(stage);
+    st->stages_count--;
     LIST_UNLINK(shuffle_stage, &st->stage_buckets[stage_bucket(bytes_text(stage->name))], stage,
             next_in_bucket);
     st->exactly_once->stage_removed(stage);
@@ -54,43 +80,27 @@ void shuffle_stage_remove(struct shuffle_streams *st, struct shuffle_stage *stag
     free(stage);
 }
 
-/* If the table holds SHUFFLE_STAGES_MAX stages, frees the oldest stage that has no client. */
-static void evict_stage(struct shuffle_streams *st)
+static void make_room(struct shuffle_streams *st)
 {
-    struct shuffle_stage *unused = NULL;
-    size_t count = 0;
-
-    /* The last stage is `laminar`, which is never evicted. */
-    assert(st->stages != NULL);
-    for (struct shuffle_stage *s = st->stages; s->next != NULL; s = s->next) {
-        count++;
-        if (unused == NULL && is_unused(s)) {
-            unused = s;
-        }
-    }
-    if (count >= SHUFFLE_STAGES_MAX && unused != NULL) {
-        shuffle_stage_remove(st, unused);
+    while (st->stages_count >= SHUFFLE_STAGES_MAX &&
+            st->agenda.counts[SHUFFLE_AGENDA_UNUSED] > UNUSED_KEPT) {
+        shuffle_stage_remove(st, shuffle_agenda_next(st, SHUFFLE_AGENDA_UNUSED, NULL));
     }
 }
 
 struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes name)
 {
     struct shuffle_stage *stage = shuffle_stage_find(st, name);
-    struct shuffle_stage **at = &st->stages;
 
     if (stage != NULL) {
         stage->is_forgotten = false;
         return stage;
     }
-    evict_stage(st);
+    make_room(st);
     stage = xcalloc(1, sizeof(*stage));
     memcpy(stage->name, name.data, name.size);
     shuffle_stage_add(st, stage);
-    while ((*at)->next != NULL) {
-        at = &(*at)->next;
-    }
-    stage->next = *at;
-    *at = stage;
+    shuffle_stage_note_use(st, stage);
     return stage;
 }
 
@@ -100,7 +110,7 @@ void shuffle_stage_forget(struct shuffle_streams *st, struct bytes name)
 
     if (stage != NULL) {
         stage->is_forgotten = stage->sink == NULL;
-        st->must_recheck = true;
+        shuffle_stage_request_recheck(st, stage);
     }
 }
 

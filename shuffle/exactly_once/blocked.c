@@ -116,7 +116,7 @@ uint64_t shuffle_blocked_network_ms(
 
 void shuffle_blocked_add_late(struct shuffle_streams *st)
 {
-    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+    for (struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink); sink = sink->next) {
         const struct shuffle_instream *in = find_unmarked(st, sink);
 
         if (!sink->mode->is_exactly_once || sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
@@ -142,13 +142,13 @@ bool shuffle_blocked_rebuild(struct shuffle_streams *st)
 
     st->commit->blocked = (struct stage_reasons){.items = NULL};
     st->commit->checked_ms = st->now_ms;
-    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+    for (const struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = s->next) {
         if (s->mode->is_exactly_once && shuffle_source_is_established(s) &&
                 !shuffle_severed_is_cut_off(st, s->stage)) {
             check_source(st, s);
         }
     }
-    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+    for (struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink); sink = sink->next) {
         if (sink->mode->is_exactly_once) {
             check_sink(st, sink);
         }
@@ -188,7 +188,8 @@ void shuffle_blocked_report_if_due(struct shuffle_streams *st)
         return;
     }
     if (st->now_ms >= commit->checked_ms + CHECK_MS) {
-        for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        for (struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink);
+                sink = sink->next) {
             note_arrival(st, sink);
         }
         if (shuffle_blocked_rebuild(st) || st->now_ms >= commit->reported_ms + REPORT_MS) {

@@ -58,7 +58,8 @@ size_t shuffle_streams_list_claims(
 {
     size_t count = 0;
 
-    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+    for (const struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink);
+            sink = sink->next) {
         const struct shuffle_claims *claims = shuffle_claims_of(sink);
 
         for (uint32_t i = 0; claims != NULL && i < sink->workers->partitions && count < max; i++) {
@@ -339,7 +340,7 @@ void shuffle_streams_set_partitions(
 
     shuffle_streams_enter(st, now_ms);
     shuffle_partitions_copy(&st->commit->partitions, table);
-    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
+    for (struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink); sink = next) {
         next = sink->next;
         apply_table(st, sink);
     }

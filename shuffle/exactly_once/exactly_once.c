@@ -208,7 +208,7 @@ static void stream_unlisted(struct shuffle_streams *st, struct shuffle_outstream
         shuffle_open_send_withdraw(st, source, node, "another job was using the stage");
     }
     shuffle_open_send_set_unlisted(source, node, retry_ms);
-    shuffle_streams_arm(st, retry_ms);
+    shuffle_stage_arm(st, source->stage, retry_ms);
 }
 
 static bool explain_unlisted(const struct shuffle_streams *st, const struct shuffle_source *source,

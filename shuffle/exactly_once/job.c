@@ -478,7 +478,7 @@ static void read_names(const struct shuffle_streams *st, struct shuffle_stage *s
 
 void shuffle_job_on_epoch(struct shuffle_streams *st)
 {
-    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+    for (struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink); sink = sink->next) {
         if (shuffle_sink_has_job(sink)) {
             read_names(st, sink->stage);
             wake(st, sink);
@@ -823,7 +823,7 @@ static enum shuffle_job_arrival classify_late_arrival(
         return SHUFFLE_ARRIVAL_LATE;
     }
     if (has_other_committing_node(st) &&
-            !shuffle_streams_has_expired(st, sink->attached_ms + SERVED_NEWS_MS)) {
+            !shuffle_stage_has_expired(st, sink->stage, sink->attached_ms + SERVED_NEWS_MS)) {
         return SHUFFLE_ARRIVAL_UNKNOWN;
     }
     return SHUFFLE_ARRIVAL_AFTER_END;
@@ -871,7 +871,7 @@ static void update_from_tables(struct shuffle_streams *st, struct shuffle_sink *
     }
     if (job->awaits_name != (survey.awaited != NULL) ||
             job->has_forgotten_name != (survey.forgotten != NULL)) {
-        st->must_recheck = true; /* The reason for waiting has changed. */
+        shuffle_stage_request_recheck(st, sink->stage); /* The reason for waiting has changed. */
         st->is_unsettled = true;
     }
     job->awaits_name = survey.awaited != NULL;

@@ -66,7 +66,7 @@ bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *s
         source->name->request_ms = st->now_ms + REPEAT_MS;
         shuffle_streams_emit(st, &action);
     }
-    shuffle_streams_arm(st, source->name->request_ms);
+    shuffle_stage_arm(st, source->stage, source->name->request_ms);
     return false;
 }
 
@@ -123,7 +123,7 @@ bool shuffle_named_review(struct shuffle_streams *st, struct shuffle_source *sou
         shuffle_streams_emit(st, &(struct shuffle_streams_action){
                                          .type = SHUFFLE_STREAMS_RERUN, .number = source->number});
     }
-    shuffle_streams_arm(st, source->name->request_ms);
+    shuffle_stage_arm(st, source->stage, source->name->request_ms);
     return false;
 }
 
@@ -174,7 +174,7 @@ struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
 bool shuffle_named_rerun_request(
         const struct shuffle_streams *st, uint32_t number, struct shuffle_name *wanted)
 {
-    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+    for (const struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = s->next) {
         if (s->number == number) {
             *wanted = name_of(st, s);
             wanted->records = s->name->base_records;
@@ -243,7 +243,7 @@ void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms
     struct shuffle_source *next;
 
     shuffle_streams_enter(st, now_ms);
-    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+    for (struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = next) {
         const struct shuffle_source_id id = {st->options.id, st->options.generation, s->number};
 
         next = s->next;
@@ -313,7 +313,7 @@ void shuffle_streams_set_name_wait_reason(struct shuffle_streams *st, uint64_t n
         uint32_t number, bool is_standby, const struct shuffle_reason *why)
 {
     st->now_ms = now_ms;
-    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+    for (struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = s->next) {
         if (s->number != number) {
             continue;
         }

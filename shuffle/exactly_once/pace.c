@@ -239,7 +239,8 @@ static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t end_ms = sink->pace.since_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
 
-    if (sink->cut.state != SHUFFLE_SINK_CUT_NONE || !shuffle_streams_has_expired(st, end_ms)) {
+    if (sink->cut.state != SHUFFLE_SINK_CUT_NONE ||
+            !shuffle_stage_has_expired(st, sink->stage, end_ms)) {
         return;
     }
     if (!shuffle_pace_is_blocking(st, sink)) {
@@ -253,8 +254,8 @@ static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 /* Enters SYNCING once the sources have had time to pause and the sink has written its backlog. */
 static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (shuffle_streams_has_expired(st, sink->pace.paused_ms + PAUSE_MS) && is_empty(sink) &&
-            shuffle_pace_send_own_mark(st, sink)) {
+    if (shuffle_stage_has_expired(st, sink->stage, sink->pace.paused_ms + PAUSE_MS) &&
+            is_empty(sink) && shuffle_pace_send_own_mark(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_SYNCING);
     }
 }
@@ -262,7 +263,8 @@ static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 /* Evicts a sink that makes no progress, so that it cannot stall its stage. */
 static void evict_if_stuck(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (shuffle_streams_has_expired(st, sink->pace.since_ms + shuffle_pace_patience_ms(st, sink))) {
+    if (shuffle_stage_has_expired(
+                st, sink->stage, sink->pace.since_ms + shuffle_pace_patience_ms(st, sink))) {
         sink->stage->commit->slow_marks++;
         shuffle_sink_evict(st, sink,
                 "was detached, because it did not write its records to disk in time for a commit");

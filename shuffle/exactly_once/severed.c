@@ -60,12 +60,12 @@ void shuffle_severed_review(struct shuffle_streams *st, uint64_t now_ms)
     struct shuffle_sink *next;
 
     shuffle_streams_enter(st, now_ms);
-    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+    for (const struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = s->next) {
         if (s->mode->is_exactly_once) {
             review_source(st, s);
         }
     }
-    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
+    for (struct shuffle_sink *sink = st->sinks; shuffle_sink_is_ordinary(sink); sink = next) {
         next = sink->next;
         if (sink->mode->is_exactly_once) {
             review_sink(st, sink);
@@ -84,7 +84,7 @@ bool shuffle_severed_withholds_open(struct shuffle_streams *st, struct shuffle_o
         return false;
     }
     out->retry_ms = st->now_ms + RETRY_MS;
-    shuffle_streams_arm(st, out->retry_ms);
+    shuffle_stage_arm(st, out->source->stage, out->retry_ms);
     return true;
 }
 
@@ -113,7 +113,7 @@ void shuffle_severed_skip_stages(struct shuffle_streams *st)
     struct shuffle_commit *commit = st->commit;
 
     stage_set_clear(&commit->cut_off_stages);
-    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+    for (const struct shuffle_source *s = st->sources; shuffle_source_is_ordinary(s); s = s->next) {
         if (s == s->stage->sources && shuffle_severed_is_cut_off(st, s->stage)) {
             struct bytes stage = bytes_text(s->stage->name);
 

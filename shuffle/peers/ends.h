@@ -31,6 +31,9 @@ void shuffle_ends_on_sink_grant(
 void shuffle_ends_on_discard(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t sender, uint64_t records);
 
+/* Call this when any sink stops accepting streams. */
+void shuffle_ends_on_ending(struct shuffle_streams *st, const struct shuffle_sink *sink);
+
 /* Call this before any sink is freed. */
 void shuffle_ends_on_detach(struct shuffle_streams *st, const struct shuffle_sink *sink);
 

@@ -121,7 +121,7 @@ static void notify_peers(struct shuffle_streams *st, struct shuffle_sink *sink, 
         return;
     }
     if (sink->peers.hash != 0 && !is_reading(st, sink)) {
-        shuffle_streams_arm(st, st->now_ms + UNREAD_RETRY_MS);
+        shuffle_stage_arm(st, sink->stage, st->now_ms + UNREAD_RETRY_MS);
         return;
     }
     sink->peers = (struct shuffle_sink_peers){

@@ -142,7 +142,7 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
     shuffle_sink_set_placement(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
     sink->placement.is_removed = was_in && !is_in;
     sink->placement.adopted_epoch = is_in ? sinks->epoch : 0;
-    st->must_recheck = true;
+    shuffle_stage_request_recheck(st, sink->stage);
 }
 
 bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink *sink)
