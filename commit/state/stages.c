@@ -33,13 +33,11 @@ static bool next_sink(const struct commit *c, struct sink_cursor *at, struct byt
     for (; at->node <= c->members->count; at->node++, at->sink = 0) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, at->node);
 
-        while (commit_participants_can_commit(c, entry) && at->sink < entry->facts.sinks_count) {
-            const struct shuffle_member_sink *sink = &entry->facts.sinks[at->sink++];
-
-            if (sink->commits) {
-                *stage = sink->stage;
-                return true;
-            }
+        /* The exactly-once sinks come first. */
+        if (commit_participants_can_commit(c, entry) && at->sink < entry->facts.sinks_count &&
+                entry->facts.sinks[at->sink].commits) {
+            *stage = entry->facts.sinks[at->sink++].stage;
+            return true;
         }
     }
     return next_partitioned(c, at, stage);

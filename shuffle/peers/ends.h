@@ -62,5 +62,8 @@ const char *shuffle_ends_describe_receiver(const struct shuffle_source *source);
 void shuffle_ends_on_source_end(
         struct shuffle_streams *st, const struct shuffle_source *source, bool has_failed);
 
+/* Call this when the KV entry of another node changes. */
+void shuffle_ends_on_table(struct shuffle_streams *st, struct bytes before, struct bytes after);
+
 /* Sends RESET for each of the handle's contacts that has ended abnormally. */
 void shuffle_ends_review(struct shuffle_streams *st, struct shuffle_sink *sink);

@@ -24,7 +24,8 @@ enum shuffle_streams_action_type {
     SHUFFLE_STREAMS_CLIENT_SUMMARY,
     /* Close the connection to `client` once its queued output is written. */
     SHUFFLE_STREAMS_CLIENT_CLOSE,
-    /* Publish the gossip entry `weft:sinks` again, because the local sinks have changed. */
+    /* Publish the sink of `stage`, which may have changed, and the table of ended peers. If only
+     * that table has changed, `stage` may be empty. */
     SHUFFLE_STREAMS_PUBLISH_SINKS,
     /* Publish `sinks` as the placement of `stage`, or delete that placement if `sinks` is empty. */
     SHUFFLE_STREAMS_PUBLISH_PLACEMENT,
