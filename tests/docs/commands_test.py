@@ -16,6 +16,8 @@ An HTML comment on the line above a block, which readers do not see, changes how
     <!-- not run: REASON -->        the block is skipped
     <!-- output not shown -->       its output is not compared
     <!-- in another terminal -->    it runs in the background, and `wait` does not wait for it
+    <!-- output of the other terminal -->
+                                    the `text` block has both outputs of the latest such command
     <!-- file: NAME -->             the block, in any language, is saved under this name
 """
 
@@ -79,6 +81,10 @@ def read_steps(path: pathlib.Path) -> list[Step]:
         if kind == "file":
             script = f"cat > {name} <<'END_OF_FILE'\n{code}END_OF_FILE\n"
             steps.append(Step(place, heading, script, ""))
+        elif note == "output of the other terminal":
+            terminal = next(step for step in reversed(steps) if step.script.startswith("setsid "))
+            terminal.script = f"{{ {terminal.script}}} 2>&1\n"
+            terminal.expected = code
         elif block["language"] != "sh" or note.startswith("not run: "):
             continue
         elif note == "in another terminal":
@@ -114,16 +120,17 @@ def matches(expected: str, actual: str) -> bool:
 
 
 def run(steps: list[Step], scratch: pathlib.Path, environment: dict[str, str],
-        timeout_s: int) -> list[str]:
+        timeout_s: int, is_isolated: bool = True) -> list[str]:
     """Runs the steps, and returns a description of everything that went wrong."""
     outputs = [(step, scratch / f"{number}.out") for number, step in enumerate(steps)]
-    script = PROLOGUE + "".join(f"exec > {shlex.quote(str(output))}\n{step.script}"
-                                for step, output in outputs)
+    launcher, script = (ISOLATE, PROLOGUE) if is_isolated else ([], "set -e\n")
+    script += "".join(f"exec > {shlex.quote(str(output))}\n{step.script}"
+                      for step, output in outputs)
     (scratch / "script").write_text(script, encoding="utf-8")
-    (scratch / "work").mkdir()
+    (scratch / "work").mkdir(exist_ok=True)
     with open(scratch / "stderr", "wb") as stderr:
         try:
-            code = subprocess.run([*ISOLATE, "bash", "../script"], cwd=scratch / "work",
+            code = subprocess.run([*launcher, "bash", "../script"], cwd=scratch / "work",
                                   env=environment, stdin=subprocess.DEVNULL, stderr=stderr,
                                   timeout=timeout_s, check=False).returncode
             failure = f"failed with exit code {code}" if code else None
