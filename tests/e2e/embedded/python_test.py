@@ -85,6 +85,10 @@ class Starts(Embedding):
             with self.subTest(text), self.assertRaisesRegex(error, text):
                 self.start(settings, **options)
 
+    def test_connect_with_an_ini_file_advises_a_start(self):
+        with self.assertRaisesRegex(weft.NoNodeError, r"not a socket.*WEFT_CONFIG.*weft\.start"):
+            weft.connect(self.path("weft.ini", ""), timeout=LIMIT_S, wait=10 * LIMIT_S)
+
     def test_key_as_a_value_admits_the_node_to_an_encrypted_cluster(self):
         key = secrets.token_hex(32)
         separate = self.start_node(1, **{"security.key_file": self.key_file(key=key)})

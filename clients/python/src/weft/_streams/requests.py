@@ -96,7 +96,10 @@ def wait_for_node(path: str, wait_s: float) -> Steps[None]:
             if (yield from _is_stopping(path)) and wait_s > 0:
                 _restart_waits[path] = wait_s
             return
-        except NoNodeError:
+        except NoNodeError as error:
+            if os.path.isfile(path):  # No node can listen there.
+                raise NoNodeError(f"{error}; to run that node in this process, pass the file to "
+                                  "weft.start()") from None
             if time.monotonic() >= until:
                 raise
         yield None
