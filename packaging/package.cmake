@@ -77,10 +77,12 @@ endif()
 set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_NAME python3-weft)
 set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_SECTION python)
 set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_DEPENDS "python3 (>= 3.9)")
+set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_SUGGESTS libmicrohttpd12)
 set(CPACK_DEBIAN_PYTHON3-WEFT_PACKAGE_CONTROL_EXTRA
     ${debian}/python3-weft/postinst ${debian}/python3-weft/prerm)
 set(CPACK_DEBIAN_PYTHON3-WEFT_DESCRIPTION
-"Python library for programs that use a Weft node
+"Python library for programs that use or contain a Weft node
 With this library, a Python program sends and receives records, reads and
-writes KV entries, and lists the members of a cluster through its local node.")
+writes KV entries, and lists the members of a cluster. It uses the local node,
+or starts a node in its own process.")
 include(CPack)

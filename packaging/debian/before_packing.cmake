@@ -34,16 +34,21 @@ foreach(package ${CPACK_COMPONENTS_ALL})
 endforeach()
 if(CPACK_WEFT_EMBEDDED_NOTICES)
     file(READ ${CPACK_WEFT_EMBEDDED_NOTICES} text)
-    foreach(package libweft-embedded-dev libweft-embedded0)
+    set(packages ${CPACK_COMPONENTS_ALL})
+    list(FILTER packages INCLUDE REGEX "^(libweft-embedded|python3-weft)")
+    foreach(package ${packages})
         set(share ${CPACK_TEMPORARY_INSTALL_DIRECTORY}/${package}/usr/share)
         file(WRITE ${share}/doc/${package}/copyright "${text}")
-    endforeach()
-    file(CONFIGURE OUTPUT ${share}/lintian/overrides/libweft-embedded0 CONTENT "\
+        if(package MATCHES "-dev$")
+            continue()
+        endif()
+        file(WRITE ${share}/lintian/overrides/${package} "\
 # The node's libraries are private, so that a program's own copies cannot replace them.
-libweft-embedded0: embedded-library *
+${package}: embedded-library *
 ")
-    file(CHMOD ${share}/lintian/overrides/libweft-embedded0
-        PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
+        file(CHMOD ${share}/lintian/overrides/${package}
+            PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
+    endforeach()
 endif()
 if(CPACK_WEFT_BUNDLED_SODIUM)
     file(STRINGS ${CPACK_WEFT_BUNDLED_SODIUM}/version version)

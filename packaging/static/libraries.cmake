@@ -90,15 +90,6 @@ library(JSONC json-c INCLUDE . SOURCES [a-z]*.c
     DEFINE SIZEOF_INT=4 SIZEOF_INT64_T=8 SIZEOF_LONG=8 SIZEOF_LONG_LONG=8
     SIZEOF_SIZE_T=8 SIZEOF_SSIZE_T=8)
 
-set(http connection daemon internal memorypool mhd_compat mhd_itc mhd_mono_clock mhd_send
-    mhd_sockets mhd_str mhd_threads reason_phrase response sysfdsetsize)
-list(TRANSFORM http REPLACE "(.+)" "src/microhttpd/\\1.c")
-file(WRITE ${sources}/libmicrohttpd/src/include/MHD_config.h "")
-library(HTTP libmicrohttpd INCLUDE src/include SOURCES ${http}
-    DEFINE EPOLL_SUPPORT=1 MHD_FAVOR_FAST_CODE=1 MHD_USE_GETSOCKNAME=1 MHD_USE_POSIX_THREADS=1
-    MHD_USE_SYS_TSEARCH=1 PACKAGE_VERSION="-" _MHD_ITC_EVENTFD=1 _MHD_NORETURN=_Noreturn
-    "_MHD_static_inline=static inline")
-
 set(root ${WEFT_STATIC}/roots/${CMAKE_SYSTEM_PROCESSOR})
 foreach(name ZSTD ZLIB)
     add_library(PkgConfig::WEFT_${name} STATIC IMPORTED)
@@ -108,14 +99,33 @@ set_target_properties(PkgConfig::WEFT_ZSTD PROPERTIES IMPORTED_LOCATION ${archiv
 set_target_properties(PkgConfig::WEFT_ZLIB PROPERTIES IMPORTED_LOCATION ${archives}/libz.a)
 set(WEFT_BSD_INCLUDEDIR ${root}/usr/include)
 
-# With WEFT_LIBRARIES_ONLY, the result is an embedded node for musl. It has no HTTP server, because
-# a user's program must not contain libmicrohttpd.
 set(WEFT_ZSTD_ARCHIVE ${archives}/libzstd.a)
 set(WEFT_ZSTD_LICENSES ${root}/usr/share/doc/libzstd-dev/copyright)
 set(WEFT_ZSTD_TITLE libzstd)
-if(NOT WEFT_LIBRARIES_ONLY)
-    set(WEFT_HAS_HTTP TRUE)
+set(WEFT_ZLIB_ARCHIVE ${archives}/libz.a)
+set(WEFT_ZLIB_LICENSES ${root}/usr/share/doc/zlib1g-dev/copyright)
+set(WEFT_ZLIB_TITLE zlib)
+
+# With WEFT_LIBRARIES_ONLY, the result is an embedded node. A user's program must not contain
+# libmicrohttpd, so Python's extension loads the system's library, and a static program has no HTTP
+# server.
+if(WEFT_LIBRARIES_ONLY)
+    if(WEFT_PYTHON_HEADERS)
+        set(WEFT_HAS_HTTP TRUE)
+        set(WEFT_HTTP_HEADER_INCLUDE_DIRS ${sources}/libmicrohttpd/src/include)
+    endif()
+    return()
 endif()
+
+set(WEFT_HAS_HTTP TRUE)
+set(http connection daemon internal memorypool mhd_compat mhd_itc mhd_mono_clock mhd_send
+    mhd_sockets mhd_str mhd_threads reason_phrase response sysfdsetsize)
+list(TRANSFORM http REPLACE "(.+)" "src/microhttpd/\\1.c")
+file(WRITE ${sources}/libmicrohttpd/src/include/MHD_config.h "")
+library(HTTP libmicrohttpd INCLUDE src/include SOURCES ${http}
+    DEFINE EPOLL_SUPPORT=1 MHD_FAVOR_FAST_CODE=1 MHD_USE_GETSOCKNAME=1 MHD_USE_POSIX_THREADS=1
+    MHD_USE_SYS_TSEARCH=1 PACKAGE_VERSION="-" _MHD_ITC_EVENTFD=1 _MHD_NORETURN=_Noreturn
+    "_MHD_static_inline=static inline")
 
 file(READ ${WEFT_STATIC}/versions WEFT_LIBRARIES)
 string(REPLACE "\n" "\\n" WEFT_LIBRARIES "${WEFT_LIBRARIES}")

@@ -36,6 +36,35 @@ run_first_program() {
     expect greetings 9 "$(grep --count '^hello from node' "$work/log")"
 }
 
+# run_embedded_copies CIPHER PYTHON...: runs three copies of a program that contains its node,
+# outside the source tree. CIPHER is a pattern for the cipher with which they must talk.
+run_embedded_copies() {
+    local directory port number binds copies=()
+    directory=$(mktemp -d -p "$folder")
+    cp tests/install/embedded_copy.py "$directory/"
+    port=$(python3 -I -c 'from socket import *
+with socket(type=SOCK_DGRAM) as free: free.bind(("127.0.0.1", 0)); print(free.getsockname()[1])')
+    (umask 077 && od -An -N32 -tx1 /dev/urandom | tr -d ' \n' >"$directory/key")
+    printf '%s\n' '[cluster]' "seed = 127.0.0.1:$port" '[shuffle]' 'bind = 127.0.0.1:0' \
+        '[security]' "key_file = $directory/key" >"$directory/weft.ini"
+    binds=("$port" 0 0)
+    for number in 1 2 3; do
+        env -C "$directory" WEFT_NODE_ID=$number WEFT_GOSSIP_BIND="127.0.0.1:${binds[number - 1]}" \
+            timeout 300 "${@:2}" embedded_copy.py >"$directory/output$number" &
+        copies+=($!)
+    done
+    for number in "${copies[@]}"; do
+        wait "$number" || fail "a program with an embedded node has failed"
+    done
+    expect "greetings between embedded nodes, with the cipher $1" 6 \
+        "$(cat "$directory"/output? | grep --count "^hello from node . with $1$")"
+}
+
+# The cipher of the packages, which a processor without AES instructions cannot use.
+fast_cipher() {
+    if grep -qw aes /proc/cpuinfo; then echo aegis128l; else echo chacha20poly1305; fi
+}
+
 # conda_python VERSION: installs that Python once, and prints the path of its interpreter. A
 # version such as 3.14t is free-threaded.
 conda_python() {

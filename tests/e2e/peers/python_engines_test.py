@@ -12,7 +12,6 @@ import resource
 import struct
 import subprocess
 import sys
-import sysconfig
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
@@ -20,7 +19,7 @@ from unittest import mock
 
 import weft
 import weft.aio
-from support import BUILD, ROOT
+from support import ROOT
 from support.cluster import LIMIT_S, ClusterTest, ProcessTest
 from support.peers import Handles, records, send_until_held
 from support.programs import FAST, Shared
@@ -263,22 +262,17 @@ class ThreadSanitizer(Stress):
     counts = {"interrupts": 3000, "closes": 20, "exits": 3}
 
     def environment(self):
-        package = pathlib.Path(self.path("weft"))
-        package.mkdir()
-        for module in pathlib.Path(BUILD, "python/weft").iterdir():
-            if module.is_symlink():
-                (package / module.name).symlink_to(module)
-        root = pathlib.Path(ROOT)
-        patterns = (root / "clients/python/native/sources.txt").read_text(encoding="utf-8").split()
-        subprocess.run(
-            ["cc", "-shared", "-fPIC", "-g", "-O1", "-fsanitize=thread", "-I", ROOT,
-             "-I", sysconfig.get_path("include"), "-o", package / "_native.abi3.so",
-             *(path for pattern in patterns for path in root.glob(pattern))], check=True)
+        build = self.path("build")
+        for arguments in (["-S", ROOT, "-B", build, "-G", "Ninja", "-DWEFT_PYTHON_CLIENT=ON",
+                           f"-DPython3_EXECUTABLE={sys.executable}", "-DCMAKE_BUILD_TYPE=Debug",
+                           "-DCMAKE_C_FLAGS=-O1 -fsanitize=thread"],
+                          ["--build", build, "--target", "python"]):
+            subprocess.run(["cmake", *arguments], stdout=subprocess.DEVNULL, check=True)
         runtime = subprocess.check_output(["cc", "-print-file-name=libtsan.so"], text=True)
         # The kernel tells glibc when a detached thread has ended, which the sanitizer cannot see.
         # Another thread then frees the thread-local variables of the extension.
         suppressions = pathlib.Path(self.path("suppressions"))
         suppressions.write_text("race:_dl_deallocate_tls\n", encoding="utf-8")
-        return {"PYTHONPATH": str(package.parent),
+        return {"PYTHONPATH": f"{build}/python",
                 "LD_PRELOAD": runtime.strip(), "PYTHONMALLOC": "malloc",
                 "TSAN_OPTIONS": f"report_signal_unsafe=0 suppressions={suppressions}"}
