@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -260,6 +261,43 @@ TEST(a_frame_crosses_on_an_ephemeral_port)
     assert_int_equal(send_data(0, 1, 100, 7), 0);
     run_until(&ends[1].frames, 1);
     assert_int_equal(ends[1].payload_bytes, 104);
+    close_end(0);
+    close_end(1);
+}
+
+TEST(a_busy_link_is_read_without_the_loop_until_it_closes)
+{
+    struct shuffle_tcp_busy busy[SHUFFLE_TCP_BUSY_MAX];
+    struct shuffle_tcp *tcp = &ends[1].tcp;
+    uint32_t link;
+
+    open_end(0);
+    open_end(1);
+    register_with(0, 1);
+    assert_int_equal(shuffle_tcp_list_busy(tcp, busy), 0);
+    /* A link stops being busy if the test is held up after the frame has arrived. */
+    do {
+        assert_in_range(ends[1].frames, 0, 100);
+        assert_int_equal(send_data(0, 1, 100, 7), 0);
+        run_until(&ends[1].frames, ends[1].frames + 1);
+    } while (shuffle_tcp_list_busy(tcp, busy) != 1);
+    link = busy[0].link;
+    ends[1].frames = 0;
+    shuffle_tcp_read(tcp, link);
+    assert_int_equal(send_data(0, 1, 100, 8), 0);
+    shuffle_tcp_flush(&ends[0].tcp);
+    assert_int_equal(poll(&(struct pollfd){busy[0].fd, POLLIN, 0}, 1, LONG_MS), 1);
+    shuffle_tcp_read(tcp, link);
+    assert_int_equal(ends[1].frames, 1);
+    assert_int_equal(tcp->closed_links, 0);
+
+    shuffle_tcp_close(&ends[0].tcp);
+    assert_int_equal(poll(&(struct pollfd){busy[0].fd, POLLIN, 0}, 1, LONG_MS), 1);
+    shuffle_tcp_read(tcp, link);
+    assert_int_equal(ends[1].downs, 1);
+    assert_int_equal(tcp->closed_links, 1);
+    assert_int_equal(shuffle_tcp_list_busy(tcp, busy), 0);
+    shuffle_tcp_read(tcp, link);
     close_end(0);
     close_end(1);
 }
