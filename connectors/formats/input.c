@@ -5,7 +5,7 @@
 
 #include "base/reader.h"
 #include "base/xmalloc.h"
-#include "connectors/formats/block.h"
+#include "base/text/block.h"
 
 void input_init(struct input *in, size_t line_max)
 {
@@ -208,24 +208,4 @@ enum input_status input_next(struct input *in, struct input_record *record)
         status = next_text(in, record);
     }
     return status;
-}
-
-bool input_field(struct bytes line, uint64_t number, uint8_t delimiter, struct bytes *field)
-{
-    const uint8_t *at = line.data;
-    const uint8_t *end = line.data + line.size;
-
-    for (uint64_t i = 1;; i++) {
-        const uint8_t *to = block_search(at, end, delimiter);
-
-        if (i == number) {
-            *field = bytes_of(at, (size_t)(to - at));
-            return true;
-        }
-        if (to == end) {
-            *field = bytes_of(end, 0);
-            return false;
-        }
-        at = to + 1;
-    }
 }

@@ -4,7 +4,7 @@
  * the buffer, so its only copy is the one into its frame. A line ends with a line feed,
  * or with another byte, which is not part of the record. Empty lines count, and so does
  * a last line without an end. A CSV record is a line with optional line feeds in quoted
- * fields (connectors/formats/csv.h). Raw records have LaminarDB's format:
+ * fields (base/text/csv.h). Raw records have LaminarDB's format:
  *
  *   vnode u32 LE, length u32 LE, bytes
  *
@@ -20,7 +20,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "connectors/formats/csv.h"
+#include "base/text/csv.h"
 
 enum {
     INPUT_READ_BYTES = 128 << 10, /* minimum room for a read */
@@ -129,7 +129,3 @@ struct bytes input_unread(const struct input *in);
 uint64_t input_last_line(const struct input *in);
 uint64_t input_line(const struct input *in);
 uint64_t input_quote_line(const struct input *in);
-
-/* Splits a line at every `delimiter` and finds field `number`, counting from 1. The field is
- * borrowed from the line. If the line has fewer fields, sets `field` to empty and returns false. */
-bool input_field(struct bytes line, uint64_t number, uint8_t delimiter, struct bytes *field);

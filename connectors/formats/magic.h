@@ -7,7 +7,7 @@
  * decided in connectors/formats/text.h. */
 #pragma once
 
-#include "connectors/formats/record_key.h"
+#include "base/text/record_key.h"
 
 /* Examines `begin`, the part of a file that has arrived so far. `is_all` means that this is the
  * whole file. The checks that concern only CSV or JSON are skipped if `keys` is NULL.

@@ -5,7 +5,7 @@
 
 #include "base/hash.h"
 #include "base/text/format.h"
-#include "connectors/formats/block.h"
+#include "base/text/block.h"
 #include "connectors/formats/json_error.h"
 #include "shuffle/wire/wire.h"
 
@@ -352,7 +352,7 @@ __attribute__((noinline)) static void check_quotes(struct rows *r, const struct 
     struct bytes last = row->key;
 
     if (r->keys.fields_count > 1) {
-        (void)input_field(line, r->keys.last, delimiter, &last);
+        (void)csv_plain_field(line, r->keys.last, delimiter, &last);
     }
     for (const uint8_t *at = line.data; r->checks_quotes && at < last.data + last.size; at++) {
         const uint8_t *end = block_search(at, line.data + line.size, delimiter);

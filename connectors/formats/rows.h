@@ -6,12 +6,12 @@
  *     while (rows_next(&rows, &row, &err) == ROWS_RECORD) …
  *
  * It combines the record splitter (connectors/formats/input.h) with key extraction
- * (connectors/formats/record_key.h), and performs no I/O. */
+ * (base/text/record_key.h), and performs no I/O. */
 #pragma once
 
 #include "base/error.h"
 #include "connectors/formats/input.h"
-#include "connectors/formats/record_key.h"
+#include "base/text/record_key.h"
 
 enum {
     ROWS_NAME_BYTES = 512, /* The size of a file's name in a message. */

@@ -1,6 +1,6 @@
 #include "connectors/formats/text.h"
 
-#include "connectors/formats/block.h"
+#include "base/text/block.h"
 
 enum {
     DEL = 0x7F,

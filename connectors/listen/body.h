@@ -1,7 +1,7 @@
 /* Request body parser for `weft send --listen`: returns the records of a body with their keys.
  *
  * A body is one record or, as JSON Lines, one record on each line. Keys are found as in a file
- * (connectors/formats/record_key.h). A file's doubtful records are sent with a warning, but a
+ * (base/text/record_key.h). A file's doubtful records are sent with a warning, but a
  * request has no place for one, so a record without its key is invalid.
  *
  * A body that is divided into lines or fields must not have a foreign format

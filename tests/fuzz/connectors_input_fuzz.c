@@ -50,7 +50,7 @@ static void take(struct input *in, struct result *result, bool by_line)
             continue;
         }
         add_record(result, &record);
-        (void)input_field(record.body, 1 + result->count % 4, ' ', &field);
+        (void)csv_plain_field(record.body, 1 + result->count % 4, ' ', &field);
         fuzz_touch(field);
     }
     assert(in->count + in->is_skipping == result->count + result->skipped);

@@ -8,7 +8,7 @@
 #include "base/writer.h"
 #include "connectors/formats/input.h"
 #include "connectors/formats/json_error.h"
-#include "connectors/formats/record_key.h"
+#include "base/text/record_key.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

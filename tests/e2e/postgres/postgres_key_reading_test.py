@@ -25,7 +25,7 @@ class Corpus(unittest.TestCase):
     def test_worker_reads_the_keys_that_weft_send_reads(self):
         """record_key_test.c checks `weft send` against the same file."""
         from weft.postgres._record_key import KeyReader
-        corpus = pathlib.Path(ROOT, "tests/unit/connectors/formats/record_keys.jsonl")
+        corpus = pathlib.Path(ROOT, "tests/unit/base/text/record_keys.jsonl")
         for line in corpus.read_text("utf-8").splitlines():
             name, _, header, record, key = json.loads(line)
             with self.subTest(line):

@@ -1,6 +1,6 @@
 """The syntax of CSV rows: checks that a record is one row, and converts its quoting to RFC 4180.
 
-`weft send --csv` accepts more than RFC 4180 (see connectors/formats/csv.h): spaces around a quoted
+`weft send --csv` accepts more than RFC 4180 (see base/text/csv.h): spaces around a quoted
 field, quotes in an unquoted field, and escape characters. Libraries disagree about such rows, and
 agree about their standard form."""
 

@@ -1,6 +1,6 @@
 """Key extraction: reads a named field from a record, by the rules of `weft send`.
 
-connectors/formats/record_key.h states those rules. A batch stores neither its delimiter nor its
+base/text/record_key.h states those rules. A batch stores neither its delimiter nor its
 escape character, so the delimiter is inferred from the header, and escapes are not recognized."""
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-/* Key extraction: finds the key of each record that `weft send` reads.
+/* Key extraction: finds the key of each record that `weft send` or a PostgreSQL worker reads.
  *
  *   kind    flags                           key
  *   line    none                            the whole line
  *   field   --key-field N[,N]               field N, split at every delimiter
  *   csv     --csv --key-field N[,N] or NAME[,NAME]
- *                                           the field without quotes (connectors/formats/csv.h)
+ *                                           the field without quotes (base/text/csv.h)
  *           --csv                           the whole record
  *   json    --json FIELD[,FIELD]            the field's value as text
  *
@@ -32,7 +32,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/writer.h"
-#include "connectors/formats/csv.h"
+#include "base/text/csv.h"
 
 enum {
     RECORD_KEY_SEPARATOR = 0x1F, /* the unit separator of ASCII */

@@ -1,6 +1,6 @@
 /* CSV text as RFC 4180 and spreadsheets have it. */
 #include "base/macros.h"
-#include "connectors/formats/csv.h"
+#include "base/text/csv.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -193,4 +193,34 @@ TEST(headers_with_different_quotes_are_equal)
     csv_header_close(&a);
     csv_header_close(&b);
     csv_header_close(&c);
+}
+
+TEST(plain_fields_are_found_by_their_number)
+{
+    static const struct {
+        const char *line;
+        uint64_t number;
+        const char *field; /* NULL: missing */
+    } rows[] = {
+            {"a,b,c", 1, "a"},
+            {"a,b,c", 2, "b"},
+            {"a,b,c", 3, "c"},
+            {"a,b,c", 4, NULL},
+            {"a,b,c", UINT32_MAX, NULL},
+            {",", 1, ""},
+            {",", 2, ""},
+            {"", 1, ""},
+            {"abc", 1, "abc"},
+            {"a,", 2, ""},
+    };
+
+    for (size_t i = 0; i < COUNT_OF(rows); i++) {
+        struct bytes line = bytes_text(rows[i].line);
+        const char *expected = rows[i].field;
+        struct bytes field;
+
+        assert_int_equal(csv_plain_field(line, rows[i].number, ',', &field), expected != NULL);
+        assert_true(bytes_equal_text(field, expected == NULL ? "" : expected));
+        assert_true(field.data >= line.data && field.data + field.size <= line.data + line.size);
+    }
 }

@@ -1,4 +1,4 @@
-#include "connectors/formats/csv.h"
+#include "base/text/csv.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
-#include "connectors/formats/block.h"
+#include "base/text/block.h"
 
 enum {
     LIST_BYTES = 300, /* room for the list of column names in a message */
@@ -99,6 +99,26 @@ bool csv_field(struct bytes record, uint64_t number, struct csv_format format, s
     }
     *field = bytes_of(at, (size_t)(to - at));
     return true;
+}
+
+bool csv_plain_field(struct bytes line, uint64_t number, uint8_t delimiter, struct bytes *field)
+{
+    const uint8_t *at = line.data;
+    const uint8_t *end = line.data + line.size;
+
+    for (uint64_t i = 1;; i++) {
+        const uint8_t *to = block_search(at, end, delimiter);
+
+        if (i == number) {
+            *field = bytes_of(at, (size_t)(to - at));
+            return true;
+        }
+        if (to == end) {
+            *field = bytes_of(end, 0);
+            return false;
+        }
+        at = to + 1;
+    }
 }
 
 static struct bytes trim(struct bytes text, struct csv_format format)

@@ -1,5 +1,5 @@
 /* The same key in every kind of file, and what JSON values become as keys. */
-#include "connectors/formats/record_key.h"
+#include "base/text/record_key.h"
 
 #include "base/macros.h"
 #include "base/text/json_walk.h"
@@ -224,7 +224,7 @@ static bool has_key_of_corpus(const char *line)
 /* postgres_key_reading_test.py checks the workers against the same corpus. */
 TEST(keys_are_those_that_postgresql_workers_read)
 {
-    FILE *corpus = fopen("tests/unit/connectors/formats/record_keys.jsonl", "r");
+    FILE *corpus = fopen("tests/unit/base/text/record_keys.jsonl", "r");
     char line[RECORD_MAX];
 
     assert_non_null(corpus);

@@ -40,6 +40,9 @@ bool csv_next_field(struct csv_fields *f, struct bytes *field);
  * and returns false. */
 bool csv_field(struct bytes record, uint64_t number, struct csv_format format, struct bytes *field);
 
+/* Like csv_field, but splits a line at every `delimiter`, even between quotes. */
+bool csv_plain_field(struct bytes line, uint64_t number, uint8_t delimiter, struct bytes *field);
+
 /* Returns a field's text without quotes and escapes. The result is borrowed from the field, or is
  * written to `scratch`, which must be at least as large as the field. */
 struct bytes csv_value(struct bytes field, struct csv_format format, uint8_t *scratch);

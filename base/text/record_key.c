@@ -1,4 +1,4 @@
-#include "connectors/formats/record_key.h"
+#include "base/text/record_key.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -6,7 +6,6 @@
 #include "base/array.h"
 #include "base/macros.h"
 #include "base/text/json_walk.h"
-#include "connectors/formats/input.h"
 
 /* --- fields --- */
 
@@ -234,7 +233,7 @@ static inline bool find_field(
         return is_found;
     }
     record = bytes_line(record);
-    is_found = input_field(record, number, format.delimiter, &field);
+    is_found = csv_plain_field(record, number, format.delimiter, &field);
     *text = field;
     return is_found && field.size < record.size; /* A line without any delimiter has no fields. */
 }
