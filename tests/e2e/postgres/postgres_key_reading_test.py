@@ -35,6 +35,19 @@ class Corpus(unittest.TestCase):
                 else:
                     self.assertEqual(KeyReader(name)(*values), key.encode())
 
+    def test_worker_also_reads_what_only_other_sources_can_send(self):
+        from weft.postgres._record_key import KeyReader
+        for header, record, key in ((b"", b'\n{"k": 1.50, "n": [NaN, -Infinity]}', b"1.50"),
+                                    (b"n,k,k", b"1,2,3", b"2"), (b"k,n", b"ada", b"ada")):
+            self.assertEqual(KeyReader("k")(header, record), key)
+        self.assertRaisesRegex(ValueError, "no field 'k'", KeyReader("k"), b"", b'{"k": NaN}')
+        self.assertRaisesRegex(ValueError, "not JSON", KeyReader("k"), b"", b"k")
+
+    def test_name_from_release_0_7_keeps_spaces_and_irregular_quotes(self):
+        from weft.postgres._record_key import KeyReader
+        name = KeyReader("a,b,c").legacy_name(b"a,b,c", b' x , "y""" ,"z"z\r', b"")
+        self.assertEqual(name, b' x \x1fy"\x1f"z"z')
+
 
 class KeyReading(SharedPostgresTest):
     def send_in_order(self, lines):

@@ -394,16 +394,3 @@ class KeyArguments(unittest.TestCase):
                               (dict(key="k", threads=10**6), "at most")):
             with self.assertRaisesRegex((TypeError, ValueError), text):
                 weft.postgres.process("s", "dbname=none", print, **options)
-
-    def test_named_keys_are_read_as_weft_send_reads_them(self):
-        from weft.postgres._record_key import KeyReader
-        for name, header, record, key in (
-                ("k", "", '\ufeff{"k": 1.0}\r', "1.0"), ("k", "", '{"k": "\\u00e9"}', "é"),
-                ("a.b,c", "", '{"a": {"b": true}, "c": ""}', "true\x1f"),
-                ("a.b", "", '{"a": {"b": 1}, "a.b": 2}', "2"),
-                ("k", '\ufeffn\t"k"\r', "1\tx\r", "x"), ("k", "n, k", '5" disk, "a,""b" ', 'a,"b'),
-                ("user id", "user id", "a b", "a b"), ("k,n", "n|k", "1|", "\x1f1")):
-            self.assertEqual(KeyReader(name)(header.encode(), record.encode()), key.encode())
-        for header, record in ((b"", b'{"k": null}'), (b"", b'{"k": [1]}'), (b"", b'"k"'),
-                               (b"n,k", b"1"), (b"n,k", b"1,2,3"), (b"n,m", b"1,2")):
-            self.assertRaises(ValueError, KeyReader("k"), header, record)
