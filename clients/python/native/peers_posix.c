@@ -7,7 +7,8 @@
  *
  * No Python code may run while the library holds its lock, or before a message has been copied.
  * Before Python 3.12, any new container can start the garbage collector, which runs finalizers.
- * The library's callbacks therefore create only bytes, and collect them as *items*. */
+ * The library's callbacks therefore create only bytes and kept records, and collect them as
+ * *items*. */
 #include "clients/python/native/binding_posix.h"
 
 #include <pthread.h>
@@ -16,6 +17,8 @@
 
 #include "base/byte_queue.h"
 #include "base/macros.h"
+#include "clients/python/native/kept_posix.h"
+#include "clients/python/native/loans_posix.h"
 
 enum {
     /* A longer str is left to Python, which checks its length before it encodes it. */
@@ -26,7 +29,7 @@ enum {
 struct peers_item {
     int kind; /* An enum weft_message_kind, or the result for that peer. */
     uint64_t node;
-    PyObject *bytes; /* The record or the reason. It is NULL if there was no memory. */
+    PyObject *bytes; /* The record, which may be kept, or the reason. NULL means no memory. */
     struct weft_barrier barrier;
 };
 
@@ -35,7 +38,14 @@ struct peers_items {
     bool is_incomplete; /* Memory has run out. */
 };
 
+/* The messages of one drain. */
+struct peers_drain {
+    const struct peers *receiver;
+    struct peers_items items;
+};
+
 struct peers_types {
+    PyObject *kept; /* None if the program gets its records as bytes. */
     PyObject *message;
     PyObject *barrier;
     PyObject *kinds[WEFT_MESSAGE_LEFT + 1]; /* The name of each kind of message. */
@@ -63,10 +73,23 @@ struct peers {
 
 /* --- messages and failures --- */
 
-static inline struct peers_item peers_copy_message(const struct weft_message *m)
+static inline bool is_kept(const struct peers_types *types, int kind)
 {
-    return (struct peers_item){(int)m->kind, m->from,
-            PyBytes_FromStringAndSize(m->record.data, (Py_ssize_t)m->record.size), m->barrier};
+    return kind == WEFT_MESSAGE_RECORD && types->kept != Py_None;
+}
+
+static inline struct peers_item peers_take_message(
+        const struct peers *p, const struct weft_message *m)
+{
+    const struct peers_types *types = &p->handle->types;
+    struct peers_item item = {(int)m->kind, m->from, NULL, m->barrier};
+
+    if (is_kept(types, item.kind)) {
+        item.bytes = kept_new(types->kept, p->c, m->record);
+    } else {
+        item.bytes = PyBytes_FromStringAndSize(m->record.data, (Py_ssize_t)m->record.size);
+    }
+    return item;
 }
 
 static void add_item(struct peers_items *all, struct peers_item item)
@@ -82,10 +105,12 @@ static void add_item(struct peers_items *all, struct peers_item item)
     all->queue.end += sizeof(item);
 }
 
-/* This function and the next are callbacks of the library, for a struct peers_items. */
-static void peers_add_message(void *items, const struct weft_message *message)
+/* This function and the next are callbacks of the library. */
+static void peers_add_message(void *drain, const struct weft_message *message)
 {
-    add_item(items, peers_copy_message(message));
+    struct peers_drain *d = drain;
+
+    add_item(&d->items, peers_take_message(d->receiver, message));
 }
 
 static void peers_add_failure(void *items, uint64_t node, int result, const char *reason)
@@ -145,12 +170,24 @@ static PyObject *new_barrier(const struct peers_types *types, const struct weft_
     return new_named_tuple(types->barrier, fields, COUNT_OF(fields));
 }
 
-/* This function and the next two consume their last argument. NULL comes with an exception. */
+/* This function and the next three consume their last argument. NULL comes with an exception. */
+static inline PyObject *peers_record(const struct peers_types *types, struct peers_item item)
+{
+    PyObject *view;
+
+    if (!is_kept(types, item.kind) || item.bytes == NULL) {
+        return item.bytes;
+    }
+    view = PyMemoryView_FromObject(item.bytes);
+    Py_DECREF(item.bytes);
+    return view;
+}
+
 static PyObject *peers_message(const struct peers_types *types, struct peers_item item)
 {
     bool is_barrier = item.kind == WEFT_MESSAGE_BARRIER;
     PyObject *fields[] = {Py_NewRef(types->kinds[item.kind]),
-            PyLong_FromUnsignedLongLong(item.node), item.bytes,
+            PyLong_FromUnsignedLongLong(item.node), peers_record(types, item),
             is_barrier ? new_barrier(types, &item.barrier) : Py_NewRef(Py_None)};
 
     return new_named_tuple(types->message, fields, COUNT_OF(fields));
@@ -344,6 +381,7 @@ static PyObject *raise_error(struct peers *handle, int rc)
  * handler may already have set during a sleep. */
 static inline PyObject *finish(const struct peers *p, int rc)
 {
+    loans_collect();
     if (rc != WEFT_OK && rc != WEFT_PENDING) {
         return raise_error(p->handle, rc);
     }
@@ -386,7 +424,7 @@ static PyObject *list_peers(struct peers *p, PyObject *arguments)
     return result;
 }
 
-static inline PyObject *try_send(
+static inline PyObject *try_send_bytes(
         struct peers *p, uint64_t node, const void *record, Py_ssize_t size, PyObject *limit)
 {
     NATIVE_EXCLUSIVE(p->handle);
@@ -402,13 +440,29 @@ static inline PyObject *try_send(
     return finish(p, rc);
 }
 
-static PyObject *try_send_object(struct peers *p, PyObject *const *arguments, Py_ssize_t count)
+static PyObject *send_parts(
+        struct peers *p, uint64_t node, struct loans_parts *parts, PyObject *limit, bool may_pend)
 {
+    NATIVE_EXCLUSIVE(p->handle);
+    int rc;
+
+    if (!prepare_send(p, limit)) {
+        return NULL;
+    }
+    rc = loans_send(p->c, node, parts);
+    if (rc == WEFT_PENDING && !may_pend) {
+        weft_peers_cancel(p->c);
+    }
+    return finish(p, rc);
+}
+
+static PyObject *try_send(struct peers *p, PyObject *const *arguments, Py_ssize_t count)
+{
+    struct loans_parts parts;
     PyObject *record, *result;
     uint64_t node;
-    Py_buffer view;
 
-    if (count < 3) {
+    if (count != 3) {
         return PyErr_Format(PyExc_TypeError, "try_send() takes a node, a record and a limit");
     }
     node = native_node_id(arguments[0]);
@@ -416,42 +470,41 @@ static PyObject *try_send_object(struct peers *p, PyObject *const *arguments, Py
     if (node == 0) {
         Py_RETURN_NONE;
     }
-    if (PyBytes_CheckExact(record)) {
-        return try_send(p, node, PyBytes_AsString(record), Py_SIZE(record), arguments[2]);
+    if (PyBytes_CheckExact(record) && Py_SIZE(record) < LOANS_MIN_BYTES) {
+        return try_send_bytes(p, node, PyBytes_AsString(record), Py_SIZE(record), arguments[2]);
     }
     if (PyUnicode_CheckExact(record) && PyUnicode_GetLength(record) <= PLAIN_TEXT_MAX) {
         record = PyUnicode_AsUTF8String(record);
         if (record == NULL) {
             return NULL;
         }
-        result = try_send(p, node, PyBytes_AsString(record), Py_SIZE(record), arguments[2]);
+        result = try_send_bytes(p, node, PyBytes_AsString(record), Py_SIZE(record), arguments[2]);
         Py_DECREF(record);
         return result;
     }
-    if (!PyByteArray_CheckExact(record) && (count == 3 || arguments[3] != Py_True)) {
-        Py_RETURN_NONE;
+    if (!loans_open_parts(&parts, record)) {
+        return PyErr_Occurred() != NULL ? NULL : Py_NewRef(Py_None);
     }
-    if (PyObject_GetBuffer(record, &view, PyBUF_SIMPLE) != 0) {
-        return NULL;
-    }
-    result = try_send(p, node, view.buf, view.len, arguments[2]);
-    PyBuffer_Release(&view);
+    result = send_parts(p, node, &parts, arguments[2], false);
+    loans_close_parts(&parts);
     return result;
 }
 
-static PyObject *send_bytes(struct peers *p, PyObject *arguments)
+static PyObject *send_record(struct peers *p, PyObject *arguments)
 {
-    NATIVE_EXCLUSIVE(p->handle);
+    struct loans_parts parts;
     unsigned long long node;
-    const char *record;
-    Py_ssize_t size;
-    PyObject *limit;
+    PyObject *record, *limit, *result;
 
-    if (!PyArg_ParseTuple(arguments, "Ky#O", &node, &record, &size, &limit) ||
-            !prepare_send(p, limit)) {
+    if (!PyArg_ParseTuple(arguments, "KOO", &node, &record, &limit)) {
         return NULL;
     }
-    return finish(p, weft_peers_send_to(p->c, node, record, (size_t)size));
+    if (!loans_open_parts(&parts, record)) {
+        return PyErr_Occurred() != NULL ? NULL : PyErr_Format(PyExc_TypeError, "unusual record");
+    }
+    result = send_parts(p, node, &parts, limit, true);
+    loans_close_parts(&parts);
+    return result;
 }
 
 static PyObject *fan_out(struct peers *p, PyObject *arguments)
@@ -520,25 +573,27 @@ static PyObject *receive(struct peers *p, PyObject *limit)
     if (rc != WEFT_OK) {
         return finish(p, rc);
     }
-    return require_memory(p, peers_message(&p->handle->types, peers_copy_message(&message)));
+    loans_collect();
+    return require_memory(p, peers_message(&p->handle->types, peers_take_message(p, &message)));
 }
 
 static PyObject *drain(struct peers *p)
 {
     NATIVE_EXCLUSIVE(p->handle);
-    struct peers_items items = {.is_incomplete = false};
+    struct peers_drain d = {.receiver = p};
     PyObject *messages, *iterator;
     int rc;
 
     set_options(p, WEFT_TASK_QUIET);
-    rc = weft_peers_drain_all(p->c, peers_add_message, &items);
+    rc = weft_peers_drain_all(p->c, peers_add_message, &d);
     if (rc != WEFT_OK) {
         return finish(p, rc);
     }
-    if (byte_queue_size(&items.queue) == 0) {
+    loans_collect();
+    if (byte_queue_size(&d.items.queue) == 0) {
         let_other_threads_run();
     }
-    messages = peers_to_list(&p->handle->types, peers_message, items);
+    messages = peers_to_list(&p->handle->types, peers_message, d.items);
     iterator = messages == NULL ? NULL : PyObject_GetIter(messages);
     Py_XDECREF(messages);
     return require_memory(p, iterator);
@@ -585,9 +640,9 @@ static PyObject *open_handle(PyTypeObject *type, PyObject *arguments, PyObject *
     const char *path, *stage;
     unsigned options;
 
-    if (p == NULL ||
-            !PyArg_ParseTuple(arguments, "ysIO!O!OO", &path, &stage, &options, &PyType_Type,
-                    &p->types.message, &PyType_Type, &p->types.barrier, &p->explain, &p->wake)) {
+    if (p == NULL || !PyArg_ParseTuple(arguments, "ysIOO!O!OO", &path, &stage, &options,
+                             &p->types.kept, &PyType_Type, &p->types.message, &PyType_Type,
+                             &p->types.barrier, &p->explain, &p->wake)) {
         Py_XDECREF((PyObject *)p);
         return NULL;
     }
@@ -642,6 +697,7 @@ static PyObject *close_peers(struct peers *p, PyObject *arguments)
     } else {
         p->base.is_closed = true;
         weft_peers_shut_down(p->c, ending | WEFT_ENDING_FREE_MESSAGES);
+        loans_collect();
     }
     Py_RETURN_NONE;
 }
@@ -682,6 +738,7 @@ static PyObject *serve(struct peers *p, PyObject *Py_UNUSED(nothing))
     NATIVE_EXCLUSIVE(p->handle);
     int fd = weft_peers_serve(p->c).fd;
 
+    loans_collect();
     if (PyErr_Occurred() != NULL || !wake_tasks(p->handle)) {
         return NULL;
     }
@@ -747,8 +804,8 @@ static PyMethodDef methods[] = {
         {"cancel", (PyCFunction)cancel, METH_NOARGS, NULL},
         {"forget_losses", (PyCFunction)forget_losses, METH_NOARGS, NULL},
         {"list", (PyCFunction)list_peers, METH_VARARGS, NULL},
-        {"try_send", NATIVE_FAST(try_send_object), NULL},
-        {"send", (PyCFunction)send_bytes, METH_VARARGS, NULL},
+        {"try_send", NATIVE_FAST(try_send), NULL},
+        {"send", (PyCFunction)send_record, METH_VARARGS, NULL},
         {"fan_out", (PyCFunction)fan_out, METH_VARARGS, NULL},
         {"flush", (PyCFunction)flush, METH_O, NULL},
         {NULL, NULL, 0, NULL},

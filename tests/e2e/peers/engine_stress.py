@@ -134,13 +134,13 @@ def exits(count):
 
 def use_and_misuse(peers, record, rounds):
     wrong_calls = [
-        lambda: peers.send_to(0, record), lambda: peers.send_to(1, [record]),
+        lambda: peers.send_to(0, record), lambda: peers.send_to(1, [record, 7]),
         lambda: peers.send_to(1, "\ud800"), lambda: peers.recv("soon"), lambda: peers.recv(0),
         lambda: peers.owner([], record), lambda: peers.owner([1], None), lambda: peers.list(9, 0),
         lambda: peers.fan_out_barrier([1], -1), lambda: peers.flush(record)]
     for number in range(rounds):
         for _ in range(33):
-            for value in record, "text", memoryview(record):
+            for value in record, "text", [memoryview(record), record]:
                 peers.send_to(peers.owner([1], record), value)
         peers.fan_out_barrier(peers.list(), number)
         while peers.recv().kind != "barrier":

@@ -76,6 +76,31 @@ def views_of(values: Iterable[Any], what: str, limit: int) -> list[memoryview]:
     return views
 
 
+class Parts:
+    """The views of a record, which is one value or a list of them. The end of a `with` block
+    releases the views, so that the program can close or resize its buffers even after an error."""
+
+    def __init__(self, record: object, limit: int) -> None:
+        self._views: list[memoryview] = []
+        try:
+            if isinstance(record, (list, tuple)):
+                for part in record:
+                    self._views.append(view_of(part, "a part of the record", limit))
+                check_size(sum(map(len, self._views)), "the record", limit)
+            else:
+                self._views.append(view_of(record, "the record", limit))
+        except BaseException:
+            self.__exit__()
+            raise
+
+    def __enter__(self) -> list[memoryview]:
+        return self._views
+
+    def __exit__(self, *_: object) -> None:
+        for view in self._views:
+            view.release()
+
+
 def _exact_size(size: int) -> str:
     for unit, name in (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"):
         if size % unit == 0:

@@ -84,7 +84,7 @@ def options_of(align: bool, watch: bool, pace: bool, send_only: bool) -> int:
 class Handle(BoundToProcess):
     native: _native.Peers  # This exists only once the handle is being connected.
 
-    def __init__(self, path: str, stage: str, options: int) -> None:
+    def __init__(self, path: str, stage: str, options: int, copy: bool) -> None:
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", check_text(stage)) or stage == "laminar":
             raise ValueError(f"the stage is {stage!r}, but its name must have 1 to 64 characters "
                              "from A-Z a-z 0-9 . _ - and must not be laminar")
@@ -93,14 +93,15 @@ class Handle(BoundToProcess):
                             "threads or asyncio instead")
         self._path, self._stage = path, stage
         self._options = options
+        self._kept = None if copy else _native.Kept
         self._pid = 0  # The process that has connected the handle.
         self.is_closed = False
 
     def connect(self, peers: object, wake: Optional[Callable[[int], None]] = None) -> None:
         """Opens the handle without waiting. `peers` is the object that the program holds."""
-        self.native = _native.Peers(os.fsencode(self._path), self._stage, self._options, Message,
-                                    Barrier, functools.partial(_explain, self._path, os.getpid()),
-                                    wake)
+        self.native = _native.Peers(os.fsencode(self._path), self._stage, self._options, self._kept,
+                                    Message, Barrier,
+                                    functools.partial(_explain, self._path, os.getpid()), wake)
         self._pid = os.getpid()
         left_to_parent.add(self)
         weakref.finalize(peers, self._drop).atexit = False
