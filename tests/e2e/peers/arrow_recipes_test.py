@@ -5,7 +5,7 @@ import datetime
 import importlib
 import math
 import os
-import pathlib
+import subprocess
 import sys
 
 import weft
@@ -30,7 +30,7 @@ class ArrowRecipes(ClusterTest):
         self.pa = importlib.import_module("pyarrow")
 
     def open_peers(self, count):
-        self.handles = [weft.connect(node.socket).peers("orders", align=True)
+        self.handles = [weft.connect(node.socket).peers("orders", align=True, copy=False)
                         for node in self.cluster.start(count)]
         for peers in self.handles:
             self.addCleanup(peers.close)
@@ -112,18 +112,30 @@ class ArrowRecipes(ClusterTest):
         with self.assertRaisesRegex(SystemExit, "node 2 has another schema"):
             self.shuffle(self.handles[0], batch)
 
-    def test_csv_files_are_read_by_column_name_and_must_fit_the_schema(self):
+    def run_totals(self, nodes, files):
+        """Runs a copy of totals.py on each node. Returns their exit codes and all their output."""
         code = saved_file("docs/recipes/arrays-and-tables.md", "totals.py")
-        folder = pathlib.Path(self.path("totals.py", code)).parent
-        node = self.cluster.node(1).start()
-        environment = {"WEFT_NODE_SOCKET": node.socket, "WEFT_GROUP_SIZE": "1",
-                       "PYTHONPATH": f"{PYTHON_LIBRARY}:{ROOT}/build/readers"}
-        (folder / "1.csv").write_text("customer,cents\n007,1\n")
-        for text, exit_code, output in [("cents,day,customer\n2,1,007\n", 0, "007 3\n"),
-                                        ("customer,price\n007,2\n", 1, "Column 'cents'")]:
-            (folder / "2.csv").write_text(text)
-            with open(folder / "log", "wb") as log:
-                program = self.start_process([sys.executable, "totals.py", "1.csv", "2.csv"],
-                                             environment, cwd=folder, stdout=log, stderr=log)
-            self.assertEqual(program.wait(LIMIT_S), exit_code, (folder / "log").read_text())
-            self.assertIn(output, (folder / "log").read_text())
+        script = self.path("totals.py", code.replace("COPIES = 3", f"COPIES = {len(nodes)}"))
+        paths = [self.path(f"{number}.csv", text) for number, text in enumerate(files)]
+        programs = [self.start_process(
+            [sys.executable, script, *paths],
+            {"WEFT_NODE_SOCKET": node.socket,
+             "PYTHONPATH": f"{PYTHON_LIBRARY}:{ROOT}/build/readers"},
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT) for node in nodes]
+        output = "".join(program.communicate(timeout=LIMIT_S)[0].decode() for program in programs)
+        return {program.returncode for program in programs}, output
+
+    def test_csv_files_are_read_by_column_name_and_must_fit_the_schema(self):
+        nodes = self.cluster.start(1)
+        for text, exit_code, expected in [("cents,day,customer\n2,1,007\n", 0, "007 3\n"),
+                                          ("customer,price\n007,2\n", 1, "Column 'cents'")]:
+            exit_codes, output = self.run_totals(nodes, ["customer,cents\n007,1\n", text])
+            self.assertEqual(exit_codes, {exit_code}, output)
+            self.assertIn(expected, output)
+
+    def test_tables_that_exceed_a_record_and_the_queues_give_the_right_totals(self):
+        names = [f"{number:0500}" for number in range(20)]
+        text = "customer,cents\n" + "".join(f"{name},1\n" for name in names) * 4000
+        exit_codes, output = self.run_totals(self.cluster.start(2), [text, text])
+        self.assertEqual(exit_codes, {0}, output)
+        self.assertCountEqual(output.splitlines(), [f"{name} 8000" for name in names])
