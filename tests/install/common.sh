@@ -33,7 +33,7 @@ run_first_program() {
     awk '/^```/ { is_python = /python$/ && !blocks++; next } is_python' README.md \
         >"$directory/hello.py"
     quietly env -C "$directory" timeout 300 "$1" dev -S "$directory/socket" -- "${@:2}" hello.py
-    expect greetings 9 "$(grep --count '^hello from node' "$work/log")"
+    expect greetings 9 "$(grep --count '^hello from member' "$work/log")"
 }
 
 # run_embedded_copies CIPHER PYTHON...: runs three copies of a program that contains its node,

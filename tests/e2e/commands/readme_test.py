@@ -38,7 +38,7 @@ class Readme(dev_test.DevTest):
     def test_each_copy_of_the_first_program_prints_three_greetings(self):
         output = self.shell("weft dev -- python3 -B hello.py 2> errors.txt | sort")
         self.assertEqual(output.splitlines(),
-                         [f"hello from node {node}" for node in (1, 2, 3) for _ in range(3)])
+                         [f"hello from member {rank}" for rank in range(3) for _ in range(3)])
 
     def test_quick_start_can_be_repeated_on_a_terminal(self):
         count = block("weft recv") + "until (($(jobs -pr | wc -l) == 1)); do sleep 0.1; done\n"
@@ -79,4 +79,4 @@ class Readme(dev_test.DevTest):
                                "--mount-proc", "bash", "-ec", script, names[i]) for i in names]
         for machine in machines:
             self.await_text(machine, "finished")
-            self.assertEqual(len(set(re.findall(r"hello from node \d+", machine.said()))), 3)
+            self.assertEqual(len(set(re.findall(r"hello from member \d+", machine.said()))), 3)
