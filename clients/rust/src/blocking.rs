@@ -13,13 +13,14 @@
 //! # Ok(()) }
 //! ```
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::sync::Arc;
 
+use crate::loans::Offer;
 pub use crate::monitor::Watch;
-use crate::peers::{Handle, Inbox, finished};
+use crate::peers::{Handle, Inbox};
 pub use crate::request::Node;
-use crate::{Barrier, Message, Options};
+use crate::{Barrier, Message, Options, OwnedMessage};
 
 impl Node {
     /// Makes this program the node's peer in `stage`, whose name has the characters `A-Za-z0-9._-`.
@@ -30,7 +31,7 @@ impl Node {
     pub fn open(&self, stage: &str, options: Options) -> io::Result<(Sender, Receiver)> {
         let (handle, inbox) = Handle::open(self.path()?, stage, options)?;
         handle.caller().set_timeout(options.open_timeout_ms());
-        let id = finished(handle.caller().id())?;
+        let id = handle.call(|caller| caller.id())?;
         handle.caller().set_timeout(options.timeout_ms);
         let sender = Sender { handle: handle.clone(), id };
         Ok((sender, Receiver { handle, inbox }))
@@ -65,7 +66,7 @@ impl Sender {
     /// Waits until the stage has at least `wait` peers, including this one, and returns the ids of
     /// all its peers in ascending order.
     pub fn list(&self, wait: usize) -> io::Result<Vec<u64>> {
-        finished(self.handle.caller().list(wait))
+        self.handle.call(|caller| caller.list(wait))
     }
 
     /// Sends a copy of a record of up to 16 MiB to a peer, which may be this one.
@@ -75,7 +76,47 @@ impl Sender {
     /// seconds for an absent peer, and then fails with [`NotFound`](io::ErrorKind::NotFound).
     #[inline]
     pub fn send_to(&self, node: u64, record: &[u8]) -> io::Result<()> {
-        finished(self.handle.caller().send_to(node, record))
+        self.handle.call(|caller| caller.send_to(node, record))
+    }
+
+    /// Works like [`send_to`](Sender::send_to), for one record that consists of these parts. It
+    /// saves you the copy that would join them.
+    #[inline]
+    pub fn send_vectored(&self, node: u64, parts: &[IoSlice<'_>]) -> io::Result<()> {
+        self.handle.call(|caller| caller.send_vectored(node, parts))
+    }
+
+    /// Works like [`send_vectored`](Sender::send_vectored), but takes the owners of the parts, such
+    /// as `Vec<u8>`, `Bytes` or Arrow's `Buffer`. An embedded node sends a record of 16 KiB or more
+    /// to another node without copying it, unless its parts are smaller than 1 KiB on average.
+    ///
+    /// The owners are dropped when the record has been copied or the receiving node has stored it,
+    /// and at the latest before a successful flush or the close of the peer returns. After an
+    /// error, they are dropped at once, so keep clones if you want to try again.
+    ///
+    /// Their destructors run in any call of this peer or on a background thread, and never under a
+    /// lock of Weft. They should not wait. If one panics there, only the panic hook reports it.
+    ///
+    /// ```
+    /// use weft::{blocking::Node, Options, OwnedMessage};
+    ///
+    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/cluster.rs"));
+    /// # fn main() -> std::io::Result<()> {
+    /// # let _cluster = Cluster::start_as_default();
+    /// let (tx, mut rx) = Node::new().open("columns", Options::new())?;
+    /// tx.send_owned(tx.id(), vec![vec![1; 64], vec![2; 65_536]])?;
+    /// let Some((_, OwnedMessage::Record(record))) = rx.recv_owned()? else { panic!() };
+    /// tx.flush()?;
+    /// drop((tx, rx));
+    /// assert_eq!(record[63..65], [1, 2]);
+    /// # Ok(()) }
+    /// ```
+    pub fn send_owned<B>(&self, node: u64, parts: Vec<B>) -> io::Result<()>
+    where
+        B: AsRef<[u8]> + Send + 'static,
+    {
+        let mut offer = Offer::new(parts, &self.handle.ledger)?;
+        self.handle.call(|caller| caller.send_owned(node, &mut offer))
     }
 
     /// Sends a barrier to each of the nodes, after the records that were sent to that node.
@@ -92,7 +133,7 @@ impl Sender {
     /// your list. After an error, `unsent` contains the nodes that still lack the barrier.
     pub fn fan_out_barrier(&self, unsent: &mut Vec<u64>, barrier: Barrier) -> io::Result<()> {
         let nodes = unsent.clone();
-        finished(self.handle.caller().fan_out_barrier(&nodes, barrier, unsent))
+        self.handle.call(|caller| caller.fan_out_barrier(&nodes, barrier, unsent))
     }
 
     /// Transmits the buffered records now, instead of up to 2 ms later. This does not wait.
@@ -109,7 +150,9 @@ impl Sender {
     /// been lost. Each *thread* that has sent is told of a loss once, whichever clone it uses. The
     /// next send to each peer opens a new stream, so do not flush after every record.
     pub fn flush(&self) -> io::Result<()> {
-        finished(self.handle.caller().flush())
+        self.handle.call(|caller| caller.flush())?;
+        self.handle.ledger.wait_until_settled();
+        Ok(())
     }
 
     /// Ends the pause of one sender that [alignment](Options::align) has paused.
@@ -125,7 +168,7 @@ impl Sender {
     /// Removes this peer from the list, and asks its senders to finish. It can still send to
     /// others. Then receive until the result is `None`, and flush, so that no message is lost.
     pub fn leave(&self) -> io::Result<()> {
-        finished(self.handle.caller().leave())
+        self.handle.call(|caller| caller.leave())
     }
 
     /// Gives up the exchange on purpose, as a query does that has enough rows. The other peers get
@@ -155,8 +198,15 @@ impl Receiver {
     /// The result is `None` only after [`Sender::leave`], when the last message has been read.
     #[inline]
     pub fn recv(&mut self) -> io::Result<Option<(u64, Message<'_>)>> {
-        finished(self.inbox.recv(self.handle.caller()))?;
+        self.handle.call(|caller| self.inbox.recv(caller))?;
         Ok(self.inbox.unread().next())
+    }
+
+    /// Works like [`recv`](Receiver::recv), but returns a message that the program owns. An
+    /// embedded node hands over a large [`Record`](crate::Record) without copying it.
+    #[inline]
+    pub fn recv_owned(&mut self) -> io::Result<Option<(u64, OwnedMessage)>> {
+        self.handle.call(|caller| self.inbox.recv_owned(caller))
     }
 
     /// Returns up to 256 messages that have already arrived, and does not wait.
@@ -166,7 +216,7 @@ impl Receiver {
     pub fn drain_available(
         &mut self,
     ) -> io::Result<impl ExactSizeIterator<Item = (u64, Message<'_>)>> {
-        finished(self.inbox.drain(self.handle.caller()))?;
+        self.handle.call(|caller| self.inbox.drain(caller))?;
         Ok(self.inbox.unread())
     }
 }

@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, Id, coop};
 
 use crate::peers::{Caller, Handle, finished};
-use crate::sys;
+use crate::{loans, sys};
 
 /// The calls of a task are charged to tokio's budget in batches of this size.
 const BATCH_CALLS: u8 = 8;
@@ -107,8 +107,9 @@ struct Driver {
 
 impl Driver {
     fn poll(&self, cx: &mut std::task::Context<'_>) -> Poll<()> {
-        while ready!(self.poll_serve(cx)).is_some() {
-            self.notify_woken(); // A waker may drop the peer, so this runs without the lock.
+        // A waker or the owner of a loan may drop the peer, so both run without the lock.
+        while ready!(loans::collect(|| self.poll_serve(cx))).is_some() {
+            self.notify_woken();
         }
         Poll::Ready(())
     }
@@ -289,7 +290,8 @@ impl Task {
     #[inline]
     fn call<T>(&mut self, call: impl FnOnce(Caller<'_>) -> T) -> T {
         // SAFETY: `raw` is a task of this handle, and `&mut self` keeps it open and exclusive.
-        let result = call(unsafe { Caller::of_task(self.raw, &self.shared().handle) });
+        let caller = unsafe { Caller::of_task(self.raw, &self.shared().handle) };
+        let result = loans::collect(|| call(caller));
         self.shared().driver.notify_woken();
         result
     }

@@ -17,6 +17,7 @@ fn c_type(rust: &str) -> String {
         "c_uint" => "unsigned".into(),
         "c_char" | "c_int" | "c_short" | "c_void" => rust[2..].into(),
         "weft_wake_function" => "weft_wake_function *".into(),
+        "Option<weft_release_function>" => "weft_release_function *".into(),
         "Option<weft_log_function>" => "weft_log_function *".into(),
         _ => format!("struct {rust}"),
     }

@@ -16,22 +16,30 @@ pub const LIMIT: Duration = Duration::from_secs(60);
 pub fn start_either(size: u64) -> Cluster {
     #[cfg(feature = "embedded")]
     if std::env::var_os("TEST_EMBEDDED").is_some() {
-        let mut cluster = Cluster::start(0);
-        for id in 1..=size {
-            let settings = weft::Settings::loopback()
-                .set("node.id", id)
-                .set("node.socket", cluster.socket(id).display())
-                .set("cluster.seed", cluster.seed.as_deref().unwrap_or_default())
-                .set("gossip.interval", "100ms")
-                .set("gossip.phi", 100)
-                .set("log.level", "error");
-            let node = weft::blocking::Node::start(settings).unwrap();
-            cluster.seed.get_or_insert(node.gossip_address().to_string());
-            cluster.embedded.push(Box::new(node));
-        }
-        return cluster;
+        return start_embedded(size);
     }
     Cluster::start(size)
+}
+
+#[cfg(feature = "embedded")]
+pub fn start_embedded(size: u64) -> Cluster {
+    let mut cluster = Cluster::start(0);
+    (1..=size).for_each(|id| embed_node(&mut cluster, id));
+    cluster
+}
+
+#[cfg(feature = "embedded")]
+pub fn embed_node(cluster: &mut Cluster, id: u64) {
+    let settings = weft::Settings::loopback()
+        .set("node.id", id)
+        .set("node.socket", cluster.socket(id).display())
+        .set("cluster.seed", cluster.seed.as_deref().unwrap_or_default())
+        .set("gossip.interval", "100ms")
+        .set("gossip.phi", 100)
+        .set("log.level", "error");
+    let node = weft::blocking::Node::start(settings).unwrap();
+    cluster.seed.get_or_insert(node.gossip_address().to_string());
+    cluster.embedded.push(Box::new(node));
 }
 
 /// Options with which a test fails instead of hanging.
