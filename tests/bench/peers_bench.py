@@ -8,7 +8,7 @@ python must be beside the program. The groups are the kinds of connection, and Z
 where Weft encrypts. The group "eight" is an unencrypted mesh of eight peers, and all other groups
 have three. The group "unencrypted" also draws its rates in peers.svg, beside the program. The
 group "service" runs peers/service.py instead, on weft.aio and on zmq.asyncio. The rows "embedded"
-run the same C programs with a node inside each, and the rows "lending" also lend and keep their
+run the same programs with a node inside each, and the rows "lending" also lend and keep their
 large records.
 """
 
@@ -158,7 +158,7 @@ class Mesh:
         name, tuning = SYSTEMS[system]
         command = [self.folder / name]
         if load.language == "Python":
-            command = [sys.executable, SOURCES / "mesh.py", name,
+            command = [sys.executable, SOURCES / "mesh.py", name.replace("embedded", "peers"),
                        "words" if load is WORD_COUNT else "records"]
         env = {**self.env, **tuning, "STAGE": secrets.token_hex(8)}
         places = [{"WEFT_NODE_SOCKET": node.socket} for node in self.nodes]
@@ -207,7 +207,8 @@ class Mesh:
             systems += ["bare TCP"] + ["tuned ZeroMQ"] * (load.record_bytes >= 64 << 10)
             if load.records == 0:
                 systems.append("receiving thread")
-        if self.group != "delayed" and load.language == "C":
+        # Python's extension contains its own libsodium, so its cipher may not be that of the group.
+        if self.group == "unencrypted" or (self.group != "delayed" and load.language == "C"):
             systems += ["embedded"] + ["lending"] * (load.record_bytes >= 16 << 10)
         self.node_costs = []  # The seconds in which a node sends a gigabyte and receives another.
         results = [[self.measure(system, load) for system in systems] for _ in range(turns)]
@@ -226,13 +227,13 @@ class Mesh:
             limit = 8 / statistics.median(self.node_costs)
             rows.tell(f"{name}, limit of one node", limit, "Gbit/s")
         for system, (others, other_costs) in zip(systems[2:], baselines[1:]):
-            if system == "embedded":
+            if system == "embedded" and load.language == "C":
                 rows.compare(f"{name}, embedded", units[0], "separate node", others, rates)
                 rows.compare(f"{name}, embedded, processor", units[1], "separate node", other_costs,
                              costs)
-            elif system == "lending":
-                rows.compare(f"{name}, lending", units[0], "ZeroMQ", others, baselines[0][0])
-                rows.compare(f"{name}, lending, processor", units[1], "ZeroMQ", other_costs,
+            elif system in ("embedded", "lending"):
+                rows.compare(f"{name}, {system}", units[0], "ZeroMQ", others, baselines[0][0])
+                rows.compare(f"{name}, {system}, processor", units[1], "ZeroMQ", other_costs,
                              baselines[0][1])
             elif system == "receiving thread":
                 rows.compare(f"{name}, {system}", units[0], "one thread", others, rates)
@@ -259,12 +260,15 @@ class ServiceMesh(Mesh):
         name, tuning = SYSTEMS[system]
         env = {**self.env, **tuning, "STAGE": secrets.token_hex(8)}
         ports = [self.ports()[0] for _ in self.nodes]
+        places = [{"WEFT_NODE_SOCKET": node.socket} for node in self.nodes]
+        if name == "embedded":
+            places = self.new_embedded_cluster()
+        command = [sys.executable, SOURCES / "service.py", name.replace("embedded", "peers")]
         with contextlib.ExitStack() as stack:
             copies = [
-                start(stack, [sys.executable, SOURCES / "service.py", name, load.front, node.number,
-                              load.padding_bytes], stdout=subprocess.PIPE, text=True,
-                      env={**env, "WEFT_NODE_SOCKET": node.socket, "HTTP_PORT": port})
-                for node, port in zip(self.nodes, ports)]
+                start(stack, [*command, load.front, node.number, load.padding_bytes],
+                      stdout=subprocess.PIPE, text=True, env={**env, **place, "HTTP_PORT": port})
+                for node, place, port in zip(self.nodes, places, ports)]
             processes = copies + [node.process for node in self.nodes if name == "peers"]
             figures = subprocess.check_output(
                 [sys.executable, SOURCES / "service_clients.py", str(load.clients), ",".join(ports),
@@ -274,7 +278,7 @@ class ServiceMesh(Mesh):
                 for copy in copies:
                     copy.send_signal(number)
             engines, *snapshots = zip(*(copy.stdout.read().splitlines() for copy in copies))
-        assert set(engines) == {"extension" if system == "Weft" else name}, engines
+        assert set(engines) == {"zeromq" if name == "zeromq" else "extension"}, engines
         self.check_snapshots(system, snapshots)
         return tuple(map(float, figures.split()))
 
@@ -288,13 +292,14 @@ class ServiceMesh(Mesh):
         assert any(asked), f"{system} has taken no snapshot under load"
 
     def compare(self, load, turns):
-        systems = "Weft", "ZeroMQ"
+        systems = "Weft", "embedded", "ZeroMQ"
         results = [[self.measure(system, load) for system in systems] for _ in range(turns)]
-        extension, zeromq = (tuple(zip(*column)) for column in zip(*results))
-        name = f"asyncio service, {load.name}"
-        figures = (name, "req/s"), (f"{name}, p99", "ms"), (f"{name}, processor", "us")
-        for (row, unit), values, baselines in zip(figures, extension, zeromq):
-            rows.compare(row, unit, "zmq.asyncio", values, baselines)
+        separate, embedded, zeromq = (tuple(zip(*column)) for column in zip(*results))
+        for suffix, columns in ("", separate), (", embedded", embedded):
+            name = f"asyncio service, {load.name}{suffix}"
+            figures = (name, "req/s"), (f"{name}, p99", "ms"), (f"{name}, processor", "us")
+            for (row, unit), values, baselines in zip(figures, columns, zeromq):
+                rows.compare(row, unit, "zmq.asyncio", values, baselines)
 
 
 def loads_of(group):

@@ -1,5 +1,8 @@
 """mesh.c in Python. The first argument is the system, "peers" or "zeromq". The second is
-"records", or "words" for a word count in which each round sends RECORDS words to their owners."""
+"records", or "words" for a word count in which each round sends RECORDS words to their owners.
+
+With LENDING, a peer sends each record as its stamp and a constant body, and receives without a
+copy."""
 
 import collections
 import contextlib
@@ -10,15 +13,17 @@ import sys
 import time
 import zlib
 
-import weft
 import zmq
+from local_node import local_node
 
 SELF, BYTES, RECORDS, ROUNDS, NODE_PID = map(int, sys.argv[3:])
 COUNTS_WORDS, NODES = sys.argv[2] == "words", (1, 2, 3)
+LENDING = "LENDING" in os.environ
 OTHERS = [n for n in NODES if n != SELF]
 STAMP = struct.Struct("=QQ")
 BODY = (bytes(range(251)) * (BYTES // 251 + 1))[:max(BYTES - STAMP.size, 0)]
-record = bytearray(STAMP.size) + BODY
+stamped = bytearray(STAMP.size) + (b"" if LENDING else BODY)
+record = [stamped, BODY] if LENDING else stamped
 sent, received, barriers = [0] * 4, [0] * 4, [0] * 4
 
 
@@ -34,7 +39,7 @@ def on_message(message):
 
 class OverPeers:
     def __init__(self):
-        self.peers = weft.connect().peers(os.environ["STAGE"])
+        self.peers = local_node().peers(os.environ["STAGE"], copy=not LENDING)
         self.nodes = self.peers.list(wait=3)
         self.send, self.close = self.peers.send_to, self.peers.flush
 
@@ -142,7 +147,7 @@ def count_words(rounds):
 
 
 def send_record(to):
-    STAMP.pack_into(record, 0, SELF, sent[to])
+    STAMP.pack_into(stamped, 0, SELF, sent[to])
     transport.send(to, record)
     sent[to] += 1
 

@@ -16,6 +16,7 @@ import zlib
 
 import weft.aio
 import zmq.asyncio
+from local_node import local_node
 
 SYSTEM, FRONT, SELF, PADDING = sys.argv[1], sys.argv[2], int(sys.argv[3]), bytes(int(sys.argv[4]))
 NODES = [1, 2, 3]
@@ -29,7 +30,7 @@ QUESTION, ANSWER = 0, 1
 
 class OverPeers:
     async def open(self):
-        node = await weft.aio.connect()
+        node = await weft.aio.connect(local_node().path)
         self.peers = node.peers(os.environ["STAGE"], align=True)
         await self.peers.list(wait=len(NODES))
         self.engine, self.send, self.resume = (
