@@ -305,9 +305,9 @@ void show_members(struct json_object *answer, const struct columns_style *style,
             {{"PHI", true, 3}, "phi", NULL},
             {{"SHUFFLE", false, 4}, "shuffle_addr", NULL},
             {{"GOSSIP", false, 0}, "gossip_addr", NULL},
-            {{"SYN", false, 2}, "protocol", NULL},
+            {{"PROTOCOL", false, 2}, "protocol", NULL},
             {{"VERSION", false, 5}, "version", NULL},
-            {{"KEYS", true, 1}, "keys", NULL},
+            {{"ENTRIES", true, 1}, "keys", NULL},
             {{"ZONE", false, 0}, "zone", NULL},
     };
     bool has_zones = false;
@@ -560,8 +560,8 @@ static void cell_ids(struct columns *c, struct json_object *stage, const char *f
 static const struct table_column peers_shown[] = {
         {{"PEER", true, 0}, "id", NULL},
         {{"ADDRESS", false, 0}, "addr", NULL},
-        {{"DIALECT", false, 0}, "dialect", NULL},
-        {{"WAY", false, 0}, "direction", NULL},
+        {{"PROTOCOL", false, 0}, "dialect", NULL},
+        {{"DIRECTION", false, 0}, "direction", NULL},
         {{"STATE", false, 0}, "state", NULL},
         {{"QUEUED", true, 0}, "queued_bytes", NULL},
         {{"UNCONFIRMED", true, 0}, "unconfirmed_records", NULL},
@@ -672,9 +672,10 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
             "rounds\n"
             "           members  {live} live, {dead} dead[, {deaths} "
             "deaths][, {resets} resets]\n"
-            "           sent     {sent.packets} packets, {sent.bytes}; Syns: {syns_sent.v0} in v0, "
+            "           sent     {sent.packets} packets, {sent.bytes}; requests: {syns_sent.v0} in "
+            "v0, "
             "{syns_sent.v1} in v1\n"
-            "           received {received.packets} packets, {received.bytes}; Syns: "
+            "           received {received.packets} packets, {received.bytes}; requests: "
             "{syns_received.v0} in v0, {syns_received.v1} in v1\n");
     put_dropped(json_field(answer, "gossip"), out);
     show_template(out, json_field(answer, "gossip.encryption"), "[encryption key {key}\n]");
@@ -687,7 +688,8 @@ void show_info(struct json_object *answer, const struct columns_style *style, FI
     put_checkpoint(json_field(answer, "checkpoint"), out);
     put_commits(json_field(answer, "commits"), out);
     show_template(out, answer,
-            "memory     {memory.queued_bytes} queued of {memory.budget_bytes}; keys of others "
+            "memory     {memory.queued_bytes} queued of {memory.budget_bytes}; KV entries of "
+            "others "
             "{memory.remote_bytes} of {memory.max_remote_bytes}\n"
             "loop       longest turn {loop.longest_turn_us}, latest round {loop.latest_round_ms} "
             "late\n");
@@ -778,7 +780,7 @@ static void add_entry(struct columns *c, struct bytes row, uint8_t *buffer)
 static void put_entries(struct bytes json, const struct columns_style *style, FILE *out)
 {
     static const struct column columns[] = {
-            {"NODE", true, 0}, {"VERSION", true, 0}, {"KEY", false, 0}, {"VALUE", false, 0}};
+            {"NODE", true, 0}, {"VERSION", true, 0}, {"NAME", false, 0}, {"VALUE", false, 0}};
     uint8_t *buffer = xmalloc(json.size + 1);
     struct columns c;
     struct json_walk rows;

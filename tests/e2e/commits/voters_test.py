@@ -343,7 +343,7 @@ class OneVoter(VotersTest):
 class Zones(VotersTest):
     def assert_critical(self, node, *zones):
         table = node.run("members", text=True).stdout
-        self.assertRegex(table, r"KEYS +ZONE\n")
+        self.assertRegex(table, r"ENTRIES +ZONE\n")
         self.assertEqual(re.findall("Losing (.*) would stop commits", table), list(zones))
         self.assertIn(f"}} {int(bool(zones))}", re.search(
             r"^weft_zone_critical.*", ask(node, "GET", "/metrics").text, re.M).group())

@@ -75,7 +75,7 @@ static const struct question questions[] = {
                 0,
                 "[{\"node\":\"12\",\"key\":\"p:a\",\"value\":\"x\\u001by\","
                 "\"version\":\"3\"}]",
-                0, "NODE  VERSION  KEY  VALUE\n  12        3  p:a  x\\x1by\n", ""},
+                0, "NODE  VERSION  NAME  VALUE\n  12        3  p:a   x\\x1by\n", ""},
         {"health", "{\"cmd\":\"health\"}", 1,
                 "{\"healthy\":false,\"state\":\"joining\","
                 "\"reason\":\"no seed has answered\"}",

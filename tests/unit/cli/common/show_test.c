@@ -152,11 +152,11 @@ TEST(a_member_with_missing_fields_is_a_complete_row)
 {
     show(show_members, members, &plain);
     assert_string_equal(text, "ID  NAME      STATE   LIVE  HEARD    PHI  SHUFFLE         GOSSIP  "
-                              "        SYN  VERSION  KEYS\n"
+                              "        PROTOCOL  VERSION  ENTRIES\n"
                               " 1  a         active  yes    self      -  127.0.0.1:7742  "
-                              "127.0.0.1:7741  -    0.1.0       9\n"
+                              "127.0.0.1:7741  -         0.1.0          9\n"
                               " -  stranger  dead    no    6.2 s  12.50  -               "
-                              "127.0.0.1:9000  v0   -           0\n");
+                              "127.0.0.1:9000  v0        -              0\n");
 }
 
 static const char info[] = "{\"id\":\"1\",\"name\":\"a\",\"cluster\":\"default\","
@@ -188,12 +188,12 @@ TEST(info_omits_empty_sections_and_counters)
     assert_contains(text, "node       1 a, active for 1m 01s\n");
     assert_contains(text, "members  2 live, 0 dead, 3 resets\n");
     assert_contains(text, "127.0.0.1:7741, plain, protocol auto, ");
-    assert_contains(text, "sent     1,204 packets, 2.0 KiB; Syns: 12 in "
+    assert_contains(text, "sent     1,204 packets, 2.0 KiB; requests: 12 in "
                           "v0, 1,190 in v1\n");
-    assert_contains(text, "received 1 packets, 1 B; Syns: 1 in v0, 0 in "
+    assert_contains(text, "received 1 packets, 1 B; requests: 1 in v0, 0 in "
                           "v1\n");
     assert_contains(text, "dropped  3 foreign_cluster, 1,000 junk\n");
-    assert_contains(text, "memory     0 B queued of 128.0 MiB; keys of "
+    assert_contains(text, "memory     0 B queued of 128.0 MiB; KV entries of "
                           "others 0 B of 64.0 MiB\n");
     assert_null(strstr(text, "truncated"));
     assert_null(strstr(text, "hello"));
