@@ -13,8 +13,9 @@ from commands_test import ROOT, machine, needs_of, read_steps
 
 OUTSIDE_DOCS = ["README.md", "clients/c/README.md", "clients/python/README.md",
                 "tests/docs/procedures.txt"]
-# These pages need Rust or a server. tests/install/rust, ./dev interop and s3_test.py run them.
-TESTED_ELSEWHERE = {"rust", "laminardb", "s3"}
+# These pages need Rust, a server or Docker. tests/install/rust, ./dev interop, s3_test.py and
+# compose_test.py run them.
+TESTED_ELSEWHERE = {"rust", "laminardb", "s3", "compose"}
 
 
 def name_of(page: pathlib.Path) -> str:
