@@ -110,8 +110,8 @@ size_t weft_embedded_count_peers(const struct weft_embedded *node);
 /* Makes the node leave its cluster, as SIGTERM does with `weft run`, and frees it. This waits for
  * at most node.stop_timeout and one second, and is quick if all handles have been closed. A handle
  * that is still open fails as it does when a separate node stops, and must still be closed. If a
- * signal handler has interrupted a call of a peer, this function does not wait, and frees nothing.
- * In a forked child, it does nothing. */
+ * signal handler has interrupted a call of a peer or a group, this function does not wait, and
+ * frees nothing. In a forked child, it does nothing. */
 void weft_embedded_stop(struct weft_embedded *node);
 
 /* Works like weft_embedded_stop, but does not wait for the handles that are still open, in any

@@ -4,6 +4,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -150,19 +151,20 @@ static size_t wait_for_keys(const struct port *port, uint64_t *keys, int timeout
     return found;
 }
 
-static void wait_for_sockets(struct port *port, int wake_fd, uint64_t until_ms)
+static bool wait_for_sockets(struct port *port, int wake_fd, uint64_t until_ms)
 {
     if (!port->has_waker && wake_fd >= 0) {
         struct epoll_event event = {.events = WAKER_INPUT};
 
         port->has_waker = epoll_ctl(port->fd, EPOLL_CTL_ADD, wake_fd, &event) == 0;
     }
-    if (!port->has_waker) {
+    if (!port->has_waker && wake_fd >= 0) {
         until_ms = MIN(until_ms, client_now_ms() + PORT_BLIND_MS);
     }
     if (port->ready_count == 0) {
         port->ready_count = wait_for_keys(port, port->ready, client_remaining_ms(until_ms));
     }
+    return true;
 }
 
 static size_t poll_sockets(void *owner, uint64_t *keys, size_t capacity)
@@ -177,6 +179,64 @@ static size_t poll_sockets(void *owner, uint64_t *keys, size_t capacity)
     memcpy(keys, port->ready, count * sizeof(*keys));
     port->ready_count = 0;
     return count;
+}
+
+/* --- the socket of a single port, which is the port's own descriptor --- */
+
+static enum port_outcome connect_single(void *owner, struct port_connection *c, struct error *err)
+{
+    struct port *port = owner;
+    enum port_outcome outcome = open_socket(port->path, &port->fd, err);
+
+    c->fd = port->fd;
+    port->events = POLLIN;
+    return outcome;
+}
+
+static void close_single(void *owner, const struct port_connection *c)
+{
+    const struct port *port = owner;
+
+    if (port->process == getpid()) {
+        (void)shutdown(c->fd, SHUT_RDWR);
+    }
+}
+
+static void watch_single(void *owner, const struct port_connection *c, unsigned events)
+{
+    struct port *port = owner;
+
+    (void)c;
+    port->events = (events & PORT_READABLE) != 0 ? POLLIN : 0;
+    if ((events & PORT_WRITABLE) != 0) {
+        port->events |= POLLOUT;
+    }
+}
+
+/* A read that finds nothing costs no more than asking. */
+static size_t poll_single(void *owner, uint64_t *keys, size_t capacity)
+{
+    (void)owner;
+    assert(capacity > 0);
+    keys[0] = 0;
+    return 1;
+}
+
+static bool wait_for_single(struct port *port, int wake_fd, uint64_t until_ms)
+{
+    struct pollfd fds[] = {{port->fd, port->events, 0}, {wake_fd, POLLIN, 0}};
+
+    return poll(fds, COUNT_OF(fds), client_remaining_ms(until_ms)) != 0;
+}
+
+static struct weft_poll describe_single(const struct port *port, bool is_due)
+{
+    struct weft_poll what = {port->fd, port->events};
+
+    if (is_due) {
+        what.events |= POLLOUT;
+    }
+    return what;
 }
 
 /* --- shared memory --- */
@@ -368,22 +428,36 @@ void port_init(struct port *port)
             .unmap = unmap_area};
 }
 
-bool port_open(struct port *port, const char *path)
+/* Stores the path, and returns the same as a port_open_function. */
+static int try_embedded(struct port *port, const char *path)
 {
     port_open_function *open = open_embedded;
-    int result = 0;
 
     port->path = strdup(path);
     if (port->path == NULL) {
-        return false;
+        return -1;
     }
-    if (open != NULL) {
-        result = open(port);
-    }
-    if (result == 0) {
+    return open == NULL ? 0 : open(port);
+}
+
+bool port_open(struct port *port, const char *path)
+{
+    if (try_embedded(port, path) == 0) {
         port->fd = epoll_create1(EPOLL_CLOEXEC);
     }
     return port->fd >= 0;
+}
+
+bool port_open_single(struct port *port, const char *path)
+{
+    port->is_single = true;
+    port->io.connect = connect_single;
+    port->io.close = close_single;
+    port->io.watch = watch_single;
+    port->io.poll = poll_single;
+    port->wait = wait_for_single;
+    port->describe = describe_single;
+    return try_embedded(port, path) >= 0;
 }
 
 void port_close(struct port *port)

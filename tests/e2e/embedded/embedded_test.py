@@ -9,23 +9,12 @@ import time
 import weft
 from support import BUILD
 from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
+from support.embedded import environment_of, unstarted_nodes
 from support.machine import needs
 from support.peers import records
 from support.ports import free_port
 
 EXACT_HEAP = {"GLIBC_TUNABLES": "glibc.malloc.tcache_count=0:glibc.malloc.arena_max=1"}
-
-
-def environment_of(*nodes):
-    """Returns the variables with which embed.c starts these nodes of a cluster."""
-    env = {}
-    for node in nodes:
-        for name in "gossip.bind", "shuffle.bind":
-            if node.settings[name].endswith(":0"):
-                node.settings[name] = f"127.0.0.1:{free_port()}"
-        settings = {**node.settings, "cluster.new": "yes", "cluster.seed": ",".join(node.seeds)}
-        env[f"EMBED_{node.number}"] = " ".join(f"{k}={v}" for k, v in settings.items())
-    return env
 
 
 class Programs(ClusterTest):
@@ -36,10 +25,7 @@ class Programs(ClusterTest):
 
     def run_peers(self, name, embedded, **settings):
         """Runs a file of tests/e2e/peers/c on three nodes, of which the last ones are embedded."""
-        seed = f"127.0.0.1:{free_port()}"
-        settings |= {"seeds": [seed], "log.level": "error"}
-        nodes = [self.cluster.node(1, **settings, **{"gossip.bind": seed}),
-                 self.cluster.node(2, **settings), self.cluster.node(3, **settings)]
+        nodes = unstarted_nodes(self.cluster, 3, **settings)
         for node in nodes[:3 - embedded]:
             node.start()
         self.run_file("peers_c", name, **environment_of(*nodes[3 - embedded:]),
@@ -55,6 +41,9 @@ class InC(Programs):
 
     def test_visits(self):
         self.run_file("embedded_c", "visits")
+
+    def test_groups(self):
+        self.run_file("embedded_c", "groups")
 
     def test_example(self):
         seed = f"127.0.0.1:{free_port()}"

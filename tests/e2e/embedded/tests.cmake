@@ -15,7 +15,8 @@ target_link_libraries(servant PRIVATE embed)
 add_executable(embedded_example ${PROJECT_SOURCE_DIR}/docs/examples/embedded.c)
 target_link_libraries(embedded_example PRIVATE weft_flags libweft_embedded)
 
-# The tests of peers start the nodes that their environment asks for.
+# The tests of peers and the members of groups start the nodes that their environment asks for.
 target_link_libraries(peers_c PRIVATE embed)
+target_link_libraries(member PRIVATE embed)
 add_dependencies(peers_c embedded_c servant embedded_example)
 add_dependencies(bench libweft_embedded)

@@ -2,9 +2,9 @@
 
 import subprocess
 
-from embedded.embedded_test import environment_of
 from support import ROOT
 from support.cluster import LIMIT_S, ClusterTest
+from support.embedded import environment_of
 
 FLAGS = ["-g", "-fsanitize=thread"]
 EMBED = f"{ROOT}/tests/e2e/embedded/embed.c"

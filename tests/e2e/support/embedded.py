@@ -1,4 +1,4 @@
-"""Nodes inside the test's own process, for the classes that share a cluster."""
+"""Nodes inside a C program that is linked with embed.c, or inside the test's own process."""
 
 import logging
 import os
@@ -7,6 +7,26 @@ import weft
 
 from support.cluster import Cluster, Node
 from support.ports import free_port
+
+
+def unstarted_nodes(cluster, count, **settings):
+    """Returns the nodes 1 to `count`, whose seed is the first of them."""
+    addresses = [f"127.0.0.1:{free_port()}" for _ in range(count)]
+    return [cluster.node(number, seeds=addresses[:1], **{"log.level": "error", **settings},
+                         **{"gossip.bind": address})
+            for number, address in enumerate(addresses, 1)]
+
+
+def environment_of(*nodes):
+    """Returns the variables with which embed.c starts these nodes of a cluster."""
+    env = {}
+    for node in nodes:
+        for name in "gossip.bind", "shuffle.bind":
+            if node.settings[name].endswith(":0"):
+                node.settings[name] = f"127.0.0.1:{free_port()}"
+        settings = {**node.settings, "cluster.new": "yes", "cluster.seed": ",".join(node.seeds)}
+        env[f"EMBED_{node.number}"] = " ".join(f"{k}={v}" for k, v in settings.items())
+    return env
 
 
 class OwnProcess:
