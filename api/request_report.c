@@ -1,13 +1,9 @@
 #include "api/request_report.h"
 
-#include <stddef.h>
-
 #include "base/text/write_json.h"
 
-#define FIELD(member, kind)                                                                        \
-    .name = #member, .type = (kind), .offset = offsetof(struct request_report, member)
-#define PROGRESS(member, kind)                                                                     \
-    .name = #member, .type = (kind), .offset = offsetof(struct request_report, progress.member)
+#define FIELD(member, kind) ROW_FIELD(request_report, member, #member, kind)
+#define PROGRESS(member, kind) ROW_FIELD(request_report, progress.member, #member, kind)
 
 enum {
     KEPT = ROW_STATUS | ROW_INFO | ROW_SUMMARY,

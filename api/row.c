@@ -16,22 +16,21 @@ const struct row_field *row_next(const struct row_field **table, unsigned uses)
     return NULL;
 }
 
-struct bytes *row_text(const void *row, const struct row_field *field)
+void *row_member(const void *row, const struct row_field *field)
 {
-    assert(field->type == ROW_TEXT);
     return (void *)((uintptr_t)row + field->offset);
 }
 
-bool *row_flag(const void *row, const struct row_field *field)
+struct bytes *row_text(const void *row, const struct row_field *field)
 {
-    assert(field->type == ROW_FLAG);
-    return (void *)((uintptr_t)row + field->offset);
+    assert(field->type == ROW_TEXT);
+    return row_member(row, field);
 }
 
 uint64_t *row_number(const void *row, const struct row_field *field)
 {
-    assert(field->type != ROW_TEXT && field->type != ROW_FLAG);
-    return (void *)((uintptr_t)row + field->offset);
+    assert(field->type > ROW_FLAG);
+    return row_member(row, field);
 }
 
 static bool may_be_unknown(const struct row_field *field)
@@ -43,6 +42,12 @@ bool row_has(const void *row, const struct row_field *field)
 {
     if (field->type == ROW_TEXT) {
         return row_text(row, field)->size > 0;
+    }
+    if (field->type == ROW_NAME || field->type == ROW_FLAG) {
+        return *(const char *)row_member(row, field) != 0;
+    }
+    if (field->type == ROW_ID || field->type == ROW_CODE) {
+        return *row_number(row, field) != 0;
     }
     return !may_be_unknown(field) || *row_number(row, field) != ROW_UNKNOWN;
 }

@@ -77,6 +77,13 @@ bool json_flag(struct json_object *object, const char *name)
     return json_object_is_type(field, json_type_boolean) && json_object_get_boolean(field);
 }
 
+uint64_t json_digits(struct json_object *object, const char *name)
+{
+    uint64_t number;
+
+    return bytes_to_u64(json_text(object, name), &number) ? number : 0;
+}
+
 size_t json_count(struct json_object *array)
 {
     return json_object_is_type(array, json_type_array) ? json_object_array_length(array) : 0;

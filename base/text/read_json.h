@@ -23,6 +23,9 @@ struct bytes json_text(struct json_object *object, const char *name);
 uint64_t json_number(struct json_object *object, const char *name);
 bool json_flag(struct json_object *object, const char *name);
 
+/* Returns a number that is written as a string of digits. */
+uint64_t json_digits(struct json_object *object, const char *name);
+
 /* Return the length of an array and its item at index `i`, or 0 and NULL for any other value. */
 size_t json_count(struct json_object *array);
 struct json_object *json_item(struct json_object *array, size_t i);

@@ -134,7 +134,7 @@ static void try_sample(struct bytes json)
         const char *name = sample->stages[i].name;
 
         assert(shuffle_wire_is_stage(bytes_text(name)));
-        assert(sample_find(sample, name) == &sample->stages[i]);
+        assert(sample_find(sample, bytes_text(name)) == &sample->stages[i]);
     }
     sample_free(sample);
 }

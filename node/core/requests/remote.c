@@ -11,7 +11,6 @@
 #include "node/monitor/stages/answer_json.h"
 #include "node/monitor/stages/backlog_gossip_json.h"
 #include "node/monitor/stages/gather.h"
-#include "node/monitor/stages/groups_json.h"
 #include "node/monitor/stages/summary_json.h"
 #include "node/monitor/sampling/sampling.h"
 
@@ -143,7 +142,7 @@ static void answer_client(
         *all = *all != NULL ? *all : monitor_answer(n, view, name, NULL);
         c->wait = LOCAL_WAIT_NONE;
         node_answer(n, client, c->wait_call, 0, true, bytes_text(*all));
-    } else if (stage == NULL && monitor_groups_find(view, name) == view->groups_count) {
+    } else if (stage == NULL && monitor_view_find_group(view, name) == NULL) {
         node_end_waiting(n, client, 1, report_unknown_stage(view, name));
     } else {
         node_end_waiting(n, client, 0, monitor_answer(n, view, name, stage));

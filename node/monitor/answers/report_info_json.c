@@ -11,6 +11,7 @@
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/sampling/sample_json.h"
+#include "node/monitor/stages/answer_json.h"
 #include "shuffle/link/info.h"
 #include "shuffle/peers/progress.h"
 
@@ -232,19 +233,11 @@ static void add_proposer(struct json_object *object, const struct commit_log *lo
 
 static void add_voters(struct json_object *object, const struct node *n)
 {
-    const struct commit_roster *roster = &n->commit.decided.roster;
-    struct json_object *rows;
     struct error why;
 
-    json_add_digits_or_null(object, "history", roster->history);
+    json_add_digits_or_null(object, "history", n->commit.decided.roster.history);
     add_proposer(object, &n->commit.decided.log);
-    rows = json_add_array(object, "voters");
-    for (size_t i = 0; i < roster->voters_count; i++) {
-        struct json_object *row = json_append_object(rows);
-
-        json_add_digits(row, "id", roster->voters[i].id);
-        json_add_flag(row, "present", commit_voter_is_present(&n->commit, &roster->voters[i]));
-    }
+    monitor_add_voters(object, n);
     json_add_text_or_null(object, "voters_obstacle",
             commit_keeper_rule_is_required(&n->commit, &why) ? why.text : "");
 }
@@ -379,21 +372,10 @@ static bool add_health(struct json_object *object, const struct node *n, struct 
 /* The verdict comes from the latest sample, so that a probe never waits for other nodes. */
 static void add_stage_verdict(struct json_object *object, const struct node *n, struct bytes name)
 {
-    const struct sample *sample = n->sampling.latest;
-    size_t count = sample_count_current(sample, n->now_ms);
-    const char *state = "";
-    const char *cause = NULL;
+    const struct sample_stage *stage = sample_find(sample_current(n), name);
 
-    for (size_t i = 0; i < count; i++) {
-        const struct sample_stage *stage = &sample->stages[i];
-
-        if (bytes_equal_text(name, stage->name)) {
-            state = monitor_state_name(stage->state);
-            cause = stage->cause;
-        }
-    }
-    json_add_text_or_null(object, "stage_state", state);
-    json_add_text_or_null(object, "stage_cause", cause != NULL ? cause : "");
+    json_add_text_or_null(object, "stage_state", stage != NULL ? monitor_states[stage->state] : "");
+    json_add_bytes_or_null(object, "stage_cause", stage != NULL ? stage->cause : bytes_text(""));
 }
 
 char *report_health(const struct node *n, struct bytes stage, bool *is_healthy)

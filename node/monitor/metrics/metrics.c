@@ -488,7 +488,7 @@ static void put_stage_state(struct page *p, const char *stage, enum monitor_stat
 {
     for (enum monitor_state s = MONITOR_IDLE; s <= MONITOR_STALLED; s++) {
         put_series(p, "{cluster=\"%s\",stage=\"%s\",state=\"%s\"} %d", p->cluster, stage,
-                monitor_state_name(s), state == s);
+                monitor_states[s], state == s);
     }
 }
 
@@ -496,19 +496,17 @@ static void put_stage_state(struct page *p, const char *stage, enum monitor_stat
  * not exported, because its states may have ended long ago. */
 static void put_stage_states(struct page *p, const struct node *n)
 {
-    const struct sample *sample = n->sampling.latest;
-    size_t count = sample_count_current(sample, n->now_ms);
+    const struct sample *sample = sample_current(n);
 
     put_family(p, "stage_state",
             "1 for the state that weft stages shows for the stage. All nodes report the same one.");
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < sample->stages_count; i++) {
         put_stage_state(p, sample->stages[i].name, sample->stages[i].state);
     }
     for (size_t i = 0; i < n->incidents.count; i++) {
         const struct node_incident *row = &n->incidents.items[i];
 
-        if (node_is_failing_group(n, row) &&
-                (count == 0 || sample_find(sample, row->stage) == NULL)) {
+        if (node_is_failing_group(n, row) && sample_find(sample, bytes_text(row->stage)) == NULL) {
             put_stage_state(p, row->stage, MONITOR_FAILING);
         }
     }
@@ -518,12 +516,11 @@ static void put_stage_states(struct page *p, const struct node *n)
 
 static void put_stuck_peers(struct page *p, const struct node *n)
 {
-    const struct sample *sample = n->sampling.latest;
-    size_t count = sample_count_current(sample, n->now_ms);
+    const struct sample *sample = sample_current(n);
 
     put_family(
             p, "stage_peer_stuck", "1 for one peer of the stage that is unresponsive or blocking.");
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < sample->stages_count; i++) {
         const struct sample_stage *stage = &sample->stages[i];
 
         if (stage->stuck_peer != 0) {
@@ -536,7 +533,7 @@ static void put_stuck_peers(struct page *p, const struct node *n)
     }
     put_family(p, "stage_stuck_seconds",
             "How long the present stall of the stage's peers, or of one of them, has lasted.");
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < sample->stages_count; i++) {
         if (sample->stages[i].stuck_ms != ROW_UNKNOWN) {
             put_series(p, "{cluster=\"%s\",stage=\"%s\"} %.15g", p->cluster, sample->stages[i].name,
                     (double)sample->stages[i].stuck_ms / 1e3);

@@ -54,11 +54,7 @@ static void record_crashes(struct node *n, const char *stage, uint64_t began_ms,
     struct error program;
 
     node_add_crashes(n, stage, began_ms, count, end);
-    if (end->signal != 0) {
-        (void)error_set(&ending, 0, " with signal %" PRIu64, end->signal);
-    } else if (end->exit_code != 0) {
-        (void)error_set(&ending, 0, " with exit code %" PRIu64, end->exit_code);
-    }
+    node_describe_ending(end->exit_code, end->signal, &ending);
     node_crash_log_add(n, describe_program(stage, "this node", &program), count, ending.text);
 }
 

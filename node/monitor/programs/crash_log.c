@@ -1,11 +1,10 @@
 #include "node/monitor/programs/crash_log.h"
 
+#include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "base/array.h"
 #include "base/text/format.h"
-#include "base/xmalloc.h"
 
 #define OTHER_PROGRAMS "another program"
 
@@ -25,14 +24,18 @@ struct node_crash_log_entry {
     bool is_logged; /* The first crash has been logged. */
 };
 
+void node_describe_ending(uint64_t exit_code, uint64_t signal, struct error *text)
+{
+    if (signal != 0) {
+        error_append(text, " with signal %" PRIu64, signal);
+    } else if (exit_code != 0) {
+        error_append(text, " with exit code %" PRIu64, exit_code);
+    }
+}
+
 static struct node_crash_log_entry *find(const struct node_crash_log *log, const char *program)
 {
-    for (size_t i = 0; i < log->count; i++) {
-        if (strcmp(log->items[i].program, program) == 0) {
-            return &log->items[i];
-        }
-    }
-    return NULL;
+    return array_find_text(log->items, log->count, sizeof(*log->items), bytes_text(program));
 }
 
 static struct node_crash_log_entry *find_or_add(struct node *n, const char *program)
@@ -45,8 +48,7 @@ static struct node_crash_log_entry *find_or_add(struct node *n, const char *prog
         entry = find(log, program);
     }
     if (entry == NULL) {
-        log->items = xreallocarray(log->items, log->count + 1, sizeof(*entry));
-        entry = &log->items[log->count++];
+        entry = ARRAY_PUSH(log->items, log->count);
         *entry = (struct node_crash_log_entry){.due_ms = n->now_ms + LAUNCHER_WAIT_MS};
         (void)snprintf(entry->program, sizeof(entry->program), "%s", program);
     }

@@ -15,6 +15,9 @@ enum {
     NODE_CRASH_LOG_MAX = 32,
 };
 
+/* Appends, for example, " with signal 9" to a text, or nothing if both numbers are 0. */
+void node_describe_ending(uint64_t exit_code, uint64_t signal, struct error *text);
+
 /* Adds `count` crashes. `ending` describes the latest one, as in " with signal 9", and may be
  * empty. With a count of 0, only the ending is replaced. */
 void node_crash_log_add(struct node *n, const char *program, uint64_t count, const char *ending);

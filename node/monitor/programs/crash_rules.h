@@ -57,10 +57,18 @@ bool node_is_open_crash(const struct node *n, const struct node_incident *crash)
 /* True if the row belongs to a group whose latest failure is open, or ends a loop. */
 bool node_is_failing_group(const struct node *n, const struct node_incident *row);
 
+/* The crashes of one program. The age, the code and the signal are those of the latest crash. */
 struct node_crash_total {
     uint64_t crashes;
+    uint64_t age_ms;
+    uint64_t exit_code; /* 0 if it is unknown. */
+    uint64_t signal; /* 0 if there was none. */
     bool is_loop;
 };
+
+/* Adds a row to the total. The latest crash must be added first. */
+void node_add_to_total(
+        const struct node *n, const struct node_incident *crash, struct node_crash_total *total);
 
 /* Adds up the rows whose node_latest_crash is `latest`. For any other row, the total is 0. */
 struct node_crash_total node_sum_crashes(const struct node *n, const struct node_incident *latest);

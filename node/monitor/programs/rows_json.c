@@ -1,6 +1,5 @@
 #include "node/monitor/programs/rows_json.h"
 
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,17 +7,19 @@
 
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
+#include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
 #include "shuffle/report.h"
 
-#define SOURCE(member, kind)                                                                       \
-    .name = #member, .type = (kind), .offset = offsetof(struct source_row, member)
-#define STAGE(member)                                                                              \
-    .name = #member, .type = ROW_COUNT, .offset = offsetof(struct shuffle_stage_info, member)
+#define SOURCE(member, kind) ROW_FIELD(source_row, member, #member, kind)
+#define STAGE(member) ROW_FIELD(shuffle_stage_info, member, #member, ROW_COUNT)
 
 enum {
     GATHERED = ROW_SUMMARY | ROW_ANSWER,
 };
+
+const char *const node_source_states[] = {
+        "stopped", "ended", "failed", "crashed", "running", "standby", NULL};
 
 /* Ages are not gossiped, so that the KV entry changes only when a source does. */
 const struct row_field rows_source_fields[] = {
@@ -27,11 +28,11 @@ const struct row_field rows_source_fields[] = {
         {SOURCE(node, ROW_ID), .uses = ROW_GOSSIP | GATHERED},
         {SOURCE(records, ROW_COUNT), .uses = ROW_ANSWER},
         {SOURCE(ended, ROW_FLAG), .uses = ROW_ANSWER},
-        {SOURCE(state, ROW_TEXT), .uses = ROW_GOSSIP | GATHERED},
+        {SOURCE(state, ROW_WORD), .uses = ROW_GOSSIP | GATHERED, .words = node_source_states},
         {SOURCE(error, ROW_TEXT), .uses = ROW_GOSSIP | GATHERED},
         {SOURCE(error_ms, ROW_AGE), .uses = GATHERED},
-        {SOURCE(generation, ROW_ID), .uses = ROW_GOSSIP},
-        {SOURCE(number, ROW_ID), .uses = ROW_GOSSIP},
+        {SOURCE(generation, ROW_DIGITS), .uses = ROW_GOSSIP},
+        {SOURCE(number, ROW_DIGITS), .uses = ROW_GOSSIP},
         {.name = NULL},
 };
 
@@ -69,13 +70,23 @@ static void write_field(const struct row_field *field, const void *row, struct j
     case ROW_TEXT:
         json_add_bytes_or_null(object, field->name, *row_text(row, field));
         break;
+    case ROW_NAME:
+        json_add_text_or_null(object, field->name, row_member(row, field));
+        break;
+    case ROW_WORD:
+        json_add_text(object, field->name, field->words[*(unsigned *)row_member(row, field)]);
+        break;
     case ROW_FLAG:
-        json_add_flag(object, field->name, *row_flag(row, field));
+        json_add_flag(object, field->name, row_has(row, field));
+        break;
+    case ROW_DIGITS:
+        json_add_digits(object, field->name, *row_number(row, field));
         break;
     case ROW_ID:
         json_add_digits_or_null(object, field->name, *row_number(row, field));
         break;
     case ROW_COUNT:
+    case ROW_CODE:
     case ROW_NUMBER:
     case ROW_AGE:
         json_add_number_or_null(object, field->name, row_has(row, field), *row_number(row, field));
@@ -83,7 +94,7 @@ static void write_field(const struct row_field *field, const void *row, struct j
     }
 }
 
-void rows_write(
+struct json_object *rows_write(
         const struct row_field *table, unsigned uses, const void *row, struct json_object *object)
 {
     bool writes_null = (uses & ROW_ONLY_KNOWN) == 0;
@@ -94,6 +105,19 @@ void rows_write(
             write_field(field, row, object);
         }
     }
+    return object;
+}
+
+static bool read_word(const struct row_field *field, struct bytes word, unsigned *value)
+{
+    assert(field->size == sizeof(*value));
+    for (unsigned i = 0; field->words[i] != NULL; i++) {
+        if (bytes_equal_text(word, field->words[i])) {
+            *value = i;
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool read_field(const struct row_field *field, void *row, struct json_object *object)
@@ -104,12 +128,20 @@ static bool read_field(const struct row_field *field, void *row, struct json_obj
     case ROW_TEXT:
         *row_text(row, field) = json_string(value);
         break;
+    case ROW_NAME:
+        return rows_copy_name(json_string(value), row_member(row, field), field->size);
+    case ROW_WORD:
+        return read_word(field, json_string(value), row_member(row, field));
     case ROW_FLAG:
-        *row_flag(row, field) = json_flag(object, field->name);
+        *(bool *)row_member(row, field) = json_flag(object, field->name);
         break;
-    case ROW_ID:
+    case ROW_DIGITS:
         return bytes_to_u64(json_string(value), row_number(row, field));
+    case ROW_ID:
+        *row_number(row, field) = json_digits(object, field->name);
+        break;
     case ROW_COUNT:
+    case ROW_CODE:
         *row_number(row, field) = json_number(object, field->name);
         break;
     case ROW_NUMBER:
@@ -133,14 +165,39 @@ bool rows_read(const struct row_field *table, unsigned uses, void *row, struct j
     return is_valid;
 }
 
+void rows_copy_texts(const struct row_field *table, void *row, size_t size_max)
+{
+    for (const struct row_field *field = table; field->name != NULL; field++) {
+        if (field->type == ROW_TEXT) {
+            struct bytes *text = row_text(row, field);
+            size_t size = bytes_shorten_utf8(*text, size_max).size;
+
+            *text = size == 0 ? bytes_text("")
+                              : bytes_of(memcpy(xcalloc(1, size + 1), text->data, size), size);
+        }
+    }
+}
+
+void rows_free_texts(const struct row_field *table, const void *row)
+{
+    for (const struct row_field *field = table; field->name != NULL; field++) {
+        if (field->type == ROW_TEXT && row_has(row, field)) {
+            free((void *)(uintptr_t)row_text(row, field)->data);
+        }
+    }
+}
+
+bool rows_copy_name(struct bytes name, char *out, size_t capacity)
+{
+    bool is_valid = name.size < capacity && bytes_is_utf8(name);
+
+    (void)format_shortened(is_valid ? name : bytes_text(""), out, capacity);
+    return is_valid;
+}
+
 void rows_add_optional(struct json_object *object, const char *name, uint64_t number)
 {
     json_add_number_or_null(object, name, number != ROW_UNKNOWN, number);
-}
-
-uint64_t rows_read_optional(struct json_object *object, const char *name)
-{
-    return json_field(object, name) == NULL ? ROW_UNKNOWN : json_number(object, name);
 }
 
 bool rows_append(struct json_object *array, struct json_object *object, size_t *room)

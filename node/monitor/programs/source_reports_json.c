@@ -16,20 +16,6 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/exactly_once/named_source.h"
 
-const char *node_source_state_name(enum node_source_state state)
-{
-    static const char *const names[] = {
-            [NODE_SOURCE_STOPPED] = "stopped",
-            [NODE_SOURCE_ENDED] = "ended",
-            [NODE_SOURCE_FAILED] = "failed",
-            [NODE_SOURCE_CRASHED] = "crashed",
-            [NODE_SOURCE_RUNNING] = "running",
-            [NODE_SOURCE_STANDBY] = "standby",
-    };
-
-    return names[state];
-}
-
 /* --- reading --- */
 
 static bool holds_name(const struct node_source *source)
@@ -365,7 +351,7 @@ static struct source_row row_of(const struct node *n, const struct node_source *
     return (struct source_row){.stage = bytes_text(source->stage),
             .name = bytes_text(source->name),
             .node = source->node,
-            .state = bytes_text(node_source_state_name(state_of(n, source))),
+            .state = state_of(n, source),
             .error = bytes_text(source->error),
             .error_ms =
                     source->error[0] != '\0' ? n->now_ms - source->failing_since_ms : ROW_UNKNOWN,
@@ -380,8 +366,7 @@ static struct json_object *write_row(struct source_row row, enum row_use use)
     /* A row begins with these two fields even if the source has no name. */
     json_add_bytes(object, "stage", row.stage);
     json_add_bytes(object, "name", row.name);
-    rows_write(rows_source_fields, use | ROW_ONLY_KNOWN, &row, object);
-    return object;
+    return rows_write(rows_source_fields, use | ROW_ONLY_KNOWN, &row, object);
 }
 
 void node_add_source_rows(struct json_object *rows, const struct node *n)
@@ -398,7 +383,7 @@ void node_add_source_rows(struct json_object *rows, const struct node *n)
             struct source_row row = {.stage = bytes_text(s->stage->name),
                     .name = bytes_text(s->name->text),
                     .node = n->options.id,
-                    .state = bytes_text(node_source_state_name(NODE_SOURCE_STANDBY)),
+                    .state = NODE_SOURCE_STANDBY,
                     .error_ms = ROW_UNKNOWN};
 
             (void)json_object_array_add(rows, write_row(row, ROW_SUMMARY));

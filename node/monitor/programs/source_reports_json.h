@@ -33,18 +33,6 @@ enum {
     NODE_SOURCE_LOSS_MS = 600000,
 };
 
-/* The states of a source, in ascending order of precedence when nodes disagree. */
-enum node_source_state {
-    NODE_SOURCE_STOPPED,
-    NODE_SOURCE_ENDED,
-    NODE_SOURCE_FAILED, /* A source that held no name has exited with an error. */
-    NODE_SOURCE_CRASHED,
-    NODE_SOURCE_RUNNING,
-    NODE_SOURCE_STANDBY,
-};
-
-const char *node_source_state_name(enum node_source_state state);
-
 /* Handles the request `source_status`. The names in the request must be valid. */
 void node_store_source_status(struct node *n, const struct request *r);
 

@@ -14,34 +14,57 @@ enum {
     ENVELOPE_BYTES = 128, /* This is enough for everything in a sample except its stages. */
 };
 
+#define STAGE(member, kind) ROW_FIELD(sample_stage, member, #member, kind), .uses = ROW_SAMPLE
+#define FIGURE(member)                                                                             \
+    ROW_FIELD(sample_stage, figures.member, #member, ROW_NUMBER), .uses = ROW_SAMPLE
+
+const struct row_field sample_stage_fields[] = {
+        {STAGE(name, ROW_NAME)},
+        {STAGE(state, ROW_WORD), .words = monitor_states},
+        {STAGE(summary, ROW_TEXT)},
+        {STAGE(cause, ROW_TEXT)},
+        {STAGE(stuck_peer, ROW_ID)},
+        {STAGE(is_peer_blocking, ROW_FLAG)},
+        {STAGE(stuck_ms, ROW_AGE)},
+        {STAGE(counters_id, ROW_DIGITS)},
+        {STAGE(records_in, ROW_COUNT)},
+        {STAGE(records_out, ROW_COUNT)},
+        {FIGURE(batches)},
+        {FIGURE(bytes)},
+        {FIGURE(waiting_records)},
+        {FIGURE(processed_per_minute)},
+        {FIGURE(wait_percent)},
+        {FIGURE(alignment_ms)},
+        {.name = NULL},
+};
+
 void sample_free(struct sample *sample)
 {
     for (size_t i = 0; sample != NULL && i < sample->stages_count; i++) {
-        free(sample->stages[i].cause);
-        free(sample->stages[i].summary);
+        rows_free_texts(sample_stage_fields, &sample->stages[i]);
     }
     free(sample);
 }
 
-/* A stage begins with its name, so this function compares both stages and names. */
-static int compare_names(const void *a, const void *b)
+/* A stage begins with its name. */
+static int compare_to_name(const void *name, const void *stage)
 {
-    return strcmp(a, b);
+    return bytes_compare(*(const struct bytes *)name, bytes_text(stage));
 }
 
-const struct sample_stage *sample_find(const struct sample *sample, const char *name)
+const struct sample_stage *sample_find(const struct sample *sample, struct bytes name)
 {
     return sample == NULL ? NULL
-                          : bsearch(name, sample->stages, sample->stages_count,
-                                    sizeof(sample->stages[0]), compare_names);
+                          : bsearch(&name, sample->stages, sample->stages_count,
+                                    sizeof(sample->stages[0]), compare_to_name);
 }
 
-size_t sample_count_current(const struct sample *sample, uint64_t now_ms)
+const struct sample *sample_current(const struct node *n)
 {
-    if (sample == NULL || now_ms - sample->taken_ms > SAMPLE_EXPIRY_MS) {
-        return 0;
-    }
-    return sample->stages_count;
+    static const struct sample empty = {.stages_count = 0};
+    const struct sample *latest = n->sampling.latest;
+
+    return latest == NULL || n->now_ms - latest->taken_ms > SAMPLE_EXPIRY_MS ? &empty : latest;
 }
 
 /* --- writing --- */
@@ -51,7 +74,7 @@ size_t sample_count_current(const struct sample *sample, uint64_t now_ms)
 static uint64_t stall_age_ms(const struct node *n, const struct monitor_stage *stage)
 {
     const struct sample *previous = n->sampling.latest;
-    const struct sample_stage *before = sample_find(previous, stage->name);
+    const struct sample_stage *before = sample_find(previous, bytes_text(stage->name));
     const struct monitor_verdict *verdict = &stage->verdict;
     uint64_t continued_ms;
 
@@ -62,60 +85,55 @@ static uint64_t stall_age_ms(const struct node *n, const struct monitor_stage *s
     return MAX(verdict->stuck_ms, MIN(continued_ms, verdict->still_ms));
 }
 
-static void write_peers(
-        struct json_object *row, const struct node *n, const struct monitor_stage *stage)
+/* Either number may be ROW_UNKNOWN. */
+static void raise_to(uint64_t *highest, uint64_t number)
+{
+    if (number != ROW_UNKNOWN) {
+        *highest = MAX(row_known_or_zero(*highest), number);
+    }
+}
+
+static void add_peers(
+        struct sample_stage *row, const struct node *n, const struct monitor_stage *stage)
 {
     const struct monitor_peer *stuck = stage->verdict.stuck;
-    uint64_t wait_percent = 0;
-    uint64_t alignment_ms = 0;
-    bool has_aligned = false;
 
     for (size_t i = 0; i < stage->peers_count; i++) {
-        const struct monitor_peer *peer = &stage->peers[i];
-
-        wait_percent = MAX(wait_percent, peer->awaited_percent);
-        alignment_ms = MAX(alignment_ms, peer->alignment_ms);
-        has_aligned |= peer->alignments > 0;
+        raise_to(&row->figures.wait_percent, stage->peers[i].awaited_percent);
+        raise_to(&row->figures.alignment_ms, stage->peers[i].alignment_ms);
     }
     if (stuck != NULL) {
-        json_add_digits(row, "stuck_peer", stuck->node);
-        json_add_flag(row, "is_peer_blocking", stuck->state == PEER_BLOCKING);
+        row->stuck_peer = stuck->node;
+        row->is_peer_blocking = stuck->state == PEER_BLOCKING;
     }
     if (!stage->is_exactly_once) {
-        json_add_number(row, "stuck_ms", stall_age_ms(n, stage));
-    }
-    json_add_number(row, "wait_percent", wait_percent);
-    if (has_aligned) {
-        json_add_number(row, "alignment_ms", alignment_ms);
+        row->stuck_ms = stall_age_ms(n, stage);
     }
 }
 
 static struct json_object *write_stage(const struct node *n, const struct monitor_stage *stage,
         const struct monitor_diagnosis *diagnosis)
 {
-    struct json_object *row = json_object_new_object();
+    const struct request_progress *p = &stage->reported.progress;
+    bool is_fault = monitor_state_is_fault(diagnosis->state);
+    bool has_backlog = monitor_knows_backlog(stage);
+    struct sample_stage row = {.state = diagnosis->state,
+            .summary = bytes_text(is_fault ? diagnosis->summary : ""),
+            .cause = bytes_text(is_fault || stage->peers_count > 0 ? diagnosis->cause : ""),
+            .stuck_ms = ROW_UNKNOWN,
+            .counters_id = stage->counters_id,
+            .records_in = stage->total.records_in,
+            .records_out = stage->total.records_out,
+            .figures = {has_backlog ? p->batches : ROW_UNKNOWN,
+                    has_backlog ? p->bytes : ROW_UNKNOWN, p->waiting_records,
+                    p->processed_per_minute, ROW_UNKNOWN, ROW_UNKNOWN}};
 
-    json_add_text(row, "name", stage->name);
-    json_add_text(row, "state", monitor_state_name(diagnosis->state));
-    if (monitor_state_is_fault(diagnosis->state)) {
-        json_add_text(row, "summary", diagnosis->summary);
-    }
-    if (monitor_state_is_fault(diagnosis->state) || stage->peers_count > 0) {
-        json_add_text(row, "cause", diagnosis->cause);
-    }
+    memcpy(row.name, stage->name, sizeof(row.name));
     if (stage->peers_count > 0) {
-        write_peers(row, n, stage);
+        add_peers(&row, n, stage);
     }
-    json_add_digits(row, "counters_id", stage->counters_id);
-    json_add_number(row, "records_in", stage->total.records_in);
-    json_add_number(row, "records_out", stage->total.records_out);
-    if (stage->is_exactly_once &&
-            (!stage->has_unknown_backlog || stage->reported.progress.batches > 0)) {
-        json_add_number(row, "batches", stage->reported.progress.batches);
-        json_add_number(row, "bytes", stage->reported.progress.bytes);
-    }
-    rows_write(request_report_fields, ROW_TOTAL | ROW_WORK | ROW_ONLY_KNOWN, &stage->reported, row);
-    return row;
+    return rows_write(
+            sample_stage_fields, ROW_SAMPLE | ROW_ONLY_KNOWN, &row, json_object_new_object());
 }
 
 /* Appends the stages that have a fault, or those that have none, as far as they fit. */
@@ -149,47 +167,9 @@ char *sample_write(const struct node *n, const struct monitor_view *view, size_t
 
 /* --- reading --- */
 
-static bool read_state(struct bytes name, enum monitor_state *state)
+static int compare_names(const void *a, const void *b)
 {
-    for (enum monitor_state s = MONITOR_IDLE; s <= MONITOR_STALLED; s++) {
-        if (bytes_equal_text(name, monitor_state_name(s))) {
-            *state = s;
-            return true;
-        }
-    }
-    return false;
-}
-
-static char *read_cause(struct json_object *row, const char *name)
-{
-    struct bytes cause = bytes_shorten_utf8(json_text(row, name), MONITOR_CAUSE_BYTES);
-
-    return cause.size == 0 ? NULL : memcpy(xcalloc(1, cause.size + 1), cause.data, cause.size);
-}
-
-static bool read_stage(struct json_object *row, struct sample_stage *stage)
-{
-    struct bytes name = json_text(row, "name");
-
-    *stage = (struct sample_stage){.records_in = json_number(row, "records_in"),
-            .records_out = json_number(row, "records_out"),
-            .backlog_batches = rows_read_optional(row, "batches"),
-            .backlog_bytes = rows_read_optional(row, "bytes"),
-            .waiting_records = rows_read_optional(row, "waiting_records"),
-            .processed_per_minute = rows_read_optional(row, "processed_per_minute"),
-            .stuck_ms = rows_read_optional(row, "stuck_ms"),
-            .wait_percent = rows_read_optional(row, "wait_percent"),
-            .alignment_ms = rows_read_optional(row, "alignment_ms")};
-    if (!shuffle_wire_is_stage(name) || !read_state(json_text(row, "state"), &stage->state) ||
-            !bytes_to_u64(json_text(row, "counters_id"), &stage->counters_id)) {
-        return false;
-    }
-    memcpy(stage->name, name.data, name.size);
-    (void)bytes_to_u64(json_text(row, "stuck_peer"), &stage->stuck_peer);
-    stage->is_peer_blocking = json_flag(row, "is_peer_blocking");
-    stage->cause = read_cause(row, "cause");
-    stage->summary = read_cause(row, "summary");
-    return true;
+    return strcmp(a, b);
 }
 
 /* Prometheus rejects a page that contains a series twice. */
@@ -213,7 +193,11 @@ struct sample *sample_read(struct bytes text, uint64_t now_ms)
     sample->taken_ms = now_ms - MIN(json_number(document, "age_ms"), now_ms);
     sample->is_truncated = json_flag(document, "is_truncated");
     for (size_t i = 0; i < count; i++) {
-        if (read_stage(json_item(rows, i), &sample->stages[sample->stages_count])) {
+        struct sample_stage *stage = &sample->stages[sample->stages_count];
+
+        if (rows_read(sample_stage_fields, ROW_SAMPLE, stage, json_item(rows, i)) &&
+                shuffle_wire_is_stage(bytes_text(stage->name))) {
+            rows_copy_texts(sample_stage_fields, stage, MONITOR_CAUSE_BYTES);
             sample->stages_count++;
         }
     }

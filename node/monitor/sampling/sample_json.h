@@ -5,10 +5,7 @@
  * of docs/internals/queries.md, "Samples". */
 #pragma once
 
-#include "node/core/state/state.h"
 #include "node/monitor/stages/diagnose.h"
-#include "node/monitor/stages/view.h"
-#include "shuffle/wire/wire.h"
 
 enum {
     SAMPLE_INTERVAL_MS = 5000,
@@ -16,24 +13,32 @@ enum {
     SAMPLE_EXPIRY_MS = 20000,
 };
 
-struct sample_stage {
-    char name[SHUFFLE_STAGE_MAX + 1];
-    enum monitor_state state;
-    char *cause; /* It may be NULL. Unless the state is a fault, it is only a remark about peers. */
-    char *summary; /* The cause as the list of faults words it, or NULL. */
-    uint64_t stuck_peer; /* The node of a peer that is unresponsive or blocking, or 0. */
-    bool is_peer_blocking;
-    uint64_t counters_id; /* Counters can be compared only between samples with the same id. */
-    uint64_t records_in;
-    uint64_t records_out;
-    uint64_t backlog_batches; /* This number and the following ones may be ROW_UNKNOWN. */
-    uint64_t backlog_bytes;
+/* The figures of a stage that the timeline keeps. Each may be ROW_UNKNOWN. */
+struct sample_figures {
+    uint64_t batches;
+    uint64_t bytes;
     uint64_t waiting_records;
     uint64_t processed_per_minute;
-    uint64_t stuck_ms; /* How long the stage has been stalled, or `stuck_peer` unresponsive. */
     uint64_t wait_percent; /* The largest share of its time that a peer waits for another. */
     uint64_t alignment_ms; /* The longest of the peers' latest alignments. */
 };
+
+struct sample_stage {
+    char name[SHUFFLE_STAGE_MAX + 1];
+    enum monitor_state state;
+    struct bytes cause; /* Unless the state is a fault, it is at most a remark about peers. */
+    struct bytes summary; /* The cause of a fault, as the list of faults words it. */
+    uint64_t stuck_peer; /* The node of a peer that is unresponsive or blocking, or 0. */
+    bool is_peer_blocking;
+    /* How long the stage has been stalled, or `stuck_peer` unresponsive. It may be ROW_UNKNOWN. */
+    uint64_t stuck_ms;
+    uint64_t counters_id; /* Counters can be compared only between samples with the same id. */
+    uint64_t records_in;
+    uint64_t records_out;
+    struct sample_figures figures;
+};
+
+extern const struct row_field sample_stage_fields[];
 
 struct sample {
     uint64_t taken_ms;
@@ -46,10 +51,10 @@ struct sample {
 void sample_free(struct sample *sample);
 
 /* Returns the stage, or NULL if the sample does not contain it or is NULL. */
-const struct sample_stage *sample_find(const struct sample *sample, const char *name);
+const struct sample_stage *sample_find(const struct sample *sample, struct bytes name);
 
-/* Returns the number of stages, or 0 if the sample is NULL or has expired. */
-size_t sample_count_current(const struct sample *sample, uint64_t now_ms);
+/* Returns the node's latest sample, or an empty sample if it has none or that has expired. */
+const struct sample *sample_current(const struct node *n);
 
 /* Diagnoses the stages of a completed view, and returns the text of their sample, which the caller
  * frees. If it would be longer than `bytes_max`, stages are left out, beginning with those that

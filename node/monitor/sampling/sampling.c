@@ -76,14 +76,11 @@ void node_timeline_note_member(
         struct node *n, const struct gossip_member *m, enum timeline_node_change kind)
 {
     struct timeline_node_event event = {.at_ms = (int64_t)n->now_ms, .kind = kind};
-    struct bytes name = node_member_value(m, NODE_NAME_KEY);
 
     if (!gossip_member_node_id(m, &event.node) || (kind == TIMELINE_JOINED && !is_newcomer(n, m))) {
         return;
     }
-    if (name.size > 0 && name.size < sizeof(event.name) && bytes_is_utf8(name)) {
-        memcpy(event.name, name.data, name.size);
-    }
+    (void)rows_copy_name(node_member_value(m, NODE_NAME_KEY), event.name, sizeof(event.name));
     timeline_add_node_event(n->sampling.timeline, &event);
 }
 

@@ -1,6 +1,5 @@
 #include "node/monitor/sampling/timeline_json.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,43 +21,32 @@ void timeline_free(struct timeline *t)
         free(t->series[i]);
     }
     for (size_t i = 0; i < TIMELINE_EVENTS_MAX; i++) {
-        free(t->events[i].cause);
-        free(t->events[i].summary);
+        rows_free_texts(sample_stage_fields, &t->events[i].stage);
     }
     free(t);
 }
 
 /* --- events --- */
 
-static char *copy_cause(const char *text)
-{
-    return text == NULL ? NULL : xmemdup(text, strlen(text) + 1);
-}
-
 static void note_change(struct timeline *t, uint64_t at_ms, const struct sample_stage *stage,
         enum monitor_state previous)
 {
     struct timeline_event *event = &t->events[t->events_count % TIMELINE_EVENTS_MAX];
+    bool is_fault = monitor_state_is_fault(stage->state);
 
-    if (stage->state == previous ||
-            (!monitor_state_is_fault(stage->state) && !monitor_state_is_fault(previous))) {
+    if (stage->state == previous || (!is_fault && !monitor_state_is_fault(previous))) {
         return;
     }
-    free(event->cause);
-    free(event->summary);
-    *event = (struct timeline_event){.at_ms = at_ms, .state = stage->state, .previous = previous};
-    memcpy(event->stage, stage->name, sizeof(event->stage));
-    if (monitor_state_is_fault(stage->state)) {
-        event->cause = copy_cause(stage->cause);
-        event->summary = copy_cause(stage->summary);
-    }
+    rows_free_texts(sample_stage_fields, &event->stage);
+    *event = (struct timeline_event){.at_ms = at_ms, .previous = previous, .stage = *stage};
+    rows_copy_texts(sample_stage_fields, &event->stage, is_fault ? MONITOR_CAUSE_BYTES : 0);
     t->events_count++;
 }
 
 static void add_events(struct timeline *t, const struct sample *before, const struct sample *sample)
 {
     for (size_t i = 0; i < sample->stages_count; i++) {
-        const struct sample_stage *was = sample_find(before, sample->stages[i].name);
+        const struct sample_stage *was = sample_find(before, bytes_text(sample->stages[i].name));
 
         note_change(
                 t, sample->taken_ms, &sample->stages[i], was == NULL ? MONITOR_IDLE : was->state);
@@ -67,7 +55,7 @@ static void add_events(struct timeline *t, const struct sample *before, const st
         struct sample_stage absent = {.state = MONITOR_IDLE};
 
         memcpy(absent.name, before->stages[i].name, sizeof(absent.name));
-        if (sample_find(sample, absent.name) == NULL) {
+        if (sample_find(sample, bytes_text(absent.name)) == NULL) {
             note_change(t, sample->taken_ms, &absent, before->stages[i].state);
         }
     }
@@ -116,7 +104,7 @@ static struct timeline_series *find_idlest(const struct timeline *t, const struc
     struct timeline_series *idlest = NULL;
 
     for (size_t i = 0; i < t->series_count; i++) {
-        const struct sample_stage *stage = sample_find(sample, t->series[i]->name);
+        const struct sample_stage *stage = sample_find(sample, bytes_text(t->series[i]->name));
 
         if ((stage == NULL || stage->state == MONITOR_IDLE) &&
                 (idlest == NULL || t->series[i]->active_ms < idlest->active_ms)) {
@@ -157,10 +145,8 @@ static uint64_t rate_of(uint64_t first, uint64_t last, uint64_t elapsed_ms)
 static struct timeline_point point_of(
         const struct sample *before, const struct sample *sample, const struct sample_stage *stage)
 {
-    const struct sample_stage *was = sample_find(before, stage->name);
-    struct timeline_point point = {sample->taken_ms, ROW_UNKNOWN, ROW_UNKNOWN,
-            stage->backlog_batches, stage->backlog_bytes, stage->waiting_records,
-            stage->processed_per_minute, stage->wait_percent, stage->alignment_ms};
+    const struct sample_stage *was = sample_find(before, bytes_text(stage->name));
+    struct timeline_point point = {sample->taken_ms, ROW_UNKNOWN, ROW_UNKNOWN, stage->figures};
 
     if (before != NULL && was != NULL && was->counters_id == stage->counters_id) {
         uint64_t elapsed_ms = sample->taken_ms - before->taken_ms;
@@ -202,6 +188,7 @@ static struct json_object *list_points(const struct timeline_series *series, uin
 
     for (size_t i = count - MIN(count, TIMELINE_POINTS_MAX); i < count; i++) {
         const struct timeline_point *point = &series->points[i % TIMELINE_POINTS_MAX];
+        const struct sample_figures *figures = &point->figures;
 
         if (now_ms - point->at_ms <= TIMELINE_MS) {
             struct json_object *row = json_append_object(rows);
@@ -209,16 +196,16 @@ static struct json_object *list_points(const struct timeline_series *series, uin
             json_add_number(row, "age_ms", now_ms - point->at_ms);
             rows_add_optional(row, "rate_in", point->rate_in);
             rows_add_optional(row, "rate_out", point->rate_out);
-            rows_add_optional(row, "backlog_batches", point->backlog_batches);
-            rows_add_optional(row, "backlog_bytes", point->backlog_bytes);
-            if (point->processed_per_minute != ROW_UNKNOWN ||
-                    point->waiting_records != ROW_UNKNOWN) {
-                rows_add_optional(row, "waiting_records", point->waiting_records);
-                rows_add_optional(row, "processed_per_minute", point->processed_per_minute);
+            rows_add_optional(row, "backlog_batches", figures->batches);
+            rows_add_optional(row, "backlog_bytes", figures->bytes);
+            if (figures->processed_per_minute != ROW_UNKNOWN ||
+                    figures->waiting_records != ROW_UNKNOWN) {
+                rows_add_optional(row, "waiting_records", figures->waiting_records);
+                rows_add_optional(row, "processed_per_minute", figures->processed_per_minute);
             }
-            if (point->wait_percent != ROW_UNKNOWN) {
-                rows_add_optional(row, "wait_percent", point->wait_percent);
-                rows_add_optional(row, "alignment_ms", point->alignment_ms);
+            if (figures->wait_percent != ROW_UNKNOWN) {
+                rows_add_optional(row, "wait_percent", figures->wait_percent);
+                rows_add_optional(row, "alignment_ms", figures->alignment_ms);
             }
         }
     }
@@ -249,12 +236,12 @@ static void add_series(
 static void add_event(struct json_object *row, const struct timeline_event *event, uint64_t now_ms)
 {
     json_add_number(row, "age_ms", now_ms - event->at_ms);
-    json_add_text(row, "stage", event->stage);
-    json_add_text(row, "state", monitor_state_name(event->state));
-    json_add_text(row, "previous", monitor_state_name(event->previous));
-    json_add_text_or_null(row, "cause", event->cause == NULL ? "" : event->cause);
-    if (event->summary != NULL) {
-        json_add_text(row, "summary", event->summary);
+    json_add_text(row, "stage", event->stage.name);
+    json_add_text(row, "state", monitor_states[event->stage.state]);
+    json_add_text(row, "previous", monitor_states[event->previous]);
+    json_add_bytes_or_null(row, "cause", event->stage.cause);
+    if (event->stage.summary.size > 0) {
+        json_add_bytes(row, "summary", event->stage.summary);
     }
 }
 

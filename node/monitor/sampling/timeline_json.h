@@ -17,17 +17,12 @@ enum {
     TIMELINE_EVENTS_MAX = 64,
 };
 
-/* Each number except the time may be ROW_UNKNOWN. The first two rates are in records per second. */
+/* The rates are in records per second, and may be ROW_UNKNOWN. */
 struct timeline_point {
     uint64_t at_ms;
     uint64_t rate_in;
     uint64_t rate_out;
-    uint64_t backlog_batches;
-    uint64_t backlog_bytes;
-    uint64_t waiting_records;
-    uint64_t processed_per_minute;
-    uint64_t wait_percent;
-    uint64_t alignment_ms;
+    struct sample_figures figures;
 };
 
 struct timeline_series {
@@ -41,11 +36,8 @@ struct timeline_series {
  * idle. */
 struct timeline_event {
     uint64_t at_ms;
-    char stage[SHUFFLE_STAGE_MAX + 1];
-    enum monitor_state state;
     enum monitor_state previous;
-    char *cause; /* NULL if there is none. */
-    char *summary; /* NULL if there is none. */
+    struct sample_stage stage; /* The event owns its texts. */
 };
 
 enum timeline_node_change {

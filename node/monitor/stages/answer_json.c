@@ -1,7 +1,5 @@
 #include "node/monitor/stages/answer_json.h"
 
-#include <inttypes.h>
-
 #include <json-c/json.h>
 
 #include "base/macros.h"
@@ -15,22 +13,14 @@
 #include "node/monitor/stages/groups_json.h"
 #include "node/monitor/stages/peers_json.h"
 #include "node/monitor/stages/stage_fault.h"
-#include "node/monitor/programs/crash_rules.h"
 #include "shuffle/exactly_once/placements.h"
 #include "shuffle/sources_sinks/open_send.h"
 
-static void add_identity(struct json_object *row, const struct node *n, uint64_t id)
+static void add_node(
+        struct json_object *rows, const struct node *n, const struct monitor_node *node)
 {
-    struct bytes name =
-            id == 0 ? bytes_text("") : monitor_cut_text(node_value_of(n, id, NODE_NAME_KEY));
+    struct json_object *row = monitor_append_node(rows, n, node->id);
 
-    json_add_digits_or_null(row, "node", id);
-    json_add_bytes_or_null(row, "name", name);
-}
-
-static void add_node(struct json_object *row, const struct node *n, const struct monitor_node *node)
-{
-    add_identity(row, n, node->id);
     json_add_digits(row, "generation", node->generation);
     json_add_flag(row, "live", true);
     rows_write(rows_stage_fields, ROW_ANSWER, &node->counters, row);
@@ -57,15 +47,16 @@ static const char *condition_of_sink(const struct monitor_sink *sink)
     return sink->is_standby ? "standby" : "running";
 }
 
-static void add_sink(struct json_object *row, const struct node *n, const struct monitor_sink *sink)
+static void add_sink(
+        struct json_object *rows, const struct node *n, const struct monitor_sink *sink)
 {
+    struct json_object *row = monitor_append_node(rows, n, sink->node);
     struct request_report report = sink->report;
     const struct request_progress *p = &report.progress;
 
     if (!sink->has_backlog) {
         row_fill(request_report_fields, ROW_BACKLOG, &report, ROW_UNKNOWN);
     }
-    add_identity(row, n, sink->node);
     json_add_flag(row, "live", sink->presence != MONITOR_DEAD && sink->presence != MONITOR_LEFT);
     json_add_bytes_or_null(row, "kind", report.kind);
     json_add_bytes_or_null(row, "to", report.to);
@@ -80,21 +71,8 @@ static void add_sink(struct json_object *row, const struct node *n, const struct
     json_add_text(row, "condition", condition_of_sink(sink));
 }
 
-/* Each of the next two functions adds at most `limit` rows, and returns how many it left out. */
-
-static size_t add_nodes(struct json_object *rows, const struct node *n,
-        const struct monitor_stage *stage, size_t limit)
-{
-    size_t count = MIN(stage->nodes_count, limit);
-
-    for (size_t i = 0; i < count; i++) {
-        add_node(json_append_object(rows), n, &stage->nodes[i]);
-    }
-    return stage->nodes_count - count;
-}
-
-/* The sinks that need attention are the last to be left out. */
-static size_t add_sinks(struct json_object *rows, const struct node *n,
+/* Adds at most `limit` rows. The sinks that need attention are the last to be left out. */
+static void add_sinks(struct json_object *rows, const struct node *n,
         const struct monitor_stage *stage, size_t limit)
 {
     size_t urgent = 0;
@@ -109,19 +87,18 @@ static size_t add_sinks(struct json_object *rows, const struct node *n,
 
         if (*room > 0) {
             (*room)--;
-            add_sink(json_append_object(rows), n, &stage->sinks[i]);
+            add_sink(rows, n, &stage->sinks[i]);
         }
     }
-    return stage->sinks_count - MIN(stage->sinks_count, limit);
 }
 
 /* If no node has reported the source, the table of names is all that is known about it. That table
  * cannot show a crash. */
-static struct monitor_source describe_name(const struct node *n, const struct monitor_view *view,
+static struct source_row describe_name(const struct node *n, const struct monitor_view *view,
         const struct monitor_stage *stage, const struct shuffle_name *name)
 {
-    const struct monitor_source *reported = monitor_find_source(stage, name->name);
-    struct monitor_source source = {.row.node = name->node, .state = NODE_SOURCE_STOPPED};
+    const struct source_row *reported = monitor_find_source(stage, name->name);
+    struct source_row source = {.node = name->node, .state = NODE_SOURCE_STOPPED};
 
     if (reported != NULL) {
         source = *reported;
@@ -131,25 +108,23 @@ static struct monitor_source describe_name(const struct node *n, const struct mo
     }
     if (source.state < NODE_SOURCE_CRASHED) {
         source.state = name->ended != 0 ? NODE_SOURCE_ENDED : NODE_SOURCE_STOPPED;
-        source.row.node = 0;
+        source.node = 0;
     }
     return source;
 }
 
-static void add_source(struct json_object *rows, const struct shuffle_name *name,
-        const struct monitor_source *source)
+static void add_source(
+        struct json_object *rows, const struct shuffle_name *name, struct source_row row)
 {
     struct json_object *object = json_append_object(rows);
-    struct source_row row = source->row;
-    bool is_failing = row.error.size > 0 && source->state != NODE_SOURCE_CRASHED;
+    bool is_failing = row.error.size > 0 && row.state != NODE_SOURCE_CRASHED;
 
     row.name = name->name;
     row.records = name->records;
     row.ended = name->ended != 0;
-    row.state = bytes_text(node_source_state_name(source->state));
     row.error_ms = row.error.size > 0 ? row_known_or_zero(row.error_ms) : ROW_UNKNOWN;
     rows_write(rows_source_fields, ROW_ANSWER, &row, object);
-    json_add_bytes(object, "condition", is_failing ? bytes_text("failing") : row.state);
+    json_add_text(object, "condition", is_failing ? "failing" : node_source_states[row.state]);
 }
 
 /* Adds at most `limit` rows, and returns how many it left out. The standbys come last, so that the
@@ -163,20 +138,18 @@ static size_t add_sources(struct json_object *rows, const struct node *n,
 
     for (size_t i = 0; i < names->count; i++) {
         if (bytes_equal(names->items[i].stage, stage_name) && count++ < limit) {
-            struct monitor_source source = describe_name(n, view, stage, &names->items[i]);
-
-            add_source(rows, &names->items[i], &source);
+            add_source(rows, &names->items[i], describe_name(n, view, stage, &names->items[i]));
         }
     }
     for (size_t i = 0; i < stage->sources_count; i++) {
-        const struct monitor_source *source = &stage->sources[i];
+        const struct source_row *source = &stage->sources[i];
         const struct shuffle_name *name =
                 source->state == NODE_SOURCE_STANDBY
-                        ? shuffle_names_find(names, stage_name, source->row.name)
+                        ? shuffle_names_find(names, stage_name, source->name)
                         : NULL;
 
         if (name != NULL && count++ < limit) {
-            add_source(rows, name, source);
+            add_source(rows, name, *source);
         }
     }
     return count - MIN(count, limit);
@@ -186,8 +159,7 @@ static void add_backlog(struct json_object *object, const struct monitor_stage *
 {
     struct json_object *backlog;
 
-    if (!stage->is_exactly_once ||
-            (stage->has_unknown_backlog && stage->reported.progress.batches == 0)) {
+    if (!monitor_knows_backlog(stage)) {
         json_add(object, "backlog", NULL);
         return;
     }
@@ -198,7 +170,7 @@ static void add_backlog(struct json_object *object, const struct monitor_stage *
 
 static struct bytes newest_error(const struct monitor_stage *stage)
 {
-    const struct monitor_source *source = monitor_find_faulty_source(stage);
+    const struct source_row *source = monitor_find_faulty_source(stage);
     const struct monitor_sink *newest = NULL;
 
     for (size_t i = 0; i < stage->sinks_count; i++) {
@@ -213,7 +185,31 @@ static struct bytes newest_error(const struct monitor_stage *stage)
     if (newest != NULL) {
         return newest->report.error;
     }
-    return source == NULL ? bytes_text("") : source->row.error;
+    return source == NULL ? bytes_text("") : source->error;
+}
+
+/* Adds the stage's arrays, with at most `limit` rows in each. */
+static void add_rows(struct json_object *object, const struct node *n,
+        const struct monitor_view *view, const struct monitor_stage *stage, size_t limit)
+{
+    struct json_object *nodes = json_add_array(object, "nodes");
+    const size_t counts[] = {stage->nodes_count, stage->sinks_count, stage->peers_count};
+    uint64_t left_out = stage->rows_left_out;
+
+    for (size_t i = 0; i < MIN(stage->nodes_count, limit); i++) {
+        add_node(nodes, n, &stage->nodes[i]);
+    }
+    add_sinks(json_add_array(object, "sink_rows"), n, stage, limit);
+    left_out += add_sources(json_add_array(object, "source_rows"), n, view, stage, limit);
+    if (stage->peers_count > 0) {
+        rows_add_optional(object, "last_read_ms", stage->last_read_ms);
+        rows_add_optional(object, "last_alignment_ms", stage->last_alignment_ms);
+        monitor_peers_answer(json_add_array(object, "peer_rows"), n, stage, limit);
+    }
+    for (size_t i = 0; i < COUNT_OF(counts); i++) {
+        left_out += counts[i] - MIN(counts[i], limit);
+    }
+    json_add_number(object, "rows_left_out", left_out);
 }
 
 static void add_stage(struct json_object *object, struct json_object *faults, const struct node *n,
@@ -221,13 +217,12 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
 {
     struct monitor_diagnosis diagnosis;
     uint64_t remaining_ms = monitor_remaining_ms(stage);
-    uint64_t left_out = stage->rows_left_out;
 
     monitor_diagnose(n, view, stage, faults, &diagnosis);
     json_add_text(object, "name", stage->name);
     json_add_text(object, "mode", stage->is_exactly_once ? "exactly-once" : "at-most-once");
     json_add_number_or_null(object, "partitions", stage->partitions > 0, stage->partitions);
-    json_add_text(object, "state", monitor_state_name(diagnosis.state));
+    json_add_text(object, "state", monitor_states[diagnosis.state]);
     json_add_text_or_null(object, "cause", diagnosis.cause);
     json_add_digits_or_null(object, "cause_node", diagnosis.node);
     json_add_bytes_or_null(object, "error", newest_error(stage));
@@ -241,15 +236,7 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
     if (remaining_ms != ROW_UNKNOWN) {
         json_add_number(object, "remaining_ms", remaining_ms);
     }
-    left_out += add_nodes(json_add_array(object, "nodes"), n, stage, limit);
-    left_out += add_sinks(json_add_array(object, "sink_rows"), n, stage, limit);
-    left_out += add_sources(json_add_array(object, "source_rows"), n, view, stage, limit);
-    if (stage->peers_count > 0) {
-        rows_add_optional(object, "last_read_ms", stage->last_read_ms);
-        rows_add_optional(object, "last_alignment_ms", stage->last_alignment_ms);
-        left_out += monitor_peers_answer(json_add_array(object, "peer_rows"), n, stage, limit);
-    }
-    json_add_number(object, "rows_left_out", left_out);
+    add_rows(object, n, view, stage, limit);
 }
 
 /* Reports how evenly the vnodes are divided among the stage's sinks. Fixed partitions are left out,
@@ -272,23 +259,29 @@ static void add_balance(struct json_object *object, const struct node *n, struct
     shuffle_placement_close(&placement);
 }
 
-static void add_commits(struct json_object *object, const struct node *n)
+void monitor_add_voters(struct json_object *object, const struct node *n)
 {
     const struct commit_roster *roster = &n->commit.decided.roster;
-    struct json_object *voters;
-    struct error why;
+    struct json_object *rows = json_add_array(object, "voters");
 
-    json_add_digits(object, "epoch", commit_head(&n->commit));
-    json_add_digits_or_null(object, "leader", n->checkpoint.leader);
-    json_add_digits_or_null(object, "commit_leader",
-            roster->voters_count > 0 ? commit_leadership_find_leader(&n->commit) : 0);
-    voters = json_add_array(object, "voters");
     for (size_t i = 0; i < roster->voters_count; i++) {
-        struct json_object *row = json_append_object(voters);
+        struct json_object *row = json_append_object(rows);
 
         json_add_digits(row, "id", roster->voters[i].id);
         json_add_flag(row, "present", commit_voter_is_present(&n->commit, &roster->voters[i]));
     }
+}
+
+static void add_commits(struct json_object *object, const struct node *n)
+{
+    bool has_voters = n->commit.decided.roster.voters_count > 0;
+    struct error why;
+
+    json_add_digits(object, "epoch", commit_head(&n->commit));
+    json_add_digits_or_null(object, "leader", n->checkpoint.leader);
+    json_add_digits_or_null(
+            object, "commit_leader", has_voters ? commit_leadership_find_leader(&n->commit) : 0);
+    monitor_add_voters(object, n);
     json_add_text_or_null(
             object, "trouble", node_find_trouble(n, &why) == COMMIT_TROUBLE_NONE ? "" : why.text);
 }
@@ -310,45 +303,6 @@ static void add_unanswered(struct json_object *object, const struct monitor_view
     }
 }
 
-static void add_crash_note(struct json_object *row, const struct node *n,
-        const struct node_incident *latest, uint64_t crashes)
-{
-    const struct monitor_peer program = {.crashes = crashes,
-            .crashed_ms = node_incident_age_ms(n, latest),
-            .exit_code = latest->exit_code,
-            .signal = latest->signal};
-    struct error note = {.text = ""};
-
-    monitor_describe_crashes(&program, &note);
-    if (latest->name[0] != '\0') {
-        (void)error_prefix(&note, 0, "(%s) ", latest->name);
-    }
-    (void)error_prefix(&note, 0, "the program on node %" PRIu64 " ", latest->node);
-    json_add_text(row, "note", note.text);
-}
-
-static void add_crashed_programs(struct json_object *rows, const struct node *n)
-{
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        const struct node_incident *latest = &n->incidents.items[i];
-        struct node_crash_total total = node_sum_crashes(n, latest);
-        struct json_object *row;
-
-        if (total.crashes == 0 || latest->stage[0] != '\0') {
-            continue;
-        }
-        row = json_append_object(rows);
-        json_add_digits(row, "node", latest->node);
-        json_add_text_or_null(row, "name", latest->name);
-        json_add_number(row, "crashes", total.crashes);
-        json_add_number(row, "crashed_ms", node_incident_age_ms(n, latest));
-        json_add_number_or_null(row, "exit_code", latest->exit_code != 0, latest->exit_code);
-        json_add_number_or_null(row, "signal", latest->signal != 0, latest->signal);
-        json_add_flag(row, "is_crash_loop", total.is_loop);
-        add_crash_note(row, n, latest, total.crashes);
-    }
-}
-
 static bool is_finished(const struct monitor_stage *stage)
 {
     return stage->finished_count > 0 && stage->finished_count == stage->nodes_count &&
@@ -361,6 +315,7 @@ char *monitor_answer(const struct node *n, const struct monitor_view *view, stru
     struct json_object *object = json_object_new_object();
     struct json_object *stages;
     struct json_object *faults;
+    struct json_object *groups;
 
     json_add_digits(object, "node", n->options.id);
     json_add_number(object, "now_ms", view->began_ms);
@@ -381,7 +336,12 @@ char *monitor_answer(const struct node *n, const struct monitor_view *view, stru
                     MONITOR_ANSWER_ROWS_MAX / view->stages_count);
         }
     }
-    add_crashed_programs(json_add_array(object, "crashed_programs"), n);
-    monitor_groups_answer(json_add_array(object, "groups"), faults, n, view, name);
+    monitor_crashed_programs_answer(json_add_array(object, "crashed_programs"), n);
+    groups = json_add_array(object, "groups");
+    for (size_t i = 0; i < view->groups_count; i++) {
+        if (name.size == 0 || bytes_equal_text(name, view->groups[i].name)) {
+            monitor_group_answer(json_append_object(groups), faults, n, &view->groups[i]);
+        }
+    }
     return json_finish(object);
 }

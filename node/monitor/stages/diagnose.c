@@ -14,16 +14,7 @@ enum {
     RECENT_COMMIT_MS = 10000, /* An exactly-once stage without a more recent commit is idle. */
 };
 
-const char *monitor_state_name(enum monitor_state state)
-{
-    static const char *const names[] = {[MONITOR_IDLE] = "idle",
-            [MONITOR_OK] = "ok",
-            [MONITOR_BEHIND] = "behind",
-            [MONITOR_FAILING] = "failing",
-            [MONITOR_STALLED] = "stalled"};
-
-    return names[state];
-}
+const char *const monitor_states[] = {"idle", "ok", "behind", "failing", "stalled", NULL};
 
 bool monitor_state_is_fault(enum monitor_state state)
 {
@@ -158,56 +149,54 @@ static void add_peer(struct findings *f, bool has_crashed)
     finding_end_plain(f, peer->node);
 }
 
-static void say_source(struct findings *f, const struct monitor_source *source)
+static void say_source(struct findings *f, const struct source_row *source)
 {
-    enum monitor_presence presence = monitor_presence_of(f->n, f->view, source->row.node);
+    enum monitor_presence presence = monitor_presence_of(f->n, f->view, source->node);
     char duration[FORMAT_TEXT_BYTES];
 
-    finding_say(f, source->row.name.size == 0 ? "a source" : "the source");
-    finding_say_text(f, " ", source->row.name);
-    finding_say_node(f, " on ", source->row.node);
+    finding_say(f, source->name.size == 0 ? "a source" : "the source");
+    finding_say_text(f, " ", source->name);
+    finding_say_node(f, " on ", source->node);
     if (presence == MONITOR_DEAD || presence == MONITOR_LEFT) {
         finding_say(f, ", which %s,", finding_presence_text(presence));
     }
     if (source->state == NODE_SOURCE_RUNNING) {
         finding_say(f, " has been failing for %s",
-                format_ms(row_known_or_zero(source->row.error_ms), duration));
-    } else if (source->row.error.size > 0) {
+                format_ms(row_known_or_zero(source->error_ms), duration));
+    } else if (source->error.size > 0) {
         finding_say(f, " has stopped after an error");
     } else {
         finding_say(f, " has crashed before the end of its input");
     }
-    finding_say_text(f, ": ", source->row.error);
+    finding_say_text(f, ": ", source->error);
     if (source->state == NODE_SOURCE_CRASHED) {
         finding_say(f, "; start it again, or if it is no longer needed, run: weft forget source %s",
                 f->stage->name);
-        finding_say_text(f, " ", source->row.name);
+        finding_say_text(f, " ", source->name);
     }
 }
 
-static void add_source(struct findings *f, const struct monitor_source *source, bool is_main_fault)
+static void add_source(struct findings *f, const struct source_row *source, bool is_main_fault)
 {
-    const struct source_row *row = &source->row;
-
     if (is_main_fault) {
         say_source(f, source);
     }
-    if (row->error.size > 0) {
-        finding_summarize(f, "%.*s", FINDING_TEXT(row->error));
+    if (source->error.size > 0) {
+        finding_summarize(f, "%.*s", FINDING_TEXT(source->error));
     } else if (source->state == NODE_SOURCE_CRASHED) {
         finding_summarize(f, "the source %.*s has crashed before the end of its input",
-                FINDING_TEXT(row->name));
+                FINDING_TEXT(source->name));
     }
     if (source->state == NODE_SOURCE_CRASHED) {
         finding_advise(f,
                 "Start the source again, or if it is no longer needed, run: weft forget source %s "
                 "%.*s",
-                f->stage->name, FINDING_TEXT(row->name));
+                f->stage->name, FINDING_TEXT(source->name));
     } else {
         finding_advise(f, "Check the input and the log of the source%s%.*s.",
-                row->name.size > 0 ? " " : "", FINDING_TEXT(row->name));
+                source->name.size > 0 ? " " : "", FINDING_TEXT(source->name));
     }
-    finding_end(f, row->node);
+    finding_end(f, source->node);
 }
 
 /* Adds the main fault unless it belongs to a sink or a source, or else the main remark. */
@@ -347,7 +336,7 @@ static enum monitor_state add_findings(struct findings *f)
 {
     const struct monitor_stage *stage = f->stage;
     const struct stage_fault fault = stage_fault_find(stage);
-    const struct monitor_source *main_source =
+    const struct source_row *main_source =
             fault.kind == FAULT_SOURCE ? monitor_find_faulty_source(stage) : NULL;
     bool blames_program = fault.sink != NULL || main_source != NULL;
     bool is_cut_off;
@@ -357,7 +346,7 @@ static enum monitor_state add_findings(struct findings *f)
     }
     sink_findings_add_faults(f, fault);
     for (size_t i = 0; i < stage->sources_count; i++) {
-        const struct monitor_source *source = &stage->sources[i];
+        const struct source_row *source = &stage->sources[i];
 
         add_source(f, source, main_source != NULL && source == main_source);
     }

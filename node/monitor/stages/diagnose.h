@@ -10,7 +10,7 @@
 
 #include "node/monitor/stages/finding_json.h"
 
-const char *monitor_state_name(enum monitor_state state);
+extern const char *const monitor_states[]; /* The names of enum monitor_state. */
 
 /* Returns true for the states behind, failing and stalled. */
 bool monitor_state_is_fault(enum monitor_state state);

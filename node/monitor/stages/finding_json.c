@@ -33,12 +33,10 @@ static void add_once(struct json_object *array, const char *text)
 /* Nodes on one machine may share its name, and are then listed as one. */
 static void add_node(struct json_object *nodes, const struct node *n, uint64_t id)
 {
-    struct bytes name = node_value_of(n, id, NODE_NAME_KEY);
     char text[NODE_PEER_BYTES];
 
-    if (name.size > 0 && name.size < sizeof(text) && bytes_is_utf8(name)) {
-        (void)snprintf(text, sizeof(text), "%.*s", FINDING_TEXT(name));
-    } else {
+    (void)rows_copy_name(node_value_of(n, id, NODE_NAME_KEY), text, sizeof(text));
+    if (text[0] == '\0') {
         (void)snprintf(text, sizeof(text), "%" PRIu64, id);
     }
     add_once(nodes, text);
@@ -184,6 +182,15 @@ void finding_end_plain(struct findings *f, uint64_t node)
 {
     memcpy(f->next.summary, f->next.cause, strlen(f->next.cause) + 1);
     finding_end(f, node);
+}
+
+struct json_object *monitor_append_node(struct json_object *rows, const struct node *n, uint64_t id)
+{
+    struct json_object *row = json_append_object(rows);
+
+    json_add_digits_or_null(row, "node", id);
+    json_add_bytes_or_null(row, "name", monitor_cut_text(node_value_of(n, id, NODE_NAME_KEY)));
+    return row;
 }
 
 const char *finding_presence_text(enum monitor_presence presence)

@@ -68,5 +68,9 @@ void finding_end_plain(struct findings *f, uint64_t node);
 /* Adds the fault of a failing group to the list. */
 void finding_list_group(struct json_object *faults, const char *name, const char *cause);
 
+/* Appends a row that begins with the id and the name of a node, and returns it. */
+struct json_object *monitor_append_node(
+        struct json_object *rows, const struct node *n, uint64_t id);
+
 /* Returns, for example, "is dead". */
 const char *finding_presence_text(enum monitor_presence presence);

@@ -6,8 +6,6 @@
 #include "base/array.h"
 #include "base/macros.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/stages/groups_json.h"
-#include "node/monitor/programs/crash_rules.h"
 
 enum {
     REPORT_DELAY_MS = 1000, /* A wait is about this old when it is first reported. */
@@ -108,21 +106,17 @@ static void add_incident(
         add_loss(peer, n, incident);
         return;
     }
-    if (peer->crashes == 0) {
-        peer->crashed_ms = node_incident_age_ms(n, incident);
-        peer->exit_code = incident->exit_code;
-        peer->signal = incident->signal;
+    if (peer->crashed.crashes == 0) {
         peer->has_crashed_last = !peer->is_attached && incident->successor == 0;
         peer->has_open_crash = peer->has_crashed_last && node_is_open_crash(n, incident);
     }
-    peer->crashes += incident->count;
-    peer->is_crash_loop |= node_is_crash_loop(n, incident);
+    node_add_to_total(n, incident, &peer->crashed);
 }
 
 static void add_failed_runs(
         struct monitor_view *view, const struct node *n, const struct node_incident *incident)
 {
-    struct monitor_group *group = monitor_group_of(view, bytes_text(incident->stage));
+    struct monitor_group *group = monitor_view_group(view, bytes_text(incident->stage));
 
     if (group == NULL) {
         return;
@@ -454,7 +448,7 @@ static void set_states(
         struct monitor_peer *peer = &stage->peers[i - 1];
 
         peer->state = state_of(view, n, peer);
-        if (peer->state == PEER_GONE && peer->late_ms == 0 && peer->crashes == 0 &&
+        if (peer->state == PEER_GONE && peer->late_ms == 0 && peer->crashed.crashes == 0 &&
                 peer->lost_messages == 0) {
             array_remove(stage->peers, &stage->peers_count, i - 1, 1, sizeof(*peer));
         }
@@ -471,10 +465,11 @@ static const struct monitor_peer *find_failure(const struct monitor_stage *stage
     for (size_t i = 0; i < stage->peers_count; i++) {
         const struct monitor_peer *peer = &stage->peers[i];
 
-        if (peer->is_crash_loop && (looping == NULL || peer->crashed_ms < looping->crashed_ms)) {
+        if (peer->crashed.is_loop &&
+                (looping == NULL || peer->crashed.age_ms < looping->crashed.age_ms)) {
             looping = peer;
         }
-        if (peer->has_open_crash && (open == NULL || peer->crashed_ms > open->crashed_ms)) {
+        if (peer->has_open_crash && (open == NULL || peer->crashed.age_ms > open->crashed.age_ms)) {
             open = peer;
         }
     }
@@ -530,7 +525,7 @@ static struct monitor_verdict judge(const struct monitor_stage *stage)
          * Any other stall takes precedence. */
         if (stage->wait.reason.code != SHUFFLE_WAIT_MORE_SINKS) {
             verdict.stuck = cause != NULL && is_stuck(cause) ? cause : NULL;
-            failed = cause != NULL && cause->is_crash_loop ? cause : NULL;
+            failed = cause != NULL && cause->crashed.is_loop ? cause : NULL;
         }
     }
     if (failed != NULL) {

@@ -7,29 +7,58 @@
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/programs/incidents_json.h"
+#include "node/monitor/programs/crash_log.h"
 #include "shuffle/data_path/network.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/peers/progress.h"
 
-static const char *const state_names[] = {"unresponsive", "blocking", "crashed", "slow", "unknown",
-        "waiting", "running", "leaving", "gone"};
+#define PEER(member, kind) ROW_FIELD(monitor_peer, member, #member, kind)
+#define PEER_AS(member, name, kind) ROW_FIELD(monitor_peer, member, name, kind)
+
+static const char *const states[] = {"unresponsive", "blocking", "crashed", "slow", "unknown",
+        "waiting", "running", "leaving", "gone", NULL};
+
+/* In an answer, these fields stand between the peer's node and the note about it. */
+static const struct row_field peer_fields[] = {
+        {PEER(generation, ROW_ID), .uses = ROW_ANSWER},
+        {PEER(state, ROW_WORD), .uses = ROW_ANSWER, .words = states},
+        {PEER(records_in, ROW_NUMBER), .uses = ROW_ANSWER},
+        {PEER(records_out, ROW_NUMBER), .uses = ROW_ANSWER},
+        {PEER_AS(awaited_percent, "wait_percent", ROW_COUNT), .uses = ROW_ANSWER},
+        {PEER(lost_messages, ROW_COUNT), .uses = ROW_ANSWER},
+        {PEER(lost_ms, ROW_AGE), .uses = ROW_ANSWER},
+        {PEER(taken_per_minute, ROW_NUMBER), .uses = ROW_SUMMARY | ROW_ANSWER},
+        {PEER(alignment_ms, ROW_NUMBER), .uses = ROW_SUMMARY | ROW_ANSWER},
+        {PEER_AS(crashed.crashes, "crashes", ROW_COUNT), .uses = ROW_ANSWER | ROW_CRASH},
+        {PEER_AS(crashed.age_ms, "crashed_ms", ROW_AGE), .uses = ROW_ANSWER | ROW_CRASH},
+        {PEER_AS(crashed.exit_code, "exit_code", ROW_CODE), .uses = ROW_ANSWER | ROW_CRASH},
+        {PEER_AS(crashed.signal, "signal", ROW_CODE), .uses = ROW_ANSWER | ROW_CRASH},
+        {PEER_AS(crashed.is_loop, "is_crash_loop", ROW_FLAG), .uses = ROW_CRASH},
+        {PEER(is_leaving, ROW_FLAG), .uses = ROW_SUMMARY},
+        {PEER(wait, ROW_COUNT), .uses = ROW_SUMMARY},
+        {PEER(wait_ms, ROW_COUNT), .uses = ROW_SUMMARY},
+        {PEER(awaited, ROW_ID), .uses = ROW_SUMMARY},
+        {PEER(silent_ms, ROW_COUNT), .uses = ROW_SUMMARY},
+        {PEER(read_ms, ROW_COUNT), .uses = ROW_SUMMARY},
+        {PEER(quiet_ms, ROW_COUNT), .uses = ROW_SUMMARY},
+        {PEER(alignments, ROW_COUNT), .uses = ROW_SUMMARY},
+        {PEER(process, ROW_ID), .uses = ROW_SUMMARY},
+        {.name = NULL},
+};
 
 /* --- the summary --- */
 
-static struct json_object *add_receiver(struct json_object *row, uint64_t node)
+/* Appends the row of another peer to an array, which is created if necessary. */
+static struct json_object *add_pair(struct json_object *object, const char *array, uint64_t node)
 {
-    struct json_object *receivers = json_field(row, "receivers");
-    struct json_object *receiver;
+    struct json_object *rows = json_field(object, array);
+    struct json_object *row =
+            json_append_object(rows != NULL ? rows : json_add_array(object, array));
 
-    if (receivers == NULL) {
-        receivers = json_add_array(row, "receivers");
-    }
-    receiver = json_append_object(receivers);
-    json_add_digits(receiver, "node", node);
-    return receiver;
+    json_add_digits(row, "node", node);
+    return row;
 }
 
 static void write_stream(
@@ -43,65 +72,49 @@ static void write_stream(
     if (shuffle_network_path_of(&n->streams, out) == SHUFFLE_PATH_CLEAR) {
         waiting_ms = stopwatch_elapsed_ms(&out->no_credit, n->now_ms);
     }
-    json_add_number(add_receiver(row, out->sink.node), "wait_percent",
+    json_add_number(add_pair(row, "receivers", out->sink.node), "wait_percent",
             shuffle_pair_wait_percent(pair, n->now_ms, waiting_ms));
 }
 
-static void write_progress(
+static void write_peer(
         struct json_object *row, const struct node *n, const struct shuffle_sink *sink)
 {
     const struct shuffle_sink_progress *p = &sink->progress;
-
-    json_add_number(row, "unread", sink->output.delivered_records - p->latest.taken);
-    if (n->now_ms < p->taken_ms + MONITOR_LONG_WAIT_MS) {
-        json_add_number(row, "taken_per_minute", p->taken_per_minute);
-    }
-    json_add_digits(row, "awaited", p->latest.awaited);
-    json_add_number(row, "wait_ms", n->now_ms - p->wait_began_ms);
-    json_add_number(row, "alignments", p->latest.alignments);
-    json_add_number(row, "alignment_ms", p->alignment_ms);
-    json_add_digits(row, "process", p->latest.process);
-    if (sink->stage->last_read_ms != 0) {
-        json_add_number(row, "last_read_ms", n->now_ms - sink->stage->last_read_ms);
-    }
-    if (sink->stage->last_alignment_ms != 0) {
-        json_add_number(row, "last_alignment_ms", n->now_ms - sink->stage->last_alignment_ms);
-    }
-}
-
-/* Waits for barriers concern peers to which this node may have no stream. */
-static void write_late_peers(
-        struct json_object *rows, const struct node *n, const struct shuffle_pairs *pairs)
-{
-    for (size_t i = 0; i < pairs->count; i++) {
-        uint64_t percent = shuffle_pair_wait_percent(pairs->items[i], n->now_ms, 0);
-
-        if (percent > 0) {
-            struct json_object *row = json_append_object(rows);
-
-            json_add_digits(row, "node", pairs->items[i].node);
-            json_add_number(row, "wait_percent", percent);
-        }
-    }
-}
-
-static void write_peer(
-        struct json_object *peer, const struct node *n, const struct shuffle_sink *sink)
-{
+    const struct shuffle_stage *stage = sink->stage;
+    bool is_reading = n->now_ms < p->taken_ms + MONITOR_LONG_WAIT_MS;
     struct shuffle_process_progress process =
             shuffle_progress_of_process(&n->streams, sink, n->now_ms);
+    const struct monitor_peer peer = {.taken_per_minute = is_reading ? p->taken_per_minute : 0,
+            .alignment_ms = p->alignment_ms,
+            .is_leaving = shuffle_sink_is_departing(sink),
+            .wait = shuffle_progress_wait(sink, n->now_ms),
+            .wait_ms = n->now_ms - p->wait_began_ms,
+            .awaited = p->latest.awaited,
+            .silent_ms = shuffle_progress_silent_ms(sink, n->now_ms),
+            .read_ms = n->now_ms - shuffle_progress_read_ms(sink),
+            .quiet_ms = n->now_ms - MIN(process.moved_ms, process.worked_ms),
+            .alignments = p->latest.alignments,
+            .process = p->latest.process};
 
-    json_add_flag(peer, "is_leaving", shuffle_sink_is_departing(sink));
-    json_add_number(peer, "wait", shuffle_progress_wait(sink, n->now_ms));
-    json_add_number(peer, "silent_ms", shuffle_progress_silent_ms(sink, n->now_ms));
-    json_add_number(peer, "read_ms", n->now_ms - shuffle_progress_read_ms(sink));
-    json_add_number(peer, "quiet_ms", n->now_ms - process.moved_ms);
-    json_add_number(peer, "worked_ms", n->now_ms - process.worked_ms);
+    rows_write(peer_fields, ROW_SUMMARY | ROW_ONLY_KNOWN, &peer, row);
     if (process.waits_in != NULL) {
-        json_add_text(peer, "waits_in", process.waits_in->name);
+        json_add_text(row, "waits_in", process.waits_in->name);
     }
-    write_progress(peer, n, sink);
-    write_late_peers(json_add_array(peer, "late"), n, &sink->stage->pairs);
+    if (stage->last_read_ms != 0) {
+        json_add_number(row, "last_read_ms", n->now_ms - stage->last_read_ms);
+    }
+    if (stage->last_alignment_ms != 0) {
+        json_add_number(row, "last_alignment_ms", n->now_ms - stage->last_alignment_ms);
+    }
+    /* Waits for barriers concern peers to which this node may have no stream. */
+    for (size_t i = 0; i < stage->pairs.count; i++) {
+        uint64_t percent = shuffle_pair_wait_percent(stage->pairs.items[i], n->now_ms, 0);
+
+        if (percent > 0) {
+            json_add_number(
+                    add_pair(row, "late", stage->pairs.items[i].node), "wait_percent", percent);
+        }
+    }
 }
 
 void monitor_peers_write(
@@ -119,7 +132,7 @@ void monitor_peers_write(
         const struct shuffle_pair *pair = &stage->pairs.items[i];
 
         if (pair->lost_messages > 0 && n->now_ms < pair->lost_ms + NODE_INCIDENT_MS) {
-            struct json_object *receiver = add_receiver(row, pair->node);
+            struct json_object *receiver = add_pair(row, "receivers", pair->node);
 
             json_add_number(receiver, "lost_messages", pair->lost_messages);
             json_add_number(receiver, "lost_ms", n->now_ms - pair->lost_ms);
@@ -131,12 +144,9 @@ void monitor_peers_write(
 static struct monitor_peer *peer_in(struct monitor_view *view, struct monitor_stage *stage,
         struct json_object *row, const char *field)
 {
-    uint64_t id;
+    uint64_t id = json_digits(row, field);
 
-    if (!bytes_to_u64(json_text(row, field), &id) || id == 0) {
-        return NULL;
-    }
-    return monitor_peer_of(view, stage, id);
+    return id == 0 ? NULL : monitor_peer_of(view, stage, id);
 }
 
 /* Reads a node's waits and losses towards other peers. Returns the largest share of its time that
@@ -183,18 +193,12 @@ static uint64_t read_credit_wait(
     return receiver->node;
 }
 
-static void read_progress(struct monitor_peer *peer, struct json_object *own)
+/* Keeps the smallest age that any peer of the stage has reported in this field. */
+static void read_latest(uint64_t *age_ms, struct json_object *own, const char *field)
 {
-    peer->taken_per_minute = json_number(own, "taken_per_minute");
-    peer->wait_ms = json_number(own, "wait_ms");
-    peer->alignments = json_number(own, "alignments");
-    peer->alignment_ms = json_number(own, "alignment_ms");
-    (void)bytes_to_u64(json_text(own, "awaited"), &peer->awaited);
-    peer->wait = json_number(own, "wait");
-    peer->silent_ms = json_number(own, "silent_ms");
-    peer->read_ms = json_number(own, "read_ms");
-    peer->quiet_ms = MAX(json_number(own, "quiet_ms"), json_number(own, "worked_ms"));
-    (void)bytes_to_u64(json_text(own, "process"), &peer->process);
+    if (json_field(own, field) != NULL) {
+        *age_ms = MIN(*age_ms, json_number(own, field));
+    }
 }
 
 void monitor_peers_read(struct monitor_view *view, struct monitor_stage *stage,
@@ -209,9 +213,8 @@ void monitor_peers_read(struct monitor_view *view, struct monitor_stage *stage,
     if (own == NULL) {
         return;
     }
-    stage->last_read_ms = MIN(stage->last_read_ms, rows_read_optional(own, "last_read_ms"));
-    stage->last_alignment_ms =
-            MIN(stage->last_alignment_ms, rows_read_optional(own, "last_alignment_ms"));
+    read_latest(&stage->last_read_ms, own, "last_read_ms");
+    read_latest(&stage->last_alignment_ms, own, "last_alignment_ms");
     receiver = read_credit_wait(view, stage, row);
     if (json_number(own, "wait") == SHUFFLE_PEER_WAIT_BARRIER) {
         (void)peer_in(view, stage, own, "awaited"); /* An absent peer has no other report. */
@@ -220,15 +223,17 @@ void monitor_peers_read(struct monitor_view *view, struct monitor_stage *stage,
     if (peer == NULL) {
         return;
     }
+    (void)rows_read(peer_fields, ROW_SUMMARY, peer, own);
     peer->is_attached = true;
-    peer->is_leaving = json_flag(own, "is_leaving");
     peer->generation = node->generation;
-    peer->sent = node->counters.records_in;
-    peer->received = node->counters.records_out;
+    peer->records_in = node->counters.records_in;
+    peer->records_out = node->counters.records_out;
+    peer->taken_per_minute = row_known_or_zero(peer->taken_per_minute);
+    peer->alignment_ms = peer->alignments > 0 ? peer->alignment_ms : ROW_UNKNOWN;
+    peer->quiet_ms = MAX(peer->quiet_ms, json_number(own, "worked_ms"));
     peer->receiver = receiver;
     peer->waits_in = monitor_view_stage(view, json_text(own, "waits_in"));
     peer->waiting_percent = MAX(credit_percent, barrier_percent);
-    read_progress(peer, own);
 }
 
 /* --- the answer --- */
@@ -252,31 +257,24 @@ static bool is_superseded(const struct node *n, const struct monitor_peer *peer)
     for (size_t i = 0; i < n->incidents.count; i++) {
         if (n->incidents.items[i].kind == NODE_INCIDENT_CRASH &&
                 n->incidents.items[i].node == peer->node) {
-            return peer->state == PEER_GONE && peer->crashes == 0 && peer->late_ms == 0;
+            return peer->state == PEER_GONE && peer->crashed.crashes == 0 && peer->late_ms == 0;
         }
     }
     return false;
 }
 
-void monitor_describe_crashes(const struct monitor_peer *peer, struct error *note)
+static void describe_crashes(const struct node_crash_total *total, struct error *note)
 {
-    struct error ending = {.text = ""};
     char count[FORMAT_TEXT_BYTES];
     char time[FORMAT_TEXT_BYTES];
 
-    if (peer->signal != 0) {
-        (void)error_set(&ending, 0, " with signal %" PRIu64, peer->signal);
-    } else if (peer->exit_code != 0) {
-        (void)error_set(&ending, 0, " with exit code %" PRIu64, peer->exit_code);
-    }
-    (void)format_ms(peer->crashed_ms, time);
-    if (peer->crashes == 1) {
-        (void)error_set(note, 0, "crashed %s ago%s%s", time, ending.text,
-                peer->is_crash_loop ? ", as did the peers before it" : "");
+    if (total->crashes == 1) {
+        (void)error_set(note, 0, "crashed %s ago", format_ms(total->age_ms, time));
     } else {
-        (void)error_set(note, 0, "has crashed %s times, most recently %s ago%s",
-                format_count(peer->crashes, count), time, ending.text);
+        (void)error_set(note, 0, "has crashed %s times, most recently %s ago",
+                format_count(total->crashes, count), format_ms(total->age_ms, time));
     }
+    node_describe_ending(total->exit_code, total->signal, note);
 }
 
 /* Completes the sentence "the peer on node 2", unless there is nothing to report. */
@@ -285,11 +283,12 @@ static void describe(const struct monitor_peer *peer, struct error *note)
     char count[FORMAT_TEXT_BYTES];
     char time[FORMAT_TEXT_BYTES];
 
-    if (peer->is_crash_loop || peer->has_open_crash) {
-        monitor_describe_crashes(peer, note);
-        return;
-    }
-    if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
+    if (peer->crashed.is_loop && peer->crashed.crashes == 1) {
+        describe_crashes(&peer->crashed, note);
+        error_append(note, ", as did the peers before it");
+    } else if (peer->crashed.is_loop || peer->has_open_crash) {
+        describe_crashes(&peer->crashed, note);
+    } else if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
         (void)error_set(note, 0, SHUFFLE_OTHER_HANDLE_TEXT);
     } else if (peer->state == PEER_UNRESPONSIVE) {
         (void)error_set(
@@ -307,8 +306,8 @@ static void describe(const struct monitor_peer *peer, struct error *note)
     } else if (peer->state == PEER_SLOW && peer->awaited_percent >= MONITOR_SLOW_PERCENT) {
         (void)error_set(note, 0, "is slow, and a peer waits for it %" PRIu64 "%% of the time",
                 peer->awaited_percent);
-    } else if (peer->crashes > 0) {
-        monitor_describe_crashes(peer, note);
+    } else if (peer->crashed.crashes > 0) {
+        describe_crashes(&peer->crashed, note);
     } else if (peer->crashed_sender != 0) {
         (void)error_set(note, 0, "has missed messages from the crashed peer on node %" PRIu64,
                 peer->crashed_sender);
@@ -318,56 +317,67 @@ static void describe(const struct monitor_peer *peer, struct error *note)
     }
 }
 
+/* Begins a note with, for example, "the peer on node 2 (beta)". */
+static void add_subject(struct error *note, const char *subject, uint64_t node, struct bytes name)
+{
+    if (name.size > 0 && name.size < NODE_INCIDENT_NAME_BYTES) {
+        (void)error_prefix(note, 0, "(%.*s) ", (int)name.size, (const char *)name.data);
+    }
+    (void)error_prefix(note, 0, "the %s on node %" PRIu64 " ", subject, node);
+}
+
 void monitor_peer_note(const struct node *n, const struct monitor_peer *peer, struct error *note)
 {
-    struct bytes name = name_of(n, peer->node);
-
     note->text[0] = '\0';
     if (!is_superseded(n, peer)) {
         describe(peer, note);
     }
-    if (note->text[0] == '\0') {
-        return;
+    if (note->text[0] != '\0') {
+        add_subject(note, "peer", peer->node, name_of(n, peer->node));
     }
-    if (name.size > 0 && name.size < NODE_INCIDENT_NAME_BYTES) {
-        (void)error_prefix(note, 0, "(%.*s) ", (int)name.size, (const char *)name.data);
-    }
-    (void)error_prefix(note, 0, "the peer on node %" PRIu64 " ", peer->node);
 }
 
-static void add_peer(struct json_object *row, const struct node *n, const struct monitor_peer *peer)
+static void add_row(struct json_object *rows, const struct monitor_peer *peer, enum row_use use,
+        struct bytes name, const char *note)
 {
-    struct bytes name = name_of(n, peer->node);
-    struct error note;
+    struct json_object *row = json_append_object(rows);
 
     json_add_digits(row, "node", peer->node);
     json_add_bytes_or_null(row, "name", name);
-    json_add_digits_or_null(row, "generation", peer->generation);
-    json_add_text(row, "state", state_names[peer->state]);
-    json_add_number_or_null(row, "records_in", peer->is_attached, peer->sent);
-    json_add_number_or_null(row, "records_out", peer->is_attached, peer->received);
-    json_add_number(row, "wait_percent", peer->awaited_percent);
-    json_add_number(row, "lost_messages", peer->lost_messages);
-    json_add_number_or_null(row, "lost_ms", peer->lost_messages > 0, peer->lost_ms);
-    json_add_number_or_null(row, "taken_per_minute", peer->is_attached, peer->taken_per_minute);
-    json_add_number_or_null(row, "alignment_ms", peer->alignments > 0, peer->alignment_ms);
-    json_add_number(row, "crashes", peer->crashes);
-    json_add_number_or_null(row, "crashed_ms", peer->crashes > 0, peer->crashed_ms);
-    json_add_number_or_null(row, "exit_code", peer->exit_code != 0, peer->exit_code);
-    json_add_number_or_null(row, "signal", peer->signal != 0, peer->signal);
-    monitor_peer_note(n, peer, &note);
-    json_add_text_or_null(row, "note", note.text);
+    rows_write(peer_fields, use, peer, row);
+    json_add_text_or_null(row, "note", note);
 }
 
-size_t monitor_peers_answer(struct json_object *rows, const struct node *n,
+void monitor_peers_answer(struct json_object *rows, const struct node *n,
         const struct monitor_stage *stage, size_t limit)
 {
-    for (size_t state = 0; state < COUNT_OF(state_names); state++) {
+    struct error note;
+
+    for (size_t state = 0; states[state] != NULL; state++) {
         for (size_t i = 0; i < stage->peers_count; i++) {
-            if (stage->peers[i].state == state && json_count(rows) < limit) {
-                add_peer(json_append_object(rows), n, &stage->peers[i]);
+            const struct monitor_peer *peer = &stage->peers[i];
+
+            if (peer->state == state && json_count(rows) < limit) {
+                monitor_peer_note(n, peer, &note);
+                add_row(rows, peer, ROW_ANSWER, name_of(n, peer->node), note.text);
             }
         }
     }
-    return stage->peers_count - json_count(rows);
+}
+
+void monitor_crashed_programs_answer(struct json_object *rows, const struct node *n)
+{
+    struct error note;
+
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        const struct node_incident *latest = &n->incidents.items[i];
+        struct monitor_peer program = {
+                .node = latest->node, .crashed = node_sum_crashes(n, latest)};
+
+        if (program.crashed.crashes > 0 && latest->stage[0] == '\0') {
+            describe_crashes(&program.crashed, &note);
+            add_subject(&note, "program", latest->node, bytes_text(latest->name));
+            add_row(rows, &program, ROW_CRASH, bytes_text(latest->name), note.text);
+        }
+    }
 }

@@ -15,13 +15,12 @@ void monitor_peers_write(
 void monitor_peers_read(struct monitor_view *view, struct monitor_stage *stage,
         const struct monitor_node *node, struct json_object *row);
 
-/* Writes, for example, "crashed 5.0 s ago with exit code 1". */
-void monitor_describe_crashes(const struct monitor_peer *peer, struct error *note);
-
 /* Writes a sentence about the peer, which is empty if there is nothing to report. */
 void monitor_peer_note(const struct node *n, const struct monitor_peer *peer, struct error *note);
 
-/* Appends at most `limit` rows, and returns how many it left out. Peers that have gone come
- * last. */
-size_t monitor_peers_answer(struct json_object *rows, const struct node *n,
+/* Appends at most `limit` rows. Peers that have gone come last. */
+void monitor_peers_answer(struct json_object *rows, const struct node *n,
         const struct monitor_stage *stage, size_t limit);
+
+/* Appends a row for each program that has crashed without having opened a stage. */
+void monitor_crashed_programs_answer(struct json_object *rows, const struct node *n);

@@ -11,6 +11,7 @@
 #include "node/monitor/stages/peers_json.h"
 #include "node/monitor/programs/crash_detector_json.h"
 #include "node/monitor/programs/sink_reports.h"
+#include "node/monitor/programs/source_reports_json.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/exactly_once/job.h"
@@ -79,7 +80,7 @@ static bool shows_fault(struct json_object *row)
     return json_number(row, "batches") > 0 || json_text(row, "error").size > 0 ||
            json_number(row, "failed_records") > 0 || json_text(row, "obstacle").size > 0 ||
            shuffle_text_contains(json_text(row, "status"), SHUFFLE_TEXT_AT_LIMIT) ||
-           bytes_equal_text(json_text(row, "state"), node_source_state_name(NODE_SOURCE_CRASHED));
+           bytes_equal_text(json_text(row, "state"), node_source_states[NODE_SOURCE_CRASHED]);
 }
 
 /* Appends to `to` those rows of `from` that show a fault, or those that show none, as far as they
@@ -155,14 +156,6 @@ char *monitor_summary_write(const struct node *n, size_t bytes_max)
 }
 
 /* --- reading --- */
-
-/* Returns the value of a string of digits, or 0. */
-static uint64_t read_digits(struct json_object *object, const char *name)
-{
-    uint64_t number;
-
-    return bytes_to_u64(json_text(object, name), &number) ? number : 0;
-}
 
 /* The numbers of a backlog count only if it has batches, and the age of an error only if there is
  * an error. */
@@ -248,7 +241,7 @@ static void read_reasons(struct monitor_stage *stage, uint64_t node, struct json
 {
     struct bytes obstacle = monitor_cut_text(json_text(row, "obstacle"));
     struct shuffle_wire_reason reason = {
-            (uint8_t)json_number(row, "obstacle_code"), read_digits(row, "obstacle_node")};
+            (uint8_t)json_number(row, "obstacle_code"), json_digits(row, "obstacle_node")};
 
     if (obstacle.size > 0) {
         monitor_view_note_wait(stage, node, json_number(row, "obstacle_ms"), reason, obstacle);
@@ -269,7 +262,7 @@ static void read_stage(struct monitor_view *view, struct monitor_node node, stru
         uint64_t *allowance)
 {
     struct monitor_stage *stage = monitor_view_stage(view, json_text(row, "name"));
-    uint64_t epoch = read_digits(row, "last_commit_epoch");
+    uint64_t epoch = json_digits(row, "last_commit_epoch");
     uint64_t partitions = json_number(row, "partitions");
 
     if (stage == NULL) {
@@ -292,31 +285,22 @@ static void read_stage(struct monitor_view *view, struct monitor_node node, stru
     }
 }
 
-static bool read_source(struct json_object *row, struct monitor_source *source)
+static bool read_source(struct json_object *row, struct source_row *source)
 {
-    *source = (struct monitor_source){.state = NODE_SOURCE_STOPPED};
-    if (!rows_read(rows_source_fields, ROW_SUMMARY, &source->row, row)) {
-        return false;
-    }
-    for (; source->state <= NODE_SOURCE_STANDBY; source->state++) {
-        if (bytes_equal_text(source->row.state, node_source_state_name(source->state))) {
-            return shuffle_wire_is_stage(source->row.name) ||
-                   (source->row.name.size == 0 && source->state == NODE_SOURCE_FAILED);
-        }
-    }
-    return false;
+    return rows_read(rows_source_fields, ROW_SUMMARY, source, row) && source->node != 0 &&
+           (shuffle_wire_is_stage(source->name) ||
+                   (source->name.size == 0 && source->state == NODE_SOURCE_FAILED));
 }
 
 /* Adds the rows that node_add_source_rows has written, on any node. */
 static void read_sources(struct monitor_view *view, struct json_object *rows)
 {
     for (size_t i = 0; i < json_count(rows); i++) {
-        struct json_object *row = json_item(rows, i);
-        struct monitor_source source;
+        struct source_row source = {.ended = false};
         struct monitor_stage *stage;
 
-        if (read_source(row, &source) &&
-                (stage = monitor_view_stage(view, json_text(row, "stage"))) != NULL) {
+        if (read_source(json_item(rows, i), &source) &&
+                (stage = monitor_view_stage(view, source.stage)) != NULL) {
             stage->is_exactly_once |= source.state != NODE_SOURCE_FAILED;
             monitor_view_add_source(view, stage, &source);
         }
@@ -340,7 +324,7 @@ bool monitor_summary_read(struct monitor_view *view, uint64_t node, struct bytes
     struct json_object *summary = json_parse(text);
     struct json_object *stages = json_field(summary, "stages");
     struct json_object *programs = json_field(summary, "programs");
-    struct monitor_node identity = {.id = node, .generation = read_digits(summary, "generation")};
+    struct monitor_node identity = {.id = node, .generation = json_digits(summary, "generation")};
     bool is_valid = json_object_is_type(stages, json_type_array);
     uint64_t allowance = UNREPORTED_MAX;
 

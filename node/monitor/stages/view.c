@@ -20,36 +20,13 @@ struct monitor_view *monitor_view_new(uint64_t now_ms)
     return view;
 }
 
-/* Replaces the borrowed texts of a row with copies, which are cut to MONITOR_TEXT_BYTES. */
-static void copy_texts(const struct row_field *table, void *row)
-{
-    for (const struct row_field *field = table; field->name != NULL; field++) {
-        if (field->type == ROW_TEXT) {
-            struct bytes text = monitor_cut_text(*row_text(row, field));
-
-            *row_text(row, field) = text.size == 0
-                                            ? bytes_text("")
-                                            : bytes_of(xmemdup(text.data, text.size), text.size);
-        }
-    }
-}
-
-static void free_texts(const struct row_field *table, const void *row)
-{
-    for (const struct row_field *field = table; field->name != NULL; field++) {
-        if (field->type == ROW_TEXT && row_has(row, field)) {
-            free((void *)(uintptr_t)row_text(row, field)->data);
-        }
-    }
-}
-
 static void free_stage(struct monitor_stage *stage)
 {
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        free_texts(request_report_fields, &stage->sinks[i].report);
+        rows_free_texts(request_report_fields, &stage->sinks[i].report);
     }
     for (size_t i = 0; i < stage->sources_count; i++) {
-        free_texts(rows_source_fields, &stage->sources[i].row);
+        rows_free_texts(rows_source_fields, &stage->sources[i]);
     }
     free(stage->sinks);
     free(stage->sources);
@@ -115,6 +92,30 @@ struct monitor_stage *monitor_view_stage(struct monitor_view *view, struct bytes
     return stage;
 }
 
+const struct monitor_group *monitor_view_find_group(
+        const struct monitor_view *view, struct bytes name)
+{
+    return array_find_text(view->groups, view->groups_count, sizeof(*view->groups), name);
+}
+
+struct monitor_group *monitor_view_group(struct monitor_view *view, struct bytes name)
+{
+    struct monitor_group *group =
+            array_find_text(view->groups, view->groups_count, sizeof(*group), name);
+
+    if (group != NULL) {
+        return group;
+    }
+    if (!shuffle_wire_is_stage(name) || view->groups_count == MONITOR_GROUPS_MAX) {
+        view->is_truncated = true;
+        return NULL;
+    }
+    group = &view->groups[view->groups_count++];
+    memcpy(group->name, name.data, name.size);
+    group->crashed_ms = ROW_UNKNOWN;
+    return group;
+}
+
 void monitor_view_add_member(struct monitor_view *view, uint64_t id)
 {
     assert(view->members_count == 0 || view->members[view->members_count - 1].id < id);
@@ -123,10 +124,7 @@ void monitor_view_add_member(struct monitor_view *view, uint64_t id)
 
 struct monitor_member *monitor_view_member(const struct monitor_view *view, uint64_t id)
 {
-    size_t at = sort_position(
-            &id, view->members, view->members_count, sizeof(view->members[0]), sort_compare_id);
-
-    return at < view->members_count && view->members[at].id == id ? &view->members[at] : NULL;
+    return sort_find_id(view->members, view->members_count, sizeof(*view->members), id);
 }
 
 void monitor_view_add_node(
@@ -198,7 +196,7 @@ void monitor_view_add_sink(
     }
     copy = ARRAY_PUSH(stage->sinks, stage->sinks_count);
     *copy = *sink;
-    copy_texts(request_report_fields, &copy->report);
+    rows_copy_texts(request_report_fields, &copy->report, MONITOR_TEXT_BYTES - 1);
     view->sink_rows++;
 }
 
@@ -257,12 +255,18 @@ void monitor_view_add_database(struct monitor_stage *stage, uint64_t tables)
         }
         if (sink.is_database && sink.is_stale && !monitor_sink_needs_attention(&sink) &&
                 (!is_newest || sink.has_backlog)) {
-            free_texts(request_report_fields, &sink.report);
+            rows_free_texts(request_report_fields, &sink.report);
         } else {
             stage->sinks[kept++] = sink;
         }
     }
     stage->sinks_count = kept;
+}
+
+bool monitor_knows_backlog(const struct monitor_stage *stage)
+{
+    return stage->is_exactly_once &&
+           (!stage->has_unknown_backlog || stage->reported.progress.batches > 0);
 }
 
 uint64_t monitor_remaining_ms(const struct monitor_stage *stage)
@@ -277,12 +281,12 @@ uint64_t monitor_remaining_ms(const struct monitor_stage *stage)
     return p->waiting_records * 60000 / (processed - p->stored_per_minute);
 }
 
-struct monitor_source *monitor_find_source(const struct monitor_stage *stage, struct bytes name)
+struct source_row *monitor_find_source(const struct monitor_stage *stage, struct bytes name)
 {
     for (size_t i = 0; i < stage->sources_count; i++) {
-        struct monitor_source *source = &stage->sources[i];
+        struct source_row *source = &stage->sources[i];
 
-        if (source->state != NODE_SOURCE_STANDBY && bytes_equal(name, source->row.name)) {
+        if (source->state != NODE_SOURCE_STANDBY && bytes_equal(name, source->name)) {
             return source;
         }
     }
@@ -292,39 +296,38 @@ struct monitor_source *monitor_find_source(const struct monitor_stage *stage, st
 /* Several nodes report a source whose node has died, and they may disagree for a moment after it
  * has returned. */
 void monitor_view_add_source(
-        struct monitor_view *view, struct monitor_stage *stage, const struct monitor_source *source)
+        struct monitor_view *view, struct monitor_stage *stage, const struct source_row *source)
 {
-    struct monitor_source *known = source->state == NODE_SOURCE_STANDBY
-                                           ? NULL
-                                           : monitor_find_source(stage, source->row.name);
+    struct source_row *copy =
+            source->state == NODE_SOURCE_STANDBY ? NULL : monitor_find_source(stage, source->name);
 
-    if (known != NULL) {
-        if (source->state > known->state) {
-            free_texts(rows_source_fields, &known->row);
-            *known = *source;
-            copy_texts(rows_source_fields, &known->row);
-        }
-    } else if (view->source_rows == MONITOR_SOURCE_ROWS_MAX) {
-        view->is_truncated = true;
-    } else {
-        stage->sources = xreallocarray(stage->sources, stage->sources_count + 1, sizeof(*source));
-        stage->sources[stage->sources_count] = *source;
-        copy_texts(rows_source_fields, &stage->sources[stage->sources_count++].row);
-        view->source_rows++;
+    if (copy != NULL && source->state <= copy->state) {
+        return;
     }
+    if (copy != NULL) {
+        rows_free_texts(rows_source_fields, copy);
+    } else if (view->source_rows < MONITOR_SOURCE_ROWS_MAX) {
+        copy = ARRAY_PUSH(stage->sources, stage->sources_count);
+        view->source_rows++;
+    } else {
+        view->is_truncated = true;
+        return;
+    }
+    *copy = *source;
+    rows_copy_texts(rows_source_fields, copy, MONITOR_TEXT_BYTES - 1);
 }
 
-const struct monitor_source *monitor_find_faulty_source(const struct monitor_stage *stage)
+const struct source_row *monitor_find_faulty_source(const struct monitor_stage *stage)
 {
-    const struct monitor_source *found = NULL;
+    const struct source_row *found = NULL;
 
     for (size_t i = 0; i < stage->sources_count; i++) {
-        const struct monitor_source *source = &stage->sources[i];
+        const struct source_row *source = &stage->sources[i];
 
         if (source->state == NODE_SOURCE_CRASHED) {
             return source;
         }
-        found = found == NULL && source->row.error.size > 0 ? source : found;
+        found = found == NULL && source->error.size > 0 ? source : found;
     }
     return found;
 }
@@ -356,10 +359,7 @@ void monitor_view_note_wait(struct monitor_stage *stage, uint64_t node, uint64_t
 
 struct monitor_peer *monitor_find_peer(const struct monitor_stage *stage, uint64_t node)
 {
-    size_t at = sort_position(
-            &node, stage->peers, stage->peers_count, sizeof(*stage->peers), sort_compare_id);
-
-    return at < stage->peers_count && stage->peers[at].node == node ? &stage->peers[at] : NULL;
+    return sort_find_id(stage->peers, stage->peers_count, sizeof(*stage->peers), node);
 }
 
 struct monitor_peer *monitor_peer_of(
@@ -376,7 +376,12 @@ struct monitor_peer *monitor_peer_of(
         return NULL;
     }
     view->peer_rows++;
-    *ARRAY_PUSH_AT(stage->peers, stage->peers_count, at) =
-            (struct monitor_peer){.node = node, .lost_ms = UINT64_MAX};
+    *ARRAY_PUSH_AT(stage->peers, stage->peers_count, at) = (struct monitor_peer){.node = node,
+            .records_in = ROW_UNKNOWN,
+            .records_out = ROW_UNKNOWN,
+            .taken_per_minute = ROW_UNKNOWN,
+            .alignment_ms = ROW_UNKNOWN,
+            .lost_ms = ROW_UNKNOWN,
+            .crashed.age_ms = ROW_UNKNOWN};
     return &stage->peers[at];
 }

@@ -12,11 +12,11 @@
  * not fit sets `is_truncated`. */
 #pragma once
 
-#include "base/bytes.h"
+#include "base/text/format.h"
+#include "node/core/state/state.h"
+#include "node/monitor/programs/crash_rules.h"
 #include "node/monitor/programs/rows_json.h"
-#include "node/monitor/programs/source_reports_json.h"
 #include "shuffle/report.h"
-#include "shuffle/wire/wire.h"
 
 enum {
     MONITOR_STAGES_MAX = 2048,
@@ -55,12 +55,6 @@ struct monitor_sink {
     bool is_stale; /* The program has exited or no longer reports. */
 };
 
-/* A source that a node has reported. */
-struct monitor_source {
-    struct source_row row;
-    enum node_source_state state;
-};
-
 /* The programs and counters of one stage on one node. */
 struct monitor_node {
     uint64_t id;
@@ -88,17 +82,17 @@ struct monitor_peer {
     uint64_t wait; /* An enum shuffle_peer_wait. */
     bool is_leaving;
     uint64_t generation;
-    uint64_t sent;
-    uint64_t received;
+    uint64_t records_in; /* This field and the next two are ROW_UNKNOWN unless it is attached. */
+    uint64_t records_out;
+    uint64_t taken_per_minute;
     bool is_wait_a_stall; /* The stage's fault already says that it waits for more peers. */
     uint64_t silent_ms; /* How long the peer has left its delivered messages unread. */
     uint64_t read_ms; /* How long ago it last read a message of this stage. */
     uint64_t quiet_ms; /* How long ago it last made progress, as peer_states.h defines that. */
-    uint64_t taken_per_minute;
     uint64_t awaited; /* See enum shuffle_peer_wait. */
     uint64_t wait_ms;
     uint64_t alignments;
-    uint64_t alignment_ms;
+    uint64_t alignment_ms; /* ROW_UNKNOWN until it has aligned. */
     uint64_t process; /* The same for the peers of one process. */
     uint64_t receiver; /* The node for whose credit it is waiting, or 0. */
     const struct monitor_stage *waits_in; /* Another stage in which its process waits, or NULL. */
@@ -107,18 +101,14 @@ struct monitor_peer {
     uint64_t awaited_percent; /* The largest share of its time that a sender waits for this peer. */
     uint64_t waiting_percent; /* The largest share of its own time that it waits for another. */
     uint64_t lost_messages;
-    uint64_t lost_ms; /* The age of the latest loss. */
+    uint64_t lost_ms; /* The age of the latest loss, or ROW_UNKNOWN. */
 
     /* monitor_peers_complete sets the remaining fields. */
     enum monitor_peer_state state;
     uint64_t late_ms; /* How long this peer has stalled an alignment, or 0. */
-    uint64_t crashes;
-    uint64_t crashed_ms; /* The age of the latest crash. */
+    struct node_crash_total crashed;
     bool has_crashed_last; /* No later run has replaced the run that crashed. */
     bool has_open_crash; /* Its latest crash has stayed open for ten seconds. */
-    bool is_crash_loop;
-    uint64_t exit_code; /* The exit code of the latest crash, or 0 if it is unknown. */
-    uint64_t signal; /* The signal that caused the latest crash, or 0. */
     uint64_t crashed_sender; /* A sender that has crashed and lost messages to this peer, or 0. */
 };
 
@@ -167,7 +157,7 @@ struct monitor_stage {
     size_t finished_count; /* The nodes whose peer has finished (crash_detector_json.h). */
     struct monitor_sink *sinks;
     size_t sinks_count;
-    struct monitor_source *sources;
+    struct source_row *sources;
     size_t sources_count;
     struct monitor_peer *peers; /* Sorted by node. */
     size_t peers_count;
@@ -185,25 +175,24 @@ struct monitor_member {
     bool is_congested; /* Its answer was overdue while a connection with it was full. */
 };
 
+/* A member of a group, as its node reports it. */
 struct monitor_group_member {
     uint64_t node;
     uint64_t rank; /* ROW_UNKNOWN while the member is joining. */
-    /* The latest barrier that it has reached. Valid only if has_barrier is set. */
-    uint64_t barrier;
-    bool has_barrier;
-    uint8_t activity; /* enum shuffle_group_activity */
+    char barrier[FORMAT_TEXT_BYTES]; /* The id of the latest barrier that it has reached, if any. */
+    enum shuffle_group_activity state;
 };
 
 /* The members of all runs of a group with one name. */
 struct monitor_group {
     char name[SHUFFLE_STAGE_MAX + 1];
     uint64_t size;
-    uint64_t running_count;
-    uint64_t joining_count;
+    uint64_t running;
+    uint64_t joining;
     char wait[SHUFFLE_REASON_BYTES]; /* What one of the members is waiting for, or empty. */
     uint64_t wait_ms; /* How long that member has waited, or 0 if that is unknown. */
     uint64_t crashes; /* The number of recent runs that have failed. */
-    uint64_t crashed_ms; /* The age of the latest failure. */
+    uint64_t crashed_ms; /* The age of the latest failure, or ROW_UNKNOWN. */
     const char *cause; /* Why the group is failing, or NULL. */
     /* Sorted by node. Members beyond SHUFFLE_GROUP_SIZE_MAX are only counted. */
     struct monitor_group_member *members;
@@ -240,6 +229,11 @@ struct monitor_stage *monitor_view_find(const struct monitor_view *view, struct 
 /* Finds or adds the stage. Returns NULL if the name is invalid or the view is full. */
 struct monitor_stage *monitor_view_stage(struct monitor_view *view, struct bytes name);
 
+/* These do the same for groups. */
+const struct monitor_group *monitor_view_find_group(
+        const struct monitor_view *view, struct bytes name);
+struct monitor_group *monitor_view_group(struct monitor_view *view, struct bytes name);
+
 /* Returns the row of a sink that has reported nothing. */
 struct monitor_sink monitor_sink_of(uint64_t node, enum monitor_presence presence);
 
@@ -248,8 +242,8 @@ void monitor_view_add_node(
         struct monitor_view *view, struct monitor_stage *stage, const struct monitor_node *node);
 void monitor_view_add_sink(
         struct monitor_view *view, struct monitor_stage *stage, const struct monitor_sink *sink);
-void monitor_view_add_source(struct monitor_view *view, struct monitor_stage *stage,
-        const struct monitor_source *source);
+void monitor_view_add_source(
+        struct monitor_view *view, struct monitor_stage *stage, const struct source_row *source);
 
 /* Returns the peer on this node, or NULL. */
 struct monitor_peer *monitor_find_peer(const struct monitor_stage *stage, uint64_t node);
@@ -259,15 +253,18 @@ struct monitor_peer *monitor_peer_of(
         struct monitor_view *view, struct monitor_stage *stage, uint64_t node);
 
 /* Returns the source with this name, or NULL. Standbys are skipped. */
-struct monitor_source *monitor_find_source(const struct monitor_stage *stage, struct bytes name);
+struct source_row *monitor_find_source(const struct monitor_stage *stage, struct bytes name);
 
 /* Returns the source that is at fault, or NULL. A crash has precedence over other errors. */
-const struct monitor_source *monitor_find_faulty_source(const struct monitor_stage *stage);
+const struct source_row *monitor_find_faulty_source(const struct monitor_stage *stage);
 
 /* Adds the backlog of the stage's database to the totals, once all sinks have been added. The
  * newest report of it replaces the backlog in the rows of the other running workers, and the rows of
  * stopped workers remain only if they add something. `tables` is the stage's destination, or 0. */
 void monitor_view_add_database(struct monitor_stage *stage, uint64_t tables);
+
+/* Returns true if the stage stores batches, and their number or a lower bound is known. */
+bool monitor_knows_backlog(const struct monitor_stage *stage);
 
 /* Returns the time until the backlog is gone at the present rates, or ROW_UNKNOWN unless a backlog
  * has built up and is shrinking. */
