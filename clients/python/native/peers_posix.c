@@ -23,6 +23,10 @@
 enum {
     /* A longer str is left to Python, which checks its length before it encodes it. */
     PLAIN_TEXT_MAX = 64 * 1024,
+    /* A smaller record comes from Python's own allocator, and a larger one may have a mapping. */
+    ANCHOR_MIN_BYTES = 512,
+    ANCHOR_MAX_BYTES = 2 << 20,
+    ANCHOR_DRAINS = 256, /* An anchor is dropped after so many drains. */
 };
 
 /* A message, or the failure of one peer. */
@@ -69,6 +73,8 @@ struct peers {
     PyObject *wake;
     PyObject *explain;
     struct peers_types types;
+    PyObject *anchor; /* See update_anchor(). It may be NULL. */
+    unsigned anchor_drains;
 };
 
 /* --- messages and failures --- */
@@ -577,6 +583,26 @@ static PyObject *receive(struct peers *p, PyObject *limit)
     return require_memory(p, peers_message(&p->handle->types, peers_take_message(p, &message)));
 }
 
+/* A program frees the records of a drain together. glibc then returns the top of its heap to the
+ * kernel, and the next drain pays a page fault for each 4 KiB. The handle prevents that by holding
+ * on to the recent record with the highest address. */
+static void update_anchor(struct peers *handle, const struct peers_items *items)
+{
+    if (++handle->anchor_drains == ANCHOR_DRAINS) {
+        handle->anchor_drains = 0;
+        Py_CLEAR(handle->anchor);
+    }
+    for (size_t at = 0; at < items->queue.end; at += sizeof(struct peers_item)) {
+        PyObject *record = ((const struct peers_item *)(items->queue.data + at))->bytes;
+
+        if ((uintptr_t)record > (uintptr_t)handle->anchor && PyBytes_CheckExact(record) &&
+                Py_SIZE(record) >= ANCHOR_MIN_BYTES && Py_SIZE(record) <= ANCHOR_MAX_BYTES) {
+            Py_XDECREF(handle->anchor);
+            handle->anchor = Py_NewRef(record);
+        }
+    }
+}
+
 static PyObject *drain(struct peers *p)
 {
     NATIVE_EXCLUSIVE(p->handle);
@@ -590,6 +616,7 @@ static PyObject *drain(struct peers *p)
         return finish(p, rc);
     }
     loans_collect();
+    update_anchor(p->handle, &d.items);
     if (byte_queue_size(&d.items.queue) == 0) {
         let_other_threads_run();
     }
@@ -623,6 +650,7 @@ static void release_peers(void *self)
         weft_peers_close(p->c);
     }
     Py_XDECREF(p->woken);
+    Py_XDECREF(p->anchor);
     for (size_t i = 0; i < COUNT_OF(p->types.kinds); i++) {
         Py_XDECREF(p->types.kinds[i]);
     }
@@ -698,6 +726,7 @@ static PyObject *close_peers(struct peers *p, PyObject *arguments)
         p->base.is_closed = true;
         weft_peers_shut_down(p->c, ending | WEFT_ENDING_FREE_MESSAGES);
         loans_collect();
+        Py_CLEAR(p->anchor);
     }
     Py_RETURN_NONE;
 }
