@@ -182,6 +182,9 @@ int loans_send(struct weft_peers *peers, uint64_t node, struct loans_parts *part
     struct loan *loan = parts->size >= LOANS_MIN_BYTES ? new_loan(parts) : NULL;
     int rc;
 
+    if (loan == NULL && parts->count == 1) { /* This is the faster call for a small record. */
+        return weft_peers_send_to(peers, node, parts->items[0].data, parts->size);
+    }
     if (loan == NULL) {
         return weft_peers_send_parts(peers, node, parts->items, parts->count, NULL, NULL);
     }

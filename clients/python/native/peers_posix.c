@@ -839,6 +839,9 @@ static PyMethodDef methods[] = {
         {"flush", (PyCFunction)flush, METH_O, NULL},
         {NULL, NULL, 0, NULL},
 };
+/* Receiving is `handle[limit]`, and draining is `iter(handle)`. They cannot be methods, because
+ * Python runs signal handlers right after it has called a built-in function. A KeyboardInterrupt
+ * would then discard the messages that the call has returned. */
 static PyType_Slot slots[] = {{Py_tp_new, open_handle}, {Py_tp_dealloc, native_dealloc},
         {Py_tp_methods, methods}, {Py_mp_subscript, receive}, {Py_tp_iter, drain}, {0, NULL}};
 PyType_Spec native_peers_spec = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from typing import Any, Iterable
+from typing import Any, Iterable, Union
 
 
 def _refuse_objects(what: str) -> TypeError:
@@ -76,19 +76,16 @@ def views_of(values: Iterable[Any], what: str, limit: int) -> list[memoryview]:
     return views
 
 
-class Parts:
-    """The views of a record, which is one value or a list of them. The end of a `with` block
-    releases the views, so that the program can close or resize its buffers even after an error."""
+class _Parts:
+    """The views of a record's parts. Like a memoryview, it releases them at the end of a `with`
+    block, so that the program can close or resize its buffers even after an error."""
 
-    def __init__(self, record: object, limit: int) -> None:
+    def __init__(self, parts: Iterable[object], limit: int) -> None:
         self._views: list[memoryview] = []
         try:
-            if isinstance(record, (list, tuple)):
-                for part in record:
-                    self._views.append(view_of(part, "a part of the record", limit))
-                check_size(sum(map(len, self._views)), "the record", limit)
-            else:
-                self._views.append(view_of(record, "the record", limit))
+            for part in parts:
+                self._views.append(view_of(part, "a part of the record", limit))
+            check_size(sum(map(len, self._views)), "the record", limit)
         except BaseException:
             self.__exit__()
             raise
@@ -99,6 +96,13 @@ class Parts:
     def __exit__(self, *_: object) -> None:
         for view in self._views:
             view.release()
+
+
+def open_record(record: object, limit: int) -> Union[memoryview, _Parts]:
+    """A `with` statement turns the result into a view of a peer's record, or a list of views."""
+    if isinstance(record, (list, tuple)):
+        return _Parts(record, limit)
+    return view_of(record, "the record", limit)
 
 
 def _exact_size(size: int) -> str:
