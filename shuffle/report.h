@@ -3,9 +3,12 @@
 
 #include "shuffle/data_path/context.h"
 
-/* Lists the running local sinks of one delivery mode, sorted by stage, for `weft:sinks` or
- * `weft:commits`. Returns their number. The names are borrowed until the next call into the
- * streams. Sinks with fixed partitions are left out; see shuffle_streams_list_claims. */
+/* Returns the number of the stage's sink if it belongs into `weft:sinks`, and otherwise 0. */
+uint64_t shuffle_streams_published_number(const struct shuffle_streams *st, struct bytes name);
+
+/* Lists the running local sinks of one delivery mode, sorted by stage, and returns their number.
+ * The names are borrowed until the next call into the streams. Peers are left out, and so are sinks
+ * with fixed partitions; see shuffle_streams_list_claims. */
 size_t shuffle_streams_list_sinks(const struct shuffle_streams *st, bool commits,
         struct shuffle_member_sink sinks[], size_t sinks_max);
 
