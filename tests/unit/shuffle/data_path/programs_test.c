@@ -138,3 +138,48 @@ TEST_WITH(programs_are_found_by_number, set_up, streams_tear_down)
     assert_null(shuffle_sink_find(&f->st, 7));
     turn(f, 0);
 }
+
+/* Returns how many programs the next turn visits. */
+static size_t count_due(struct fixture *f)
+{
+    size_t count = 0;
+
+    assert_false(f->st.must_recheck);
+    for (const struct shuffle_program *p = shuffle_programs_due(&f->st); p != NULL;
+            p = p->next_due) {
+        count++;
+    }
+    return count;
+}
+
+TEST_WITH(attaching_and_closing_concern_only_their_own_stage, set_up, streams_tear_down)
+{
+    struct fixture *f = *state;
+
+    attach(f, SOURCE + 1, SHUFFLE_ROLE_SOURCE, "words");
+    assert_int_equal(count_due(f), 3);
+    assert_int_equal(f->st.agenda.counts[SHUFFLE_AGENDA_CHANGED], 1);
+    turn(f, 0);
+    turn(f, 0);
+    shuffle_streams_on_client_closed(&f->st, 0, SOURCE + 1);
+    assert_int_equal(count_due(f), 2);
+    assert_int_equal(f->st.agenda.counts[SHUFFLE_AGENDA_CHANGED], 1);
+    turn(f, 0);
+}
+
+/* Each waiting source is told its reason again every ten seconds, by a timer of its own stage. */
+TEST_WITH(tick_keeps_the_deadlines_of_other_stages, set_up, streams_tear_down)
+{
+    struct fixture *f = *state;
+    struct shuffle_stage *waiting = shuffle_stage_find(&f->st, bytes_text("written-7"));
+    struct shuffle_stage *other = shuffle_stage_find(&f->st, bytes_text("read-7"));
+
+    shuffle_stage_arm(&f->st, other, 50);
+    shuffle_stage_arm(&f->st, waiting, 60);
+    shuffle_streams_tick(&f->st, 50);
+    assert_int_equal(shuffle_stage_deadline_ms(other), UINT64_MAX);
+    assert_int_equal(shuffle_streams_deadline_ms(&f->st), 60);
+    shuffle_streams_tick(&f->st, 60);
+    assert_int_equal(shuffle_stage_deadline_ms(waiting), SHUFFLE_STATUS_MS);
+    turn(f, 60);
+}
