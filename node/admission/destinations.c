@@ -95,7 +95,8 @@ static bool is_attached(const struct node *n, uint32_t client)
 /* The programs of a node share one sink, so those that are admitted must attach again too. */
 static void evict_other_sinks(struct node *n, const struct node_destination *d)
 {
-    for (uint32_t client = 0; client < n->local.clients_count; client++) {
+    for (uint32_t client = local_find_client(&n->local, 0); client != LOCAL_NO_CLIENT;
+            client = local_find_client(&n->local, client + 1)) {
         const struct local_program *program = &n->local.clients[client].program;
 
         if (strcmp(program->stage, d->stage) == 0 && is_attached(n, client) &&
@@ -116,7 +117,8 @@ static struct local_use read_local_use(const struct node *n, const struct node_d
 {
     struct local_use use = {.workers = NODE_WORKERS_NONE};
 
-    for (uint32_t client = 0; client < n->local.clients_count; client++) {
+    for (uint32_t client = local_find_client(&n->local, 0); client != LOCAL_NO_CLIENT;
+            client = local_find_client(&n->local, client + 1)) {
         const struct local_program *program = &n->local.clients[client].program;
 
         if (strcmp(program->stage, d->stage) != 0) {

@@ -71,20 +71,30 @@ void node_refuse_request(
     node_answer_report(n, client, call, exit_code, report_error(err.text));
 }
 
+static void describe_limit(const struct node *n, uint32_t client, struct error *why)
+{
+    char limit[FORMAT_TEXT_BYTES];
+
+    if (!local_is_direct(client)) {
+        (void)error_set(why, ERR_FULL,
+                "this node is at its limit of %s attached programs; stop one first",
+                format_count(LOCAL_LONG_LIVED_MAX, limit));
+        return;
+    }
+    (void)error_set(why, ERR_FULL,
+            "this node is at its limit of %s sources and sinks; close a stage%s",
+            format_count(n->local.direct.max, limit),
+            n->local.direct.max < LOCAL_DIRECT_MAX ? ", or raise shuffle.memory_budget" : "");
+}
+
 bool node_admit_long_lived(struct node *n, uint32_t client, enum local_wait wait, struct error *why)
 {
     bool has_slot = local_has_long_lived_slot(&n->local, client, wait);
-    char limit[FORMAT_TEXT_BYTES];
 
-    (void)format_count(LOCAL_LONG_LIVED_MAX, limit);
     if (!has_slot) {
-        (void)error_set(why, ERR_FULL,
-                "this node is at its limit of %s attached programs; stop one first", limit);
+        describe_limit(n, client, why);
         if (!n->client_limit_logged) {
-            node_log(n, LOG_WARN,
-                    "this node is at its limit of %s attached programs, and refuses more until one "
-                    "exits",
-                    limit);
+            node_log(n, LOG_WARN, "%s", why->text);
         }
     }
     n->client_limit_logged = !has_slot;

@@ -743,3 +743,29 @@ FIXTURE_TEST(unread_long_answers_do_not_delay_other_clients)
     assert_true(local_next_action(&f->local, &action));
     assert_int_equal(action.type, LOCAL_WRITE);
 }
+
+FIXTURE_TEST(direct_clients_are_limited_by_the_budget_and_take_no_slot_of_a_socket)
+{
+    struct fixture *f = *state;
+    uint32_t socket;
+    uint32_t last = 0;
+
+    assert_false(local_has_direct_slot(&f->local));
+    local_permit_direct(&f->local);
+    for (size_t i = 0; i < BUDGET_BYTES / LOCAL_DIRECT_BYTES; i++) {
+        last = local_accept_direct(&f->local, 0);
+        assert_true(local_has_long_lived_slot(&f->local, last, LOCAL_WAIT_NONE));
+    }
+    socket = connect_at(f, 0);
+    assert_true(local_has_long_lived_slot(&f->local, socket, LOCAL_WAIT_NONE));
+    assert_int_equal(local_find_client(&f->local, socket + 1), LOCAL_FIRST_DIRECT);
+    for (size_t i = 0; i < LOCAL_DIRECT_SPARE; i++) {
+        uint32_t late = local_accept_direct(&f->local, 0);
+
+        assert_false(local_has_long_lived_slot(&f->local, late, LOCAL_WAIT_NONE));
+    }
+    assert_false(local_has_direct_slot(&f->local));
+    local_remove(&f->local, last);
+    assert_int_equal(local_find_client(&f->local, last), last + 1);
+    assert_int_equal(local_accept_direct(&f->local, 0), last);
+}
