@@ -168,6 +168,7 @@ TARGETS = {
     "memory of streams, growth to 4096": AtMost(1.15, 1.35),
     "record of a stream, growth to 4096": AtMost(0.2, 0.4),
     "record beside programs, growth to 1022": AtMost(0.1, 0.3),
+    "query beside stages, growth to 1000": AtMost(0.1, 0.3),
     "record of a source, growth to 1024": AtMost(0.2, 0.4),
     "record to a sink, growth to 1000": AtMost(0.2, 0.4),
     "starting a source, growth to 1000": AtMost(1.15, 1.35),

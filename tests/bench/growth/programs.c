@@ -1,4 +1,4 @@
-/* A record between two programs of one node while others are attached and idle: the whole
+/* A record, or a whole query, while other programs of the node are attached and idle: the whole
  * node takes part, without sockets. */
 #include "bench/growth/growth.h"
 
@@ -16,6 +16,8 @@ enum {
     FRAME_BYTES = 256,
     WARM_UP_RECORDS = 100,
     RECORDS = 2000, /* that are timed */
+    QUERIES = 400, /* As many again warm the node up, and fill its table of ended streams. */
+    PEERS = 9, /* Each stage of peers has so many sources. */
 };
 
 /* A node with a source and a sink of the stage `busy`, and sinks of other stages. */
@@ -108,6 +110,7 @@ static void start_node(struct programs *p)
     code = node_init(&p->node, &options, p->now_ms, NULL);
     assert(code == 0);
     (void)code;
+    node_permit_direct_clients(&p->node);
     node_listening(&p->node, p->now_ms, &address);
     end_turn(p);
     assert(p->node.state == NODE_ACTIVE);
@@ -170,8 +173,76 @@ static double record_us(size_t others)
     return us / RECORDS;
 }
 
+/* --- queries --- */
+
+static uint32_t attach_handle(struct programs *p, uint8_t role, const char *stage)
+{
+    static const char to_self[] = "\0001:" SHUFFLE_HANDLE_OPTION;
+    const struct shuffle_wire_attach attach = {.role = role,
+            .format = SHUFFLE_FORMAT_WHOLE,
+            .stage = bytes_text(stage),
+            .name = role == SHUFFLE_ROLE_SINK ? bytes_text(SHUFFLE_HANDLE_OPTION)
+                                              : bytes_of(to_self, sizeof(to_self) - 1)};
+    uint32_t client = node_direct_client_accepted(&p->node, p->now_ms);
+
+    send_frame(p, client, SHUFFLE_TAG_ATTACH, &attach);
+    end_turn(p);
+    return client;
+}
+
+static void open_stage(struct programs *p, size_t number, size_t sources)
+{
+    const uint32_t flags = SHUFFLE_GRANT_PER_SENDER | SHUFFLE_GRANT_REPORTS | SHUFFLE_GRANT_EXITING;
+    char stage[32];
+
+    (void)snprintf(stage, sizeof(stage), "query-%zu", number);
+    p->sink = attach_handle(p, SHUFFLE_ROLE_SINK, stage);
+    send_frame(p, p->sink, SHUFFLE_TAG_GRANT,
+            &(struct shuffle_wire_grant){.limit = CREDIT_BYTES, .flags = flags});
+    for (size_t i = 0; i < sources; i++) {
+        p->source = attach_handle(p, SHUFFLE_ROLE_SOURCE, stage);
+    }
+    p->records = 0;
+}
+
+/* Opens a stage, passes a record through it, and closes it. A millisecond passes meanwhile. */
+static void run_query(struct programs *p, size_t number)
+{
+    open_stage(p, number, 1);
+    pass_record(p);
+    node_client_gone(&p->node, p->now_ms, p->source);
+    node_client_gone(&p->node, p->now_ms, p->sink);
+    end_turn(p);
+    node_tick(&p->node, ++p->now_ms);
+    end_turn(p);
+}
+
+static double query_us(size_t stages)
+{
+    struct programs *p = bench_alloc(sizeof(*p));
+    double start_us = 0;
+    double us;
+
+    start_node(p);
+    for (size_t i = 0; i < stages; i++) {
+        open_stage(p, i, PEERS);
+    }
+    for (size_t i = 0; i < (size_t)2 * QUERIES; i++) {
+        if (i == QUERIES) {
+            start_us = growth_cpu_us();
+        }
+        run_query(p, stages + i);
+    }
+    us = growth_cpu_us() - start_us;
+    assert(p->node.streams.instreams_count == stages * PEERS);
+    free_programs(p);
+    return us / QUERIES;
+}
+
 void growth_programs(const struct bench_settings *settings)
 {
     growth_print(settings, &(struct growth){"record beside programs", "attached and idle", "us CPU",
                                    {1, 32, 256, LOCAL_LONG_LIVED_MAX - 2}, record_us});
+    growth_print(settings, &(struct growth){"query beside stages", "idle among nine peers",
+                                   "us CPU", {1, 10, 100, 1000}, query_us});
 }
