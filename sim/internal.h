@@ -267,6 +267,7 @@ struct world_program {
     bool is_accepted; /* The node has accepted the connection. */
     uint32_t client; /* Its client number in the node. */
     bool is_read; /* The node is reading from this program. */
+    bool takes_output; /* The program is in the node's process, and fetches its own output. */
     bool is_cut_off; /* The node has closed the connection. */
     /* It was excluded from a checkpoint, after which an exactly-once sink attaches again. */
     bool is_excluded;

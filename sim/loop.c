@@ -337,7 +337,7 @@ static bool write_client(struct world *w, struct world_node *n, struct world_pro
 static bool write_one_client(struct world *w, struct world_node *n)
 {
     for (struct world_program *c = n->first_client; c != NULL; c = c->next) {
-        if (c->is_accepted && !world_has_ended(c) && write_client(w, n, c)) {
+        if (c->is_accepted && !c->takes_output && !world_has_ended(c) && write_client(w, n, c)) {
             world_count_effect(w, n);
             return true;
         }

@@ -174,22 +174,8 @@ TEST(records_keep_flowing_when_both_budgets_are_full)
 {
     for (struct seeds s = seeds_from(1, 3); seeds_next(&s);) {
         struct pair *p = begin(s.seed);
-        uint64_t enough = p->sent + (8 << 20) / p->record_bytes;
-        size_t taken[RECEIVER + 1];
 
-        for (uint64_t node = SENDER; node <= RECEIVER; node++) {
-            struct budget *budget = &world_node(p->w, node)->budget;
-
-            taken[node] = budget->max_bytes - budget->used_bytes;
-            assert_true(budget_take(budget, taken[node]));
-        }
-        for (int ms = 0; p->received < enough; ms++) {
-            assert_true(ms < LIMIT_MS);
-            pair_step(p, 16);
-        }
-        for (uint64_t node = SENDER; node <= RECEIVER; node++) {
-            budget_release(&world_node(p->w, node)->budget, taken[node]);
-        }
+        pair_flow_with_full_budgets(p);
         pair_close(p);
     }
 }

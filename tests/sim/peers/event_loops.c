@@ -27,7 +27,8 @@ void event_loop_start(struct event_loops *all, uint64_t node)
         loop->calls = xcalloc(LOOP_CALLS_MAX, sizeof(*loop->calls));
         loop->calls_count = 1;
     }
-    loop->library = library_open(all->w, node, all->options);
+    loop->library = all->open(all->w, node, all->options);
+    loop->loans = (struct loans){.w = all->w, .node = node};
     peer_tasks_init(&loop->tasks, &loop->library->handle);
     peer_task_init(&loop->receiver.core, &loop->tasks, LOOP_SENDERS + 1);
     for (size_t i = 0; i < LOOP_SENDERS; i++) {
@@ -50,7 +51,10 @@ void event_loop_crash(struct event_loops *all, uint64_t node)
 {
     struct event_loop *loop = &all->loops[node];
 
+    all->loans += loop->loans.lent;
+    all->loans_at_crashes += loop->loans.lent - loop->loans.released;
     library_close(loop->library, true);
+    loans_close(&loop->loans);
     loop->library = NULL;
     peer_tasks_close(&loop->tasks);
     peer_task_close(&loop->receiver.core);
@@ -105,6 +109,21 @@ static void check_arrival(struct event_loops *all, uint64_t node, uint64_t from,
     }
 }
 
+/* After its index, a large record repeats one byte. */
+static uint8_t filling_of(uint64_t index)
+{
+    return (uint8_t)(index % 251);
+}
+
+static bool is_intact(struct weft_record record, uint64_t index)
+{
+    const char *rest = record.data + sizeof(index);
+
+    return record.size != LARGE_BYTES ||
+           ((uint8_t)rest[0] == filling_of(index) &&
+                   memcmp(rest, rest + 1, LARGE_BYTES - sizeof(index) - 1) == 0);
+}
+
 static void receive(struct event_loops *all, uint64_t node)
 {
     struct event_loop *loop = &all->loops[node];
@@ -124,6 +143,9 @@ static void receive(struct event_loops *all, uint64_t node)
     }
     if (rc == WEFT_OK && m->kind == WEFT_MESSAGE_RECORD) {
         memcpy(&index, m->record.data, sizeof(index));
+        if (!is_intact(m->record, index)) {
+            world_fail(all->w, node, "a record is damaged");
+        }
         check_arrival(all, node, m->from, index);
     } else if (rc == WEFT_OK && m->kind == WEFT_MESSAGE_BARRIER) {
         check_arrival(all, node, m->from, m->barrier.checkpoint);
@@ -139,6 +161,7 @@ static void choose_call(struct event_loops *all, struct event_loop *loop, struct
     size_t size = below(all, 4) == 0 ? LARGE_BYTES : sizeof(uint64_t) + below(all, 100);
 
     t->request = (struct peer_call){.kind = PEER_CALL_FLUSH, .timeout_ms = -1};
+    t->earlier_loans = loop->loans.lent;
     if (all->is_ending || loop->calls_count == LOOP_CALLS_MAX || below(all, 100) == 0) {
         return;
     }
@@ -163,6 +186,10 @@ static void end_flush(struct event_loops *all, uint64_t node, struct loop_task *
     if (rc != WEFT_OK && !all->has_faults) {
         world_fail(all->w, node, "a flush has failed: %s", t->core.call.outcome.reason.text);
     }
+    if (rc == WEFT_OK) {
+        library_release(loop->library);
+        loans_check_released(&loop->loans, t->earlier_loans);
+    }
     all->failed_flushes += rc == PEER_LOSS;
     t->is_finished = all->is_ending && rc != WEFT_AGAIN;
     for (; rc != WEFT_AGAIN && t->flushed_calls < loop->calls_count; t->flushed_calls++) {
@@ -176,22 +203,39 @@ static void end_flush(struct event_loops *all, uint64_t node, struct loop_task *
     }
 }
 
+/* Two thirds of the large records are offered as a loan. */
+static bool offers_loan(const struct loop_task *t)
+{
+    return t->request.sends_count == 1 && t->sends[0].content.size == LARGE_BYTES &&
+           t->numbers[0] % 3 != 0;
+}
+
 /* The contents exist only during the call, so a sanitizer finds any pointer that is kept. */
-static int run_call(struct event_loops *all, struct loop_task *t, bool is_new)
+static int run_call(struct event_loops *all, struct loans *loans, struct loop_task *t, bool is_new)
 {
     uint8_t *content = xcalloc(1, MAX(t->sends[0].content.size, sizeof(t->numbers)));
     struct error err;
     int rc;
 
     memcpy(content, t->numbers, sizeof(t->numbers));
+    if (t->sends[0].content.size == LARGE_BYTES) {
+        memset(content + sizeof(uint64_t), filling_of(t->numbers[0]),
+                LARGE_BYTES - sizeof(uint64_t));
+    }
     for (size_t i = 0; i < t->request.sends_count; i++) {
         t->sends[i].content.data = content;
+    }
+    if (offers_loan(t)) {
+        loans_offer(loans, &t->sends[0]);
     }
     if (is_new && t->request.kind == PEER_CALL_SEND && below(all, 20) == 0) {
         t->core.options |= WEFT_TASK_DEFER;
     }
     rc = peer_task_run(&t->core, &t->request, &err);
     t->core.options &= ~(unsigned)WEFT_TASK_DEFER;
+    if (offers_loan(t)) {
+        loans_conclude(loans, &t->sends[0]);
+    }
     free(content);
     return rc;
 }
@@ -215,7 +259,7 @@ static void send_or_flush(struct event_loops *all, uint64_t node, struct loop_ta
         loop->calls[t->numbers[0]].fates[t->sends[0].node] = LOOP_SENT;
         return;
     }
-    rc = run_call(all, t, is_new);
+    rc = run_call(all, &loop->loans, t, is_new);
     for (size_t i = 0; i < t->request.sends_count; i++) {
         enum loop_fate *fate = &loop->calls[t->numbers[0]].fates[t->sends[i].node];
 
@@ -241,6 +285,7 @@ static void maybe_cancel(struct event_loops *all, struct loop_task *t)
     for (size_t i = 0; i < t->request.sends_count; i++) {
         has_sent |= t->sends[i].result == WEFT_OK;
     }
+    all->cancelled_offers += offers_loan(t);
     all->partial_barriers += has_sent;
     all->woken_cancellations += t->core.state == PEER_TASK_WOKEN;
     all->cancellations[t->request.kind]++;

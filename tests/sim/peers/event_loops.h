@@ -7,11 +7,14 @@
  *   - Messages arrive in the order in which their calls began, except that overtaking records may
  *     pass each other.
  *   - A message that never arrives makes its task's next flush fail, unless a program has crashed.
- *     Without faults, no flush fails. */
+ *     Without faults, no flush fails.
+ *   - A large record arrives intact. If it was lent, it is released exactly once (loans.h), and at
+ *     the latest by a successful flush or the close. */
 #pragma once
 
 #include "clients/c/peers/peer_tasks.h"
 #include "tests/sim/peers/library.h"
+#include "tests/sim/peers/loans.h"
 
 enum {
     LOOP_NODES = 3,
@@ -40,11 +43,13 @@ struct loop_task {
     struct peer_send sends[LOOP_NODES];
     uint64_t numbers[3]; /* Those of a barrier. The first is the index of the call. */
     uint64_t flushed_calls; /* The index of the first call after the task's latest flush. */
+    uint64_t earlier_loans; /* The number of records that were lent before the call began. */
     bool is_finished;
 };
 
 struct event_loop {
     struct library *library;
+    struct loans loans;
     struct peer_tasks tasks;
     struct loop_task receiver;
     struct loop_task senders[LOOP_SENDERS];
@@ -59,6 +64,7 @@ struct event_loop {
 
 struct event_loops {
     struct world *w;
+    library_open_function *open;
     unsigned options;
     bool has_faults;
     bool is_ending; /* The senders flush once more, and nothing is cancelled. */
@@ -68,6 +74,9 @@ struct event_loops {
     uint64_t failed_flushes;
     uint64_t cancellations[PEER_CALL_RECEIVE + 1];
     uint64_t woken_cancellations;
+    uint64_t loans;
+    uint64_t loans_at_crashes; /* The records that were still lent when their program ended. */
+    uint64_t cancelled_offers; /* The cancelled calls that had offered to lend a record. */
     uint64_t partial_barriers; /* The cancelled calls that had reached only some of their nodes. */
 };
 

@@ -24,16 +24,28 @@ struct library {
     uint64_t changes; /* The handle's count when the call began to sleep. */
     struct library *sibling; /* The same thread's handle of another stage, or NULL. */
     uint64_t visit_ms; /* When a sleeping call next serves the sibling. */
+    struct peer_buffers buffers;
     struct peer_handle handle;
 };
 
-struct library *library_open(struct world *w, uint64_t node, unsigned options);
+/* The node is a separate process for the first function, and embedded for the second. */
+typedef struct library *library_open_function(struct world *w, uint64_t node, unsigned options);
+library_open_function library_open;
+library_open_function library_open_in_process;
+
+/* The functions of a socket that in_process_port.h uses too. The owner is the library. */
+enum port_outcome library_connect(void *owner, struct port_connection *c, struct error *err);
+void library_disconnect(void *owner, const struct port_connection *c);
+ptrdiff_t library_read(void *owner, struct port_connection *c, uint8_t *to, size_t size);
 
 /* Opens a handle of LIBRARY_SECOND_STAGE for the thread that uses `first`. */
 struct library *library_open_sibling(struct library *first, unsigned options);
 
 /* Frees the handle. Unless `is_crash` is set, it first writes its last frames. */
 void library_close(struct library *l, bool is_crash);
+
+/* Releases the lent records that the node has returned, as the end of a call does. */
+void library_release(struct library *l);
 
 /* Does the work of the background threads of the handle and its sibling. */
 void library_tend(struct library *l);

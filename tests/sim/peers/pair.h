@@ -7,6 +7,7 @@
 #include "shuffle/data_path/source_state.h"
 #include "tests/sim/expect.h"
 #include "tests/sim/peers/library.h"
+#include "tests/sim/peers/loans.h"
 
 enum {
     SENDER = 1,
@@ -19,6 +20,8 @@ struct pair {
     struct library *sender;
     struct library *receiver;
     size_t record_bytes;
+    bool lends; /* The sender offers to lend its records. */
+    struct loans loans;
     uint64_t sent;
     uint64_t received;
     struct peer_send send;
@@ -26,17 +29,24 @@ struct pair {
     uint8_t record[PAIR_RECORD_MAX];
 };
 
-static inline struct pair *pair_open(struct world_options options, size_t record_bytes)
+static inline struct pair *pair_open_with(
+        struct world_options options, size_t record_bytes, library_open_function *open)
 {
     struct pair *p = xcalloc(1, sizeof(*p));
 
     options.nodes = MAX(options.nodes, 2);
     p->w = agreed(&options);
-    p->sender = library_open(p->w, SENDER, 0);
-    p->receiver = library_open(p->w, RECEIVER, 0);
+    p->sender = open(p->w, SENDER, 0);
+    p->receiver = open(p->w, RECEIVER, 0);
+    p->loans = (struct loans){.w = p->w, .node = SENDER};
     p->record_bytes = record_bytes;
     world_run(p->w, 2000);
     return p;
+}
+
+static inline struct pair *pair_open(struct world_options options, size_t record_bytes)
+{
+    return pair_open_with(options, record_bytes, library_open);
 }
 
 /* The test may have closed either library, and set it to NULL. */
@@ -48,6 +58,7 @@ static inline void pair_close(struct pair *p)
     if (p->receiver != NULL) {
         library_close(p->receiver, true);
     }
+    loans_close(&p->loans);
     world_free(p->w);
     free(p);
 }
@@ -68,7 +79,13 @@ static inline bool pair_send(struct pair *p)
     int rc;
 
     p->send = (struct peer_send){.node = RECEIVER, .content = pair_record(p, p->sent)};
+    if (p->lends) {
+        loans_offer(&p->loans, &p->send);
+    }
     rc = library_begin(p->sender, &call);
+    if (p->lends) {
+        loans_conclude(&p->loans, &p->send);
+    }
     assert_true(rc == WEFT_OK || rc == WEFT_AGAIN);
     p->sent += rc == WEFT_OK;
     library_tend(p->sender);
@@ -106,6 +123,27 @@ static inline void pair_catch_up(struct pair *p)
         assert_true(ms < 20000);
         library_tend(p->sender);
         pair_step(p, 0);
+    }
+}
+
+/* Moves 8 MiB while neither node has any memory left. */
+static inline void pair_flow_with_full_budgets(struct pair *p)
+{
+    uint64_t enough = p->sent + (8 << 20) / p->record_bytes;
+    size_t taken[RECEIVER + 1];
+
+    for (uint64_t node = SENDER; node <= RECEIVER; node++) {
+        struct budget *budget = &world_node(p->w, node)->budget;
+
+        taken[node] = budget->max_bytes - budget->used_bytes;
+        assert_true(budget_take(budget, taken[node]));
+    }
+    for (int ms = 0; p->received < enough; ms++) {
+        assert_true(ms < 20000);
+        pair_step(p, 16);
+    }
+    for (uint64_t node = SENDER; node <= RECEIVER; node++) {
+        budget_release(&world_node(p->w, node)->budget, taken[node]);
     }
 }
 

@@ -11,10 +11,11 @@ enum {
     STRIDE_MS = 20,
     LONG_FAULT_MS = 16000, /* This is long enough for a stream to be given up. */
     LIMIT_MS = 90000,
-    EVENTS = 4,
+    EVENTS = 4, /* One more kind of event stops an embedded node. */
 };
 
 static struct event_loops all;
+static uint64_t loans_at_stops;
 
 static uint64_t below(uint64_t limit)
 {
@@ -31,6 +32,24 @@ static void pass_time(uint64_t ms)
     }
 }
 
+/* A program gets its records back from a node that stops, although its handle stays open. */
+static void stop_embedded_node(uint64_t node)
+{
+    struct event_loop *loop = &all.loops[node];
+
+    loans_at_stops += loop->loans.lent - loop->loans.released;
+    world_apply(all.w, node, WORLD_STOP);
+    for (uint64_t ms = 0; !world_is_down(all.w, node); ms += STRIDE_MS) {
+        assert_true(ms < LIMIT_MS);
+        world_run(all.w, STRIDE_MS);
+    }
+    library_tend(loop->library);
+    loans_check_released(&loop->loans, loop->loans.lent);
+    event_loop_crash(&all, node);
+    world_restart(all.w, node, true);
+    event_loop_start(&all, node);
+}
+
 static void cause_event(uint64_t kind, uint64_t node)
 {
     if (kind == 0) {
@@ -41,15 +60,17 @@ static void cause_event(uint64_t kind, uint64_t node)
         event_loop_crash(&all, node);
         world_run(all.w, STRIDE_MS);
         event_loop_start(&all, node);
-    } else {
+    } else if (kind == 3) {
         world_isolate(all.w, node);
         pass_time(LONG_FAULT_MS);
         world_rejoin(all.w, node);
+    } else {
+        stop_embedded_node(node);
     }
     pass_time(below(1000));
 }
 
-static void run_seed(uint64_t seed)
+static void run_seed(uint64_t seed, uint64_t kinds_of_events)
 {
     static const unsigned options[] = {0, WEFT_PEERS_ALIGN, WEFT_PEERS_PACE | WEFT_PEERS_WATCH};
 
@@ -67,8 +88,8 @@ static void run_seed(uint64_t seed)
         event_loop_start(&all, node);
     }
     pass_time(500);
-    for (uint64_t event = 0; event < EVENTS; event++) {
-        cause_event((seed + event) % (all.has_faults ? 4 : 2), 1 + below(LOOP_NODES));
+    for (uint64_t event = 0; event < kinds_of_events; event++) {
+        cause_event((seed + event) % (all.has_faults ? kinds_of_events : 2), 1 + below(LOOP_NODES));
     }
     all.is_ending = true;
     for (uint64_t ms = 0; !event_loops_are_finished(&all); ms += 200) {
@@ -88,8 +109,9 @@ TEST(cancelled_calls_have_no_effect_and_every_task_is_told_of_its_losses)
 {
     struct seeds s = seeds_from(1, 6);
 
+    all = (struct event_loops){.open = library_open};
     while (seeds_next(&s)) {
-        run_seed(s.seed);
+        run_seed(s.seed, EVENTS);
     }
     printf("%" PRIu64 " arrivals, of which %" PRIu64 " were overtaken; %" PRIu64
            " failed flushes; cancelled: %" PRIu64 " sends, %" PRIu64 " flushes and %" PRIu64
@@ -101,5 +123,23 @@ TEST(cancelled_calls_have_no_effect_and_every_task_is_told_of_its_losses)
         assert_true(all.woken_cancellations > 0 && all.partial_barriers > 0);
         assert_true(all.cancellations[PEER_CALL_FLUSH] > 0);
         assert_true(all.cancellations[PEER_CALL_RECEIVE] > 0);
+    }
+}
+
+TEST(each_loan_ends_exactly_once)
+{
+    struct seeds s = seeds_from(1, 4);
+
+    all = (struct event_loops){.open = library_open_in_process};
+    while (seeds_next(&s)) {
+        run_seed(s.seed, EVENTS + 1);
+    }
+    printf("%" PRIu64 " loans, of which %" PRIu64 " were open at a crash and %" PRIu64
+           " at a stop; %" PRIu64 " cancelled offers; %" PRIu64 " failed flushes\n",
+            all.loans, all.loans_at_crashes, loans_at_stops, all.cancelled_offers,
+            all.failed_flushes);
+    if (!s.is_replay) {
+        assert_true(all.loans_at_crashes > 0 && loans_at_stops > 0);
+        assert_true(all.cancelled_offers > 0 && all.failed_flushes > 0);
     }
 }
