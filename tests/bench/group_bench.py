@@ -4,8 +4,8 @@
     tests/bench/group_bench.py --weft build/release/weft [--rounds 9] [--json]
 
 Both run group_rounds.c and group_arrays.c on loopback, in turns and without encryption. MPI yields
-the processor while it waits, because there may be fewer cores than processes. libweft must be
-beside the program.
+the processor while it waits, because there may be fewer cores than processes. In the rows
+"embedded", each member has its node inside. The libraries must be beside the program.
 """
 
 import os
@@ -15,7 +15,9 @@ import subprocess
 import rows
 
 HERE = pathlib.Path(__file__).resolve().parent
+ROOT = HERE.parent.parent
 SIZE = 3
+SETTINGS = {"gossip.interval": "500ms"}
 # The records that each member sends in a round, and the rounds of one run.
 LOADS = {"no records": (0, 2000), "1,000 records": (1000, 1000), "1,000,000 records": (10**6, 8)}
 # The call, the doubles in each array, and the calls of one run.
@@ -28,13 +30,24 @@ MPIRUN = ["mpirun", "--allow-run-as-root", "--oversubscribe", "--bind-to", "none
           "--mca", "oob_tcp_if_include", "lo", "--mca", "mpi_yield_when_idle", "1"]
 
 
-def compile_programs(name: str, folder: str, library: pathlib.Path) -> tuple[str, str]:
-    group, mpi = f"{folder}/group", f"{folder}/mpi"
+def compile_programs(name: str, folder: str, library: pathlib.Path) -> tuple[str, str, str]:
+    separate, embedded, mpi = f"{folder}/separate", f"{folder}/embedded", f"{folder}/mpi"
     source = str(HERE / name)
-    subprocess.run(["cc", "-O2", f"-I{HERE.parent.parent}", source, "-o", group, f"-L{library}",
-                    "-lweft", f"-Wl,-rpath,{library}"], check=True)
+    embedding = [str(ROOT / "tests/e2e/embedded/embed.c"), "-lweft-embedded"]
+    for program, extras in (separate, []), (embedded, embedding):
+        subprocess.run(["cc", "-O2", f"-I{ROOT}", source, "-o", program, f"-L{library}", *extras,
+                        "-lweft", f"-Wl,-rpath,{library}"], check=True)
     subprocess.run(["mpicc", "-O2", "-DWITH_MPI", source, "-o", mpi], check=True)
-    return group, mpi
+    return separate, embedded, mpi
+
+
+def embedding_commands(cluster, program: str) -> list[list[str]]:
+    """Returns the commands of members whose nodes form a new cluster."""
+    from support.embedded import environment_of, unstarted_nodes  # The package reads WEFT.
+
+    nodes = unstarted_nodes(cluster, SIZE, **SETTINGS)
+    return [["env", *map("=".join, environment_of(node).items()), program, node.socket]
+            for node in nodes]
 
 
 def run_members(commands: list[list[str]], *arguments: object) -> list[list[str]]:
@@ -61,14 +74,18 @@ def time_round_ms(commands: list[list[str]], records: int, rounds: int) -> float
 
 
 def bench_rounds(cluster, library: pathlib.Path, turns: int) -> None:
-    nodes = cluster.start(SIZE, **{"gossip.interval": "500ms"})
+    nodes = cluster.start(SIZE, **SETTINGS)
     for source, time_ms, loads in (("group_rounds.c", time_round_ms, LOADS),
                                    ("group_arrays.c", time_call_ms, ARRAYS)):
-        group, mpi = compile_programs(source, cluster.dir, library)
+        separate, embedded, mpi = compile_programs(source, cluster.dir, library)
         for name, load in loads.items():
-            pairs = [(time_ms([[group, node.socket] for node in nodes], *load),
+            times = [(time_ms([[separate, node.socket] for node in nodes], *load),
+                      time_ms(embedding_commands(cluster, embedded), *load),
                       time_ms([[*MPIRUN, mpi, "none"]], *load)) for _ in range(turns)]
-            rows.compare(f"round of a group, {name}", "ms", "Open MPI", *zip(*pairs))
+            on_separate, on_embedded, on_mpi = zip(*times)
+            row = f"round of a group, {name}"
+            rows.compare(row, "ms", "Open MPI", on_separate, on_mpi)
+            rows.compare(f"{row}, embedded", "ms", "Open MPI", on_embedded, on_mpi)
     rows.tell("memory of a node after those rounds",
               max(node.memory_kib() for node in nodes) / 1024, "MiB")
 
