@@ -122,6 +122,7 @@ class RoomOfBatches(Room, BusyWorker):
 
 
 class RoomOfBatchesOfC(RoomOfBatches):
+    is_release_check = True
     command = [CLIENT, "batches"]
 
 

@@ -159,6 +159,7 @@ class RandomKills(Batches):
 class RandomKillsOfC(RandomKills):
     """The same for the example in C, which CMake builds if there is SQLite."""
 
+    is_release_check = True
     command = [TOTALS]
 
 

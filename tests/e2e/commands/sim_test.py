@@ -13,6 +13,7 @@ import unittest
 
 import support
 from support.cluster import REPEAT, WEFT
+from support.machine import release_check
 from support.process import Process, children
 
 ROOT = pathlib.Path(support.ROOT)
@@ -71,6 +72,7 @@ class SimTest(unittest.TestCase):
             self.measured[name] = self.told(self.file(text, name), "--runs", "1")
         return self.measured[name]
 
+    @release_check
     def test_every_sample_runs(self):
         self.assertEqual(len(SAMPLES), 3)
         for sample in SAMPLES:
@@ -82,6 +84,7 @@ class SimTest(unittest.TestCase):
                 self.assertGreater(len(told["moments"]), 5)
                 print(sample.name, {k: v["max"] for k, v in measures.items()})
 
+    @release_check
     def test_a_cut_between_racks_makes_them_two_and_then_one_again(self):
         told = self.sample("sim-racks.ini")
         texts = [m["text"] for m in told["moments"]]

@@ -246,6 +246,7 @@ class RandomEnds(Files):
         self.random_ends([1, 2], self.dirs[:2])
 
 class RandomEndsWithMajority(RandomEnds):
+    is_release_check = True
     settings = {**FAST, "checkpoint.expect": 3}
 
 

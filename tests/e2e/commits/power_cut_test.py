@@ -318,10 +318,12 @@ class FilesWithoutSyncs(PowerCuts):
 
 
 class BatchesWithoutSyncs(FilesWithoutSyncs):
+    is_release_check = True
     kinds = ("batches",)
 
 
 class PipeWithoutSyncs(FilesWithoutSyncs):
+    is_release_check = True
     kinds = ("pipe",)
 
 

@@ -39,6 +39,7 @@ class FullLinks(HostsTest):
 class EncryptedLongRecords(FullLinks):
     """Each record occupies its connection for longer than a probe may take."""
 
+    is_release_check = True
     line_bytes, lines_count = 750_000, 8
 
     def node(self, i, wait=True, **settings):

@@ -290,7 +290,7 @@ class Flow(Shared, Tasks):
 
 
 class FlowOnUvloop(OnUvloop, Flow):
-    pass
+    is_release_check = True  # CI runs the example service on uvloop.
 
 
 class Cancellations(Shared, Tasks):

@@ -84,6 +84,7 @@ class Unencrypted(Peers):
 
 
 class ChaCha(Unencrypted):
+    is_release_check = True  # CI has the same tests with AEGIS.
     cipher = "chacha20poly1305"
 
     def settings(self):

@@ -132,6 +132,7 @@ class GroupBy(ClusterTest):
 
 
 class EvenLinks(GroupBy):
+    is_release_check = True  # CI has the same kills over an uneven link.
     usual_seconds = 50
 
     def test_totals_are_exact_through_fifty_kills(self):

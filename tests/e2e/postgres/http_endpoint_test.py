@@ -58,6 +58,7 @@ def kill_group(program):
 
 @needs("flask")
 class Service(PostgresTest):
+    is_release_check = True  # CI runs the recipe, and retrying_examples_test.py.
     nodes_count = 3
     requests_per_second = 40
     # The number of requests that must be answered during each kind of trouble.

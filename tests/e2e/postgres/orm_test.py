@@ -3,7 +3,7 @@
 import re
 import textwrap
 
-from support.machine import needs
+from support.machine import needs, release_check
 from support.pages import saved_file
 from support.postgres_workers import SharedPostgresTest
 
@@ -83,10 +83,12 @@ def hook(line):
 """
 MISTAKES = {
     "sql('COMMIT')": ENDED,
+    "with suppress(Exception): save('bad')": IGNORED,
+}
+RARER_MISTAKES = {
     "sql('ROLLBACK')": ENDED,
     "sql('ROLLBACK'); save('late')": ENDED,
     "with suppress(Exception): sql('SELECT 1 / 0')": IGNORED,
-    "with suppress(Exception): save('bad')": IGNORED,
     "with suppress(Exception): save('bad')\nsave('late')": IGNORED,
     "async def later(): pass\nreturn later()": "cannot be a coroutine",
 }
@@ -106,8 +108,8 @@ class EitherOrm:
         return self.worker(f"{COMMON}{self.application}\ndef then(lines):\n{body}\n{first}",
                            self.key + options, **arguments)
 
-    def test_mistakes_consume_nothing_and_blame_no_record(self):
-        for code, message in {**MISTAKES, **self.mistakes}.items():
+    def check_mistakes(self, mistakes):
+        for code, message in mistakes.items():
             with self.subTest(code):
                 self.new_stage()
                 worker = self.start(code, "max_failed=5")
@@ -117,6 +119,13 @@ class EitherOrm:
                 self.assertEqual((self.lines(), self.count("weft_failed")), ([], 0))
         self.start()
         self.wait_until("the record of the last stage is stored", lambda: self.lines() == ["a"])
+
+    def test_mistakes_consume_nothing_and_blame_no_record(self):
+        self.check_mistakes({**MISTAKES, **self.mistakes})
+
+    @release_check
+    def test_rarer_mistakes_consume_nothing_and_blame_no_record(self):
+        self.check_mistakes({**RARER_MISTAKES, **self.rarer_mistakes})
 
     def create_tenant(self):
         self.postgres.query("""DROP SCHEMA IF EXISTS tenant CASCADE; CREATE SCHEMA tenant;
@@ -210,11 +219,12 @@ class SqlAlchemy(EitherOrm, SharedPostgresTest):
         "target['engine'] = engine.execution_options(isolation_level='SERIALIZABLE')",
         "target['engine'] = engine; sa.event.listen(engine, 'begin', lambda connection: "
         "connection.exec_driver_sql('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE'))")
-    mistakes = {"session.connection().commit()": ENDED, "session.connection().rollback()": ENDED,
-                "session.close()": ENDED, "session.rollback()": ENDED,
-                "try: save('bad')\nexcept Exception: session.rollback()": ENDED,
-                "session.commit()\nwith suppress(Exception), session.begin(): save('bad')": ENDED,
-                "session.bind = engine.connect(); session.bind.begin()": "there uncommitted"}
+    mistakes = {"session.connection().commit()": ENDED, "session.rollback()": ENDED}
+    rarer_mistakes = {
+        "session.connection().rollback()": ENDED, "session.close()": ENDED,
+        "try: save('bad')\nexcept Exception: session.rollback()": ENDED,
+        "session.commit()\nwith suppress(Exception), session.begin(): save('bad')": ENDED,
+        "session.bind = engine.connect(); session.bind.begin()": "there uncommitted"}
 
     def test_options_and_listeners_end_with_their_call_even_if_it_fails(self):
         self.create_tenant()
@@ -406,8 +416,8 @@ class Django(EitherOrm, SharedPostgresTest):
     use_sqlite = "target['using'] = 'small'"
     use_serializable = ("options['isolation_level'] = 4",
                         "options['options'] = '-cdefault_transaction_isolation=serializable'")
-    mistakes = {"transaction.commit()": ENDED, "connection.close()": ENDED,
-                "transaction.set_rollback(True)": IGNORED}
+    mistakes = {"transaction.commit()": ENDED, "transaction.set_rollback(True)": IGNORED}
+    rarer_mistakes = {"connection.close()": ENDED}
 
     def test_hooks_run_only_for_committed_calls(self):
         worker = self.start("""
@@ -445,4 +455,5 @@ class SqlAlchemyWithKey(SqlAlchemy):
 
 
 class DjangoWithKey(Django):
+    is_release_check = True  # The two tests of hooks always have a key.
     key = KEY

@@ -127,6 +127,7 @@ class SwitchFromV0_16(WithKeys, postgres_exact_test.Exactness):
     """Workers of 0.16 without a key create the tables, and are replaced one by one while the
     sources send."""
 
+    is_release_check = True  # CI has postgres_upgrade_test.py.
     usual_seconds = 40
     faults = ["switch_to_keys_and_back"]
     # These apply to the workers that start from now on.

@@ -7,7 +7,7 @@ import subprocess
 
 from support import ROOT
 from support.cluster import LIMIT_S
-from support.machine import program
+from support.machine import program, release_check
 from support.postgres_workers import GRANT, PostgresTest, python
 
 COMMAND = "python3 -m weft.postgres | psql"
@@ -88,7 +88,7 @@ class StoredTest(PostgresTest):
 
 
 class Recorded(StoredTest):
-    usual_seconds = 90
+    usual_seconds = 60
 
     def finish(self, release, ending):
         self.open(release, ending)
@@ -111,36 +111,45 @@ class Recorded(StoredTest):
     def test_killed_0_5(self):
         self.finish("0.5", "killed")
 
+    @release_check
     def test_stopped_0_5(self):
         self.finish("0.5", "stopped")
 
+    @release_check
     def test_killed_0_6(self):
         self.finish("0.6", "killed")
 
+    @release_check
     def test_stopped_0_6(self):
         self.finish("0.6", "stopped")
 
     def test_killed_0_7(self):
         self.finish("0.7", "killed")
 
+    @release_check
     def test_stopped_0_7(self):
         self.finish("0.7", "stopped")
 
+    @release_check
     def test_killed_0_8(self):
         self.finish("0.8", "killed")
 
+    @release_check
     def test_stopped_0_8(self):
         self.finish("0.8", "stopped")
 
+    @release_check
     def test_killed_0_15(self):
         self.finish("0.15", "killed")
 
+    @release_check
     def test_stopped_0_15(self):
         self.finish("0.15", "stopped")
 
     def test_killed_0_16(self):
         self.finish("0.16", "killed")
 
+    @release_check
     def test_stopped_0_16(self):
         self.finish("0.16", "stopped")
 
@@ -173,6 +182,7 @@ class Migration(StoredTest):
     def test_upgrade_of_the_tables_of_0_6_extends_the_grants_to_the_queues(self):
         self.wait_for_the_owner("0.6", "key='user'")
 
+    @release_check
     def test_worker_waits_until_the_owner_has_upgraded_the_tables_of_0_7(self):
         self.wait_for_the_owner("0.7", "key='user'",
                                 "GRANT ALL ON weft_queue, weft_keys, weft_queue_sizes TO app")

@@ -46,6 +46,7 @@ for batch in weft.connect(path).batches(stage, directory, lambda: number, **json
 
 
 class KilledWorker(ClusterTest):
+    is_release_check = True  # CI opens the directories that killed workers have left.
     release = V0_16
     usual_seconds = 40
 

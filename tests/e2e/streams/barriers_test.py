@@ -37,6 +37,7 @@ from support.flow import (
     committed,
     marks,
 )
+from support.machine import release_check
 from support.ports import free_port
 from support.process import freeze
 from support.programs import Shared as AnyShared
@@ -631,6 +632,7 @@ class Storm(ClusterTest, Barriers):
     def test_three_nodes(self):
         self.storm(3, streams=2, faults=1)
 
+    @release_check
     def test_five_nodes(self):
         self.storm(5, streams=3, faults=2)
 

@@ -3,8 +3,8 @@
 Each line of the output has these fields, separated by "|": the name for ctest, the set, the cost,
 the slots, the labels and the arguments for run.py. The tests that basic.txt names form the set
 `basic`, and most others the set `extended`. The set `release`, which only .ci/release runs, has the
-classes that set `is_release_check`. A class with tests in several sets becomes one ctest test for
-each.
+classes that set `is_release_check`, and the tests that are decorated with `release_check`. A class
+with tests in several sets becomes one ctest test for each.
 
 The cost is the class's `usual_seconds`. Classes that take longer than most set it, so that
 they start first. A class that sets `needs_idle_machine` is omitted; .ci/release runs it alone.
@@ -69,7 +69,7 @@ def basic_ids():
 def set_of(test, basic):
     if test.id() in basic:
         return "basic"
-    if getattr(test, "is_release_check", False):
+    if any(getattr(owner, "is_release_check", False) for owner in (test, machine.method_of(test))):
         return "release"
     return "extended"
 

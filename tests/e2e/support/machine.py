@@ -92,11 +92,20 @@ def needs(*names):
     return decorate
 
 
+def release_check(method):
+    """Decorates a variant of another test, which then runs only before a release (listing.py)."""
+    method.is_release_check = True
+    return method
+
+
+def method_of(test):
+    return getattr(test, test.id().rpartition(".")[2])
+
+
 def needs_of(test):
     """Returns the needs of a TestCase: those of its method, its class and all base classes,
     and the release in its attribute `release`."""
-    method = getattr(test, test.id().rpartition(".")[2])
-    declared = {name for owner in (method, *type(test).__mro__)
+    declared = {name for owner in (method_of(test), *type(test).__mro__)
                 for name in getattr(owner, "declared_needs", ())}
     return declared | ({getattr(test, "release", None)} & {V0_16})
 

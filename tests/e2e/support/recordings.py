@@ -46,7 +46,8 @@ def restore(archive, directory):
 
 def recorded(*patterns):
     """Decorates a method `check_X` of a Recordings class. It then runs as the test `test_X_NAME`
-    for each recording that matches a pattern, with that recording's facts as its argument."""
+    for each recording that matches a pattern, with that recording's facts as its argument. CI runs
+    the oldest and the newest recording of each scenario, and the release checks run the others."""
     def decorate(check):
         check.archives = []
         for pattern in patterns:
@@ -55,6 +56,17 @@ def recorded(*patterns):
             check.archives += found
         return check
     return decorate
+
+
+def is_between_others(archive, archives):
+    """Returns whether `archives` has both an older and a newer recording of the same scenario."""
+    def parse(path):
+        scenario, _, release = path.name.removesuffix(".tar.xz").rpartition("-")
+        return scenario, [int(number) for number in release.split(".")]
+
+    scenario, release = parse(archive)
+    releases = [other for name, other in map(parse, archives) if name == scenario]
+    return min(releases) < release < max(releases)
 
 
 def with_recording(check, archive):
@@ -74,6 +86,7 @@ class Recordings:
                 suffix = re.sub(r"\W", "_", archive.name.removesuffix(".tar.xz"))
                 test = with_recording(check, archive)
                 test.__name__ = f"test_{name.removeprefix('check_')}_{suffix}"
+                test.is_release_check = is_between_others(archive, check.archives)
                 setattr(cls, test.__name__, test)
 
 
