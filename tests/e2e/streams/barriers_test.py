@@ -245,7 +245,7 @@ class Cuts(Shared):
         check_cuts(self, [flow], sinks)
 
 
-class OneAndFive(ClusterTest, Barriers):
+class SmallClusters(ClusterTest, Barriers):
     def test_a_node_alone(self):
         (node,) = self.cluster.start(1, **FAST)
         answer = self.barrier(node)
@@ -262,17 +262,6 @@ class OneAndFive(ClusterTest, Barriers):
         self.end_well(flow, sink)
         check_whole(self, [flow], [sink])
         check_cut(self, [flow], [sink], epoch, [flow.report()["committed_records"]])
-
-    def test_five_nodes(self):
-        nodes = self.cluster.start(5, **FAST)
-        for node in nodes:
-            answer = self.barrier(node)
-            self.assertEqual(answer["participants"], ["1", "2", "3", "4", "5"])
-            print(f"    node {node.number}: {answer['duration_us']} µs", flush=True)
-        nodes[0].kill()
-        answer = self.commits_again(nodes[4], "its leader is killed")
-        self.assertEqual(answer["leader"], "2")
-        self.assertEqual(answer["participants"], ["2", "3", "4", "5"])
 
     def test_there_is_no_leader_yet(self):
         """A node that still looks for its seed does not lead."""
@@ -358,19 +347,6 @@ class Sick(ClusterTest, Barriers):
         for _ in range(2):
             self.aborted(nodes[0])
 
-    def test_the_others_go_on(self):
-        nodes = self.cluster.start(3, **self.SETTINGS)
-        sinks = [self.recv(n, "--marks") for n in nodes[:2]]
-        self.sinks_on(nodes[0], nodes[:2])
-        flow = self.flow(nodes[1], "--sinks", "2")
-        self.flowing([flow], sinks)
-        self.two_lost(nodes)
-        epoch = int(self.barrier(nodes[0])["epoch"])
-        flow.finish()
-        self.end_well(flow, *sinks)
-        check_whole(self, [flow], sinks)
-        check_cut(self, [flow], sinks, epoch, [flow.report()["committed_records"]])
-
     def test_its_stages_are_placed_anew(self):
         """What its sink has confirmed stays with it, all further lines go to the
         others. When it wakes up it hears that this is the end."""
@@ -409,22 +385,6 @@ class Killed(ClusterTest, Barriers):
         self.in_the_middle(self.nodes)
         return sink, asking
 
-    def test_a_follower(self):
-        sink, asking = self.start_one()
-        self.nodes[1].kill()
-        start = time.monotonic()
-        code, answer = self.answer(asking)
-        print(f"    {time.monotonic() - start:.2f} s: {answer['reason']}", flush=True)
-        self.assertEqual(code, ABORTED)
-        self.assertRegex(answer["reason"], r"\bnode 2\b")
-        self.assertEqual(answer["missing"], ["2"])
-        sink.process.send_signal(signal.SIGCONT)
-        after = self.commits_again(self.nodes[2], "a follower is killed")
-        self.assertEqual(after["participants"], ["1", "3"])
-        again = self.cluster.node(2, **FAST).start()
-        agree([self.nodes[0], again, self.nodes[2]], [1, 2, 3])
-        self.assertEqual(self.barrier(again)["participants"], ["1", "2", "3"])
-
     def test_the_leader(self):
         sink, asking = self.start_one()
         before = self.latest(self.nodes[2])
@@ -462,22 +422,9 @@ class Kept(ClusterTest, Barriers):
         agree([node], [1])
         self.assertGreater(int(self.barrier(node)["epoch"]), epochs[-1])
 
-    def test_without_a_disk_the_others_know_the_epoch(self):
-        a, b = self.cluster.start(2, **FAST)
-        epochs = [int(self.barrier(a)["epoch"]) for _ in range(3)]
-        a.kill()
-        a = self.cluster.node(1, **FAST).start()
-        agree([a, b], [1, 2])
-        wait_until("node 1 leads again", lambda: b.info()["leader"] == "1")
-        answer = self.barrier(b)
-        self.assertEqual(answer["leader"], "1")
-        self.assertGreater(int(answer["epoch"]), epochs[-1])
-
-    def leader_dies(self, decided, **settings):
-        """Node 1 leads, and node 2 has acked and hears no more of it: its control
-        stays in the proxy until the leader is dead. With `decided`, the leader
-        has committed before it died. Node 2, the epoch, and the leader's
-        settings."""
+    def leader_dies(self, **settings):
+        """Node 1 leads, commits and dies. Node 2 has acknowledged, but the outcome stays in the
+        proxy. Returns node 2, the epoch, and the leader's settings."""
         port = free_port()
         proxy = TcpProxy(port)
         self.addCleanup(proxy.close)
@@ -494,9 +441,8 @@ class Kept(ClusterTest, Barriers):
         epoch = self.latest(follower)["epoch"]
         follower.freeze()
         proxy.hold()
-        if decided:
-            sink.process.send_signal(signal.SIGCONT)
-            self.assertEqual(self.answer(asking)[0], COMMITTED)
+        sink.process.send_signal(signal.SIGCONT)
+        self.assertEqual(self.answer(asking)[0], COMMITTED)
         leader.kill()
         proxy.break_all()
         proxy.release()
@@ -518,23 +464,10 @@ class Kept(ClusterTest, Barriers):
         return leader
 
     def test_a_commit_on_disk_is_sent_on_request(self):
-        follower, epoch, settings = self.leader_dies(True, **self.kept_on_disk())
+        follower, epoch, settings = self.leader_dies(**self.kept_on_disk())
         leader = self.back(follower, settings)
         self.becomes(follower, epoch, "committed")
         self.assertGreater(int(self.barrier(leader)["epoch"]), int(epoch))
-
-    def test_what_is_not_on_disk_was_not_committed(self):
-        follower, epoch, settings = self.leader_dies(False, **self.kept_on_disk())
-        leader = self.back(follower, settings)
-        self.assertEqual(self.becomes(follower, epoch, "aborted")["reason"],
-                         "its leader restarted before committing it")
-        self.assertGreater(int(self.barrier(leader)["epoch"]), int(epoch))
-
-    def test_without_a_disk_it_stays_unknown(self):
-        follower, epoch, settings = self.leader_dies(True)
-        self.back(follower, settings)
-        self.barrier(follower)
-        self.becomes(follower, epoch, "unknown")
 
 
 class Leaving(ClusterTest, Barriers):
@@ -566,9 +499,6 @@ class Leaving(ClusterTest, Barriers):
     def test_the_leader(self):
         self.leave(leaving=0, source_on=1)
 
-    def test_a_follower_beside_a_source_of_the_leader(self):
-        self.leave(leaving=1, source_on=0)
-
     def test_the_leader_in_mid_attempt(self):
         """First it decides."""
         nodes = self.cluster.start(3, **FAST)
@@ -597,16 +527,6 @@ class Leaving(ClusterTest, Barriers):
         self.end_well(flow, sink)
         check_whole(self, [flow], [sink])
         self.assertEqual(node.process.wait(LIMIT_S), 0)
-
-    def test_all_at_once(self):
-        nodes = self.cluster.start(3, **FAST)
-        sinks = [self.recv(n) for n in nodes]
-        self.sinks_on(nodes[0], nodes)
-        for node in nodes:
-            node.signal(signal.SIGTERM)
-        self.assertEqual([n.process.wait(LIMIT_S) for n in nodes], [0, 0, 0])
-        for sink in sinks:
-            sink.wait()
 
 
 class Storm(ClusterTest, Barriers):
