@@ -145,6 +145,7 @@ TAP_TEST(without_a_decision_the_attempt_was_aborted)
         restart_leader(w, true);
         assert_int_equal(seen(2)->aborts, 1);
         assert_int_equal(latest(w, 2)->outcome, SHUFFLE_OUTCOME_ABORTED);
+        assert_string_equal(latest(w, 2)->reason, "its leader restarted before committing it");
     }
 }
 
