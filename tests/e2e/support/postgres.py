@@ -2,6 +2,7 @@
 
 psycopg is imported only when it is used, because CMake lists the tests before it is fetched."""
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -26,6 +27,28 @@ NOT_AS_ROOT = [] if os.geteuid() != 0 else [
     "--securebits=+no_setuid_fixup", "--inh-caps=+dac_override", "--ambient-caps=+dac_override"]
 
 sys.path[:0] = PYTHONPATH
+
+
+def empty_data_directory():
+    """Returns a directory that initdb has made once for this user and this installation, because
+    copying it is several times faster. Tests that start together may each run initdb."""
+    installed_ns = os.stat(program("initdb")).st_mtime_ns
+    parent = os.path.join(ROOT, "build", "empty-databases")
+    path = os.path.join(parent, f"{os.geteuid()}-{installed_ns}")
+    if os.path.exists(path):
+        return path
+    os.makedirs(parent, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=parent) as scratch:
+        data = os.path.join(scratch, "data")
+        subprocess.run([*NOT_AS_ROOT, program("initdb"), "--no-sync", "--username", USER,
+                        "--encoding", "UTF8", "--locale", "C", data],
+                       capture_output=True, check=True, timeout=4 * START_S)
+        with open(os.path.join(data, "pg_hba.conf"), "w", encoding="ascii") as rules:
+            rules.write("local all all trust\nlocal replication all trust\n"
+                        "host all all all scram-sha-256\n")
+        with contextlib.suppress(OSError):  # Another test has finished first.
+            os.rename(data, path)
+    return path
 
 
 class Server:
@@ -96,12 +119,7 @@ class Postgres(Server):
         """Creates the data directory and DATABASE if they do not exist yet."""
         is_new = not os.path.exists(self.data)
         if is_new:
-            subprocess.run([*NOT_AS_ROOT, program("initdb"), "--no-sync", "--username", USER,
-                            "--encoding", "UTF8", "--locale", "C", self.data],
-                           capture_output=True, check=True, timeout=4 * START_S)
-            with open(os.path.join(self.data, "pg_hba.conf"), "w", encoding="ascii") as rules:
-                rules.write("local all all trust\nlocal replication all trust\n"
-                            "host all all all scram-sha-256\n")
+            subprocess.run(["cp", "--archive", empty_data_directory(), self.data], check=True)
         elif NOT_AS_ROOT:  # The test may have copied the directory.
             os.chown(self.data, NOBODY, NOBODY)
         self._start(program("postgres"), "-D", self.data,
