@@ -18,7 +18,6 @@ import importlib.machinery
 import pathlib
 import sys
 import unittest
-from unittest import mock
 
 from support import machine
 from support.released import V0_16
@@ -37,6 +36,8 @@ class StandIns:
         return None
 
     def create_module(self, spec):
+        from unittest import mock  # It imports asyncio, which would slow down each start of run.py.
+
         return mock.MagicMock(__path__=[], __spec__=spec, __name__=spec.name)
 
     def exec_module(self, module):
