@@ -51,6 +51,7 @@ def main(names):
     result = unittest.TextTestRunner(verbosity=0, resultclass=Result).run(unittest.TestSuite(tests))
     for _, reason in result.skipped:
         machine.report_skip(reason)
+    print(f"processor time: {sum(os.times()[:4]):.1f} s")  # tests/summary.awk reads this line.
     return 0 if result.wasSuccessful() else 1
 
 
