@@ -27,6 +27,16 @@ static inline bool repeat_is_long(void)
     return repeated(1) > 1;
 }
 
+/* Returns `few` in CI. Returns `all` in `./dev soak`, and in the set `release`, which runs each
+ * file that calls this function once more with WEFT_UNABRIDGED. */
+static inline uint64_t abridged(uint64_t few, uint64_t all)
+{
+    if (getenv("WEFT_UNABRIDGED") != NULL || repeat_is_long()) {
+        return all;
+    }
+    return few;
+}
+
 struct seeds {
     uint64_t seed;
     uint64_t next;

@@ -11,7 +11,7 @@ enum {
 
 TAP_TEST(faults_of_frames_and_cuts_break_no_invariant)
 {
-    for (struct seeds s = seeds_from(1, RUNS); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1, abridged(6, RUNS)); seeds_next(&s);) {
         struct prng prng;
         const struct choices c = {.prng = &prng};
         struct trouble t;

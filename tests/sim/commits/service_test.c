@@ -260,7 +260,7 @@ static const struct shuffle_wire_sinks *placement_at(struct service *s, uint64_t
 
 TEST(keys_avoid_a_broken_link_and_return_when_it_works)
 {
-    for (struct seeds seeds = seeds_from(5, 2); seeds_next(&seeds);) {
+    for (struct seeds seeds = seeds_from(5, abridged(1, 2)); seeds_next(&seeds);) {
         uint64_t hub = next_node(seeds.seed);
         struct service s;
         size_t call;

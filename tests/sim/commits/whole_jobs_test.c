@@ -160,7 +160,7 @@ static bool run_sources(struct job *job)
 
 TEST(job_succeeds_only_if_all_its_sources_have_finished)
 {
-    for (struct seeds s = seeds_from(1, 40); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1, abridged(16, 40)); seeds_next(&s);) {
         struct job job = {.c.settings = commits_settings(VICTIM_NODE, 8000)};
         bool is_whole;
 

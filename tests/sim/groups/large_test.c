@@ -2,7 +2,7 @@
 #include "tests/sim/expect.h"
 #include "tests/sim/groups/members.h"
 
-TEST_SET(extended);
+TEST_SET(release);
 
 enum {
     SIZE = SHUFFLE_GROUP_SIZE_MAX,

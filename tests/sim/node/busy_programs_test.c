@@ -1,6 +1,7 @@
 /* How quickly the news of busy programs spreads, and how much gossip it causes. */
 #include "base/macros.h"
 #include "tests/cmocka.h"
+#include "tests/repeat.h"
 #include "tests/sim/harness.h"
 
 TEST_SET(extended);
@@ -222,9 +223,9 @@ TEST(nodes_that_all_replace_stages_cause_bounded_traffic)
         size_t nodes;
         double loss;
         uint64_t datagrams_max;
-    } cases[] = {{NODES_MAX, 0, 200}, {NODES_MAX, 0.3, 200}, {16, 0, 1000}, {16, 0.3, 200}};
+    } cases[] = {{16, 0, 1000}, {16, 0.3, 200}, {NODES_MAX, 0, 200}, {NODES_MAX, 0.3, 200}};
 
-    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+    for (size_t i = 0; i < abridged(2, COUNT_OF(cases)); i++) {
         struct world *w = begin_cluster(cases[i].nodes, cases[i].loss);
         uint64_t datagrams;
 

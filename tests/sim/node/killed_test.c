@@ -376,7 +376,7 @@ static void run_random(uint64_t seed)
 
 TEST(random_refusals_cause_no_false_deaths)
 {
-    for (struct seeds s = seeds_from(1, 15); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1, abridged(5, 15)); seeds_next(&s);) {
         run_random(s.seed);
     }
 }

@@ -172,7 +172,7 @@ static void a_seed(uint64_t seed)
 
 TEST(no_key_has_two_owners)
 {
-    for (struct seeds s = seeds_from(1, SEEDS); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1, abridged(10, SEEDS)); seeds_next(&s);) {
         a_seed(s.seed);
     }
 }

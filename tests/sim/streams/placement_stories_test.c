@@ -54,7 +54,7 @@ static uint64_t attempts_of(struct world *w, uint64_t leader)
 
 TEST(sources_that_start_with_their_sinks_share_all)
 {
-    for (struct seeds s = seeds_from(1, SEEDS); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1, abridged(4, SEEDS)); seeds_next(&s);) {
         struct world *w = cluster(s.seed, 3);
 
         for (uint64_t node = 1; node <= 3; node++) {
@@ -136,7 +136,7 @@ TEST(later_sink_gets_its_share_in_a_second)
 {
     uint64_t longest_ms = 0;
 
-    for (struct seeds s = seeds_from(1, SEEDS); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1, abridged(4, SEEDS)); seeds_next(&s);) {
         struct world *w = cluster(s.seed, NODES);
         uint64_t start_ms;
 
@@ -234,7 +234,7 @@ static void start_distant_sources(uint64_t seed, uint64_t nodes, uint64_t round_
 
 TEST(distant_sources_do_not_keep_outbidding_each_other)
 {
-    for (struct seeds s = seeds_from(1, 3); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1, abridged(1, 3)); seeds_next(&s);) {
         start_distant_sources(s.seed, 5, 300);
         start_distant_sources(s.seed, 5, 1200);
         start_distant_sources(s.seed, DISTANT_NODES_MAX, 600);

@@ -254,7 +254,7 @@ static void run_seed(uint64_t seed)
 
 TEST(random_sinks_lose_no_record_in_silence)
 {
-    for (struct seeds s = seeds_from(1, 10); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1, abridged(4, 10)); seeds_next(&s);) {
         run_seed(s.seed);
     }
 }

@@ -778,21 +778,21 @@ static void run(uint64_t seed, enum rule rule)
 
 TEST(every_epoch_has_one_value_with_voters)
 {
-    for (struct seeds s = seeds_from(1, 80); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1, abridged(30, 80)); seeds_next(&s);) {
         run(s.seed, VOTERS);
     }
 }
 
 TEST(every_epoch_has_one_value_under_the_old_rule)
 {
-    for (struct seeds s = seeds_from(1001, 30); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(1001, abridged(10, 30)); seeds_next(&s);) {
         run(s.seed, OLD_RULE);
     }
 }
 
 TEST(every_epoch_has_one_value_across_the_switch_to_voters)
 {
-    for (struct seeds s = seeds_from(2001, 30); seeds_next(&s);) {
+    for (struct seeds s = seeds_from(2001, abridged(10, 30)); seeds_next(&s);) {
         run(s.seed, UPGRADE);
     }
 }
