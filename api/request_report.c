@@ -114,12 +114,12 @@ bool request_report_kind_is_database(struct bytes kind)
     return bytes_equal_text(kind, "postgres");
 }
 
-void request_report_write(struct writer *w, struct request_report report, enum row_use use)
+void request_report_write(struct writer *w, struct request_report report)
 {
     const struct row_field *table = request_report_fields;
     const struct row_field *field;
 
-    while ((field = row_next(&table, use)) != NULL) {
+    while ((field = row_next(&table, ROW_STATUS)) != NULL) {
         if (!row_has(&report, field)) {
             continue;
         }

@@ -63,6 +63,6 @@ bool request_report_has_disk_error(const struct request_report *report);
  * that database, and its backlog is that of the whole stage. */
 bool request_report_kind_is_database(struct bytes kind);
 
-/* Appends the fields with this use to a JSON object that is open and already has a field. It omits
- * empty texts and unknown numbers. */
-void request_report_write(struct writer *w, struct request_report report, enum row_use use);
+/* Appends the fields of a `status` request to a JSON object that is open and already has a field.
+ * It omits empty texts and unknown numbers. */
+void request_report_write(struct writer *w, struct request_report report);

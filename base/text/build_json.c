@@ -115,6 +115,13 @@ struct json_object *json_append_object(struct json_object *array)
     return added;
 }
 
+struct json_object *json_append_row(struct json_object *object, const char *name)
+{
+    struct json_object *rows = json_object_object_get(object, name);
+
+    return json_append_object(rows != NULL ? rows : json_add_array(object, name));
+}
+
 char *json_finish(struct json_object *document)
 {
     const char *text = json_object_to_json_string_ext(

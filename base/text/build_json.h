@@ -32,6 +32,9 @@ struct json_object *json_add_object(struct json_object *object, const char *name
 struct json_object *json_add_array(struct json_object *object, const char *name);
 struct json_object *json_append_object(struct json_object *array);
 
+/* Appends an empty object to the array in this field, which is added if necessary. */
+struct json_object *json_append_row(struct json_object *object, const char *name);
+
 /* Ids are written as decimal strings. */
 void json_append_id(struct json_object *array, uint64_t id);
 void json_add_ids(struct json_object *object, const char *name, const uint64_t *ids, size_t count);

@@ -176,7 +176,7 @@ static void continue_forgetting_partitions(struct node *n, uint32_t client)
     struct bytes stage = bytes_text(forget->stage);
     const struct node_destination *destination = node_find_destination(n, stage);
     bool has_workers = destination != NULL && destination->has_workers;
-    bool has_crashes = node_latest_unsettled_ms(n, stage) != 0;
+    bool has_crashes = node_latest_unsettled_ms(n, forget->stage) != 0;
     bool is_done = false;
     struct error err;
     int code = 0;
@@ -214,7 +214,7 @@ static void continue_forgetting_partitions(struct node *n, uint32_t client)
         node_forget_destination(n, stage);
     }
     if (is_done) {
-        node_forget_reports(n, stage, forget->is_whole_stage ? ROW_UNKNOWN : forget->index);
+        node_forget_reports(n, forget->stage, forget->is_whole_stage ? ROW_UNKNOWN : forget->index);
         node_end_waiting(n, client, 0, report_forgotten_partitions(forget));
     }
 }

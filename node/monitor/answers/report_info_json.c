@@ -211,16 +211,6 @@ char *report_forgotten_names(struct bytes stage, size_t count)
     return json_finish(object);
 }
 
-/* Adds the table of source names, unless it is empty. */
-static void add_names(struct json_object *object, const struct shuffle_names *names)
-{
-    struct json_object *rows = names->count == 0 ? NULL : json_add_array(object, "names");
-
-    for (size_t i = 0; i < names->count; i++) {
-        add_name(json_append_object(rows), &names->items[i]);
-    }
-}
-
 /* Two sides that have diverged under one history id have different leaders. */
 static void add_proposer(struct json_object *object, const struct commit_log *log)
 {
@@ -274,6 +264,7 @@ char *report_forgotten_nodes(const struct node *n, const struct local_forget *fo
 static void add_commits(struct json_object *object, const struct node *n)
 {
     const struct stage_reasons *waiting = &n->streams.without_epochs;
+    const struct shuffle_names *names = &n->commit.decided.named_sources;
     uint64_t epoch = commit_head(&n->commit);
     struct json_object *commits;
 
@@ -282,7 +273,9 @@ static void add_commits(struct json_object *object, const struct node *n)
         json_add_digits(commits, "epoch", epoch);
         add_obstacle(commits, waiting);
         add_voters(commits, n);
-        add_names(commits, &n->commit.decided.named_sources);
+        for (size_t i = 0; i < names->count; i++) {
+            add_name(json_append_row(commits, "names"), &names->items[i]);
+        }
         if (n->commit.decided.archive.count > 0) {
             json_add_number(commits, "archived_names", n->commit.decided.archive.count);
         }

@@ -11,7 +11,6 @@
 #include "base/array.h"
 #include "base/macros.h"
 #include "base/text/format.h"
-#include "base/xmalloc.h"
 #include "commit/policy/voters.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/dead_members.h"
@@ -20,6 +19,7 @@
 #include "node/monitor/programs/crash_rules.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
+#include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/sample_json.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/link/info.h"
@@ -453,8 +453,8 @@ static void put_sums(struct page *p, const struct node *n, const struct node_sta
         if (!begin_metric(p, metric)) {
             continue;
         }
-        for (size_t i = 0; i < n->programs.stages_count; i++) {
-            put_field(p, metric, bytes_text(n->programs.stages[i].name),
+        for (size_t i = 0; i < n->programs.failures.count; i++) {
+            put_field(p, metric, bytes_text(sums[i].stage),
                     of_database ? &sums[i].database : &sums[i].local, field);
         }
     }
@@ -463,21 +463,21 @@ static void put_sums(struct page *p, const struct node *n, const struct node_sta
 /* A stage whose programs have never reported has no series, because its backlog is unknown. */
 static void put_backlogs(struct page *p, const struct node *n)
 {
-    const struct node_reported_stage *stages = n->programs.stages;
-    size_t count = n->programs.stages_count;
-    struct node_stage_backlog *sums = xcalloc(count, sizeof(*sums));
+    struct node_stage_backlog *sums = NULL;
+    size_t count = 0;
 
-    for (size_t i = 0; i < count; i++) {
-        sums[i] = node_sum_reports(n, &stages[i]);
+    for (const struct node_program *s = n->programs.failures.first; s != NULL; s = s->next) {
+        *ARRAY_PUSH(sums, count) = node_sum_reports(n, s);
     }
     put_sums(p, n, sums, ROW_BACKLOG, false);
     put_family(p, "stage_failures_total", "Failures that local programs have reported.");
     for (size_t i = 0; i < count; i++) {
-        put_series(p, "{stage=\"%s\"} %.15g", stages[i].name, (double)stages[i].failures);
+        put_series(p, "{stage=\"%s\"} %.15g", sums[i].stage, (double)sums[i].failures);
     }
     put_family(p, "stage_failing", "1 while a local program reports an error.");
     for (size_t i = 0; i < count; i++) {
-        put_series(p, "{stage=\"%s\"} %d", stages[i].name, sums[i].is_failing);
+        put_series(p, "{stage=\"%s\"} %d", sums[i].stage,
+                sums[i].is_failing || node_has_failing_source(n, bytes_text(sums[i].stage)));
     }
     put_sums(p, n, sums, ROW_TOTAL | ROW_WORK, false);
     put_sums(p, n, sums, ROW_BACKLOG | ROW_TOTAL, true);
@@ -503,9 +503,8 @@ static void put_stage_states(struct page *p, const struct node *n)
     for (size_t i = 0; i < sample->stages_count; i++) {
         put_stage_state(p, sample->stages[i].name, sample->stages[i].state);
     }
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        const struct node_incident *row = &n->incidents.items[i];
-
+    for (const struct node_program *row = n->programs.incidents.first; row != NULL;
+            row = row->next) {
         if (node_is_failing_group(n, row) && sample_find(sample, bytes_text(row->stage)) == NULL) {
             put_stage_state(p, row->stage, MONITOR_FAILING);
         }
@@ -543,8 +542,8 @@ static void put_stuck_peers(struct page *p, const struct node *n)
 
 static void put_crash_rows(struct page *p, const struct node *n, bool of_loops)
 {
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        const struct node_incident *row = &n->incidents.items[i];
+    for (const struct node_program *row = n->programs.incidents.first; row != NULL;
+            row = row->next) {
         struct node_crash_total total = node_sum_crashes(n, row);
 
         if (total.crashes > 0) {

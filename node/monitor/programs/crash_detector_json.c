@@ -8,7 +8,6 @@
 #include "base/text/build_json.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
-#include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/crash_rules.h"
@@ -22,15 +21,6 @@ enum {
     /* An older process has started out of this node's sight, perhaps after a clean leave. */
     NEW_PROCESS_MS = 15000,
     LISTED_STAGES_MAX = 32,
-    REMOTE_RUNS_MAX = 4096, /* Further runs are not watched. */
-};
-
-/* A run on another node. It is kept here because gossip soon forgets a dead member. */
-struct node_remote_run {
-    struct node_incident crash; /* The row to store if the process turns out to have died. */
-    uint64_t generation;
-    uint64_t expiry_ms;
-    uint64_t replaced_ms; /* When a new process with its id or name appeared, or 0. */
 };
 
 /* Describes a program for the log. `stage` is empty if the program has opened no stage. */
@@ -153,8 +143,7 @@ void node_publish_runs(struct node *n)
 {
     for (const struct shuffle_group *g = n->groups.first; g != NULL; g = g->next) {
         if (g->state == SHUFFLE_GROUP_RUNNING) {
-            node_note_group_run(
-                    n, bytes_text(g->name), g->started_ms, outcome_so_far(n, g->started_ms));
+            node_note_group_run(n, g->name, g->started_ms, outcome_so_far(n, g->started_ms));
         }
     }
     if (n->runs.is_launched) {
@@ -242,10 +231,12 @@ void node_note_program_end(struct node *n, const struct request_end *end)
 }
 
 /* A run that ends because this node is stopping is a failure only if other nodes report it. */
-void node_note_group_end(struct node *n, struct bytes name, uint64_t duration_ms, bool has_failed)
+void node_note_group_end(struct node *n, struct bytes group, uint64_t duration_ms, bool has_failed)
 {
     uint64_t began_ms = n->now_ms - MIN(duration_ms, n->now_ms);
+    char name[SHUFFLE_STAGE_MAX + 1];
 
+    (void)rows_copy_name(group, name, sizeof(name));
     node_note_group_run(n, name, began_ms, has_failed ? NODE_RUN_UNPROVEN : NODE_RUN_ENDED_WELL);
     if (has_failed && n->state < NODE_DRAINING) {
         node_add_group_failure(n, name, began_ms);
@@ -254,42 +245,33 @@ void node_note_group_end(struct node *n, struct bytes name, uint64_t duration_ms
 
 /* --- runs on other nodes --- */
 
-static void forget_remote_run(struct node_runs *runs, size_t index)
-{
-    runs->remote[index] = runs->remote[--runs->remote_count];
-}
-
+/* The runs are kept in the table of programs, because gossip soon forgets a dead member. */
 static void read_runs(struct node *n, const struct gossip_member *m, uint64_t id)
 {
     struct json_object *object = json_parse(node_member_value(m, NODE_RUNS_KEY));
     struct json_object *names = json_field(object, "stages");
     const struct gossip_member *newest = node_member(n, id);
     bool is_outdated = newest != NULL && newest->id.generation > m->id.generation;
-    struct node_runs *runs = &n->runs;
-    uint64_t process = 0;
+    struct node_program run = {.node = id,
+            .generation = json_digits(object, "run"),
+            .count = 1,
+            .kind = NODE_INCIDENT_CRASH,
+            .member_generation = m->id.generation,
+            .expiry_ms = n->now_ms + NEW_PROCESS_MS};
 
-    (void)bytes_to_u64(json_text(object, "run"), &process);
-    for (size_t i = runs->remote_count; i > 0; i--) {
-        const struct node_remote_run *run = &runs->remote[i - 1];
-
-        if (run->crash.node == id && run->crash.first_generation == process &&
-                run->generation <= m->id.generation) {
-            forget_remote_run(runs, i - 1);
+    (void)rows_copy_name(node_member_value(m, NODE_NAME_KEY), run.name, sizeof(run.name));
+    for (struct node_program *p = n->programs.runs.first, *next; p != NULL; p = next) {
+        next = p->next;
+        if (p->node == id && p->generation == run.generation &&
+                p->member_generation <= m->id.generation) {
+            node_programs_drop(&n->programs.runs, p);
         }
     }
-    for (size_t i = 0; i < MIN(json_count(names), LISTED_STAGES_MAX); i++) {
-        struct node_remote_run run = {.crash = {.first_generation = process,
-                                              .node = id,
-                                              .kind = NODE_INCIDENT_CRASH,
-                                              .count = 1},
-                .generation = m->id.generation,
-                .expiry_ms = n->now_ms + NEW_PROCESS_MS};
+    for (size_t i = 0; !is_outdated && i < MIN(json_count(names), LISTED_STAGES_MAX); i++) {
+        struct bytes stage = json_string(json_item(names, i));
 
-        if (!is_outdated && runs->remote_count < REMOTE_RUNS_MAX &&
-                node_incident_set_names(&run.crash, json_string(json_item(names, i)),
-                        node_member_value(m, NODE_NAME_KEY))) {
-            runs->remote = xreallocarray(runs->remote, runs->remote_count + 1, sizeof(run));
-            runs->remote[runs->remote_count++] = run;
+        if (stage.size == 0 || shuffle_wire_is_stage(stage)) {
+            (void)node_programs_add(&n->programs.runs, stage, &run);
         }
     }
     json_close(object);
@@ -302,16 +284,14 @@ static void note_newcomer(struct node *n, const struct gossip_member *m, uint64_
     struct bytes name = node_member_value(m, NODE_NAME_KEY);
     bool is_new = m->id.generation + NEW_PROCESS_MS > node_incidents_now_ms(n);
 
-    for (size_t i = 0; i < n->runs.remote_count; i++) {
-        struct node_remote_run *run = &n->runs.remote[i];
-
-        if (run->replaced_ms != 0 || m->id.generation <= run->generation) {
+    for (struct node_program *run = n->programs.runs.first; run != NULL; run = run->next) {
+        if (run->replaced_ms != 0 || m->id.generation <= run->member_generation) {
             continue;
         }
-        if (is_new && (run->crash.node == id || bytes_equal_text(name, run->crash.name))) {
+        if (is_new && (run->node == id || bytes_equal_text(name, run->name))) {
             run->replaced_ms = n->now_ms;
-            run->crash.unix_ms = m->id.generation;
-        } else if (run->crash.node == id) {
+            run->changed_ms = m->id.generation;
+        } else if (run->node == id) {
             run->expiry_ms = 0;
         }
     }
@@ -333,11 +313,11 @@ void node_runs_read_entry(
 }
 
 /* The node of this crash could not log it, so every witness does. */
-static void record_remote_crash(struct node *n, const struct node_incident *crash)
+static void record_remote_crash(struct node *n, const struct node_program *crash)
 {
     struct error node;
     struct error program;
-    char name[NODE_INCIDENT_NAME_BYTES];
+    char name[NODE_PROGRAM_NAME_BYTES];
 
     node_add_remote_crash(n, crash);
     (void)error_set(&node, 0,
@@ -348,12 +328,12 @@ static void record_remote_crash(struct node *n, const struct node_incident *cras
 }
 
 /* Returns false if the run need not be watched any longer. */
-static bool check_remote_run(struct node *n, struct node_remote_run *run)
+static bool check_remote_run(struct node *n, struct node_program *run)
 {
-    const struct gossip_member *m = node_member(n, run->crash.node);
+    const struct gossip_member *m = node_member(n, run->node);
     uint64_t silence_ms;
 
-    if (m != NULL && m->id.generation == run->generation &&
+    if (m != NULL && m->id.generation == run->member_generation &&
             gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
         run->expiry_ms = n->now_ms - silence_ms + NODE_INCIDENT_MS;
         if (n->now_ms - silence_ms > run->replaced_ms + SETTLE_MS) {
@@ -364,7 +344,7 @@ static bool check_remote_run(struct node *n, struct node_remote_run *run)
         }
     }
     if (run->replaced_ms != 0 && n->now_ms >= run->replaced_ms + SETTLE_MS) {
-        record_remote_crash(n, &run->crash);
+        record_remote_crash(n, run);
         return false;
     }
     return n->now_ms < run->expiry_ms;
@@ -414,11 +394,7 @@ static void remove_finished_stages(struct node *n)
 void node_check_runs(struct node *n)
 {
     node_expire_incidents(n);
-    for (size_t i = n->runs.remote_count; i > 0; i--) {
-        if (!check_remote_run(n, &n->runs.remote[i - 1])) {
-            forget_remote_run(&n->runs, i - 1);
-        }
-    }
+    node_programs_expire(n, &n->programs.runs, check_remote_run);
     node_update_runs(n);
     remove_finished_stages(n);
     node_publish_incidents(n);

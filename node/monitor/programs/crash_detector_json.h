@@ -25,7 +25,7 @@ void node_note_program_start(struct node *n);
 void node_note_program_end(struct node *n, const struct request_end *end);
 
 /* Handles the end of a run of a group that has had a member on this node for `duration_ms`. */
-void node_note_group_end(struct node *n, struct bytes name, uint64_t duration_ms, bool has_failed);
+void node_note_group_end(struct node *n, struct bytes group, uint64_t duration_ms, bool has_failed);
 
 /* Records what has happened to the local peer of one stage. */
 void node_update_stage_run(struct node *n, struct shuffle_stage *stage);

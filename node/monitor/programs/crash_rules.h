@@ -1,4 +1,4 @@
-/* The rules that decide which crashes in the table of incidents_json.h are a fault.
+/* The rules that decide which of the incidents (incidents_json.h) are a fault.
  *
  * A crash is *open* until another peer joins its stage, or the surviving peers prove that they can
  * do without the crashed one. Three crashes in succession are a *loop*, whatever their nodes are
@@ -48,14 +48,14 @@ enum node_run_outcome {
     NODE_RUN_ENDED_WELL,
 };
 
-/* True if this row of the table ends a series of at least three crashes, and is not repaired. */
-bool node_is_crash_loop(const struct node *n, const struct node_incident *crash);
+/* True if this incident ends a series of at least three crashes, and is not repaired. */
+bool node_is_crash_loop(const struct node *n, const struct node_program *crash);
 
 /* True if the crash has stayed open for ten seconds. */
-bool node_is_open_crash(const struct node *n, const struct node_incident *crash);
+bool node_is_open_crash(const struct node *n, const struct node_program *crash);
 
 /* True if the row belongs to a group whose latest failure is open, or ends a loop. */
-bool node_is_failing_group(const struct node *n, const struct node_incident *row);
+bool node_is_failing_group(const struct node *n, const struct node_program *row);
 
 /* The crashes of one program. The age, the code and the signal are those of the latest crash. */
 struct node_crash_total {
@@ -68,16 +68,16 @@ struct node_crash_total {
 
 /* Adds a row to the total. The latest crash must be added first. */
 void node_add_to_total(
-        const struct node *n, const struct node_incident *crash, struct node_crash_total *total);
+        const struct node *n, const struct node_program *crash, struct node_crash_total *total);
 
 /* Adds up the rows whose node_latest_crash is `latest`. For any other row, the total is 0. */
-struct node_crash_total node_sum_crashes(const struct node *n, const struct node_incident *latest);
+struct node_crash_total node_sum_crashes(const struct node *n, const struct node_program *latest);
 
 /* These close the crashes that precede a local run. A good run can also repair them. */
 void node_note_later_run(
         struct node *n, const char *stage, uint64_t began_ms, enum node_run_outcome outcome);
 void node_note_group_run(
-        struct node *n, struct bytes name, uint64_t began_ms, enum node_run_outcome outcome);
+        struct node *n, const char *name, uint64_t began_ms, enum node_run_outcome outcome);
 
 /* Closes the crashes that the local peer had survived when it ended well. */
 void node_note_good_end(struct node *n, const char *stage, uint64_t ended_ms);
@@ -89,8 +89,8 @@ void node_note_planned_end(struct node *n, const char *stage);
 void node_close_crashes(struct node *n, const char *stage, uint64_t age_ms);
 
 /* Returns the Unix time of the latest crash of the stage or group that is not settled, or 0. */
-uint64_t node_latest_unsettled_ms(const struct node *n, struct bytes stage);
+uint64_t node_latest_unsettled_ms(const struct node *n, const char *stage);
 
 /* Closes and repairs the crashes of the stage or group up to that Unix time, and ends their
  * series. */
-void node_forget_crashes(struct node *n, struct bytes stage, uint64_t until_unix_ms);
+void node_forget_crashes(struct node *n, const char *stage, uint64_t until_unix_ms);

@@ -1,4 +1,4 @@
-/* The table of reports: the backlog and the errors of the sinks on this node.
+/* The sinks in the table of programs: the backlog and the errors of the sinks on this node.
  *
  * A sink reports with the request `status` (docs/internals/local.md), and the node keeps the
  * latest report for each stage and directory. A report is stale once its program has disconnected,
@@ -13,11 +13,11 @@
  *
  * A standby reports only so that it can be shown. It replaces no other report.
  *
- * The table holds NODE_REPORTS_MAX reports. When it is full, a new report replaces the stale report
- * that was received first, and is rejected if none is stale. The table is not stored on disk. */
+ * The list holds NODE_REPORTS_MAX reports. When it is full, a new report replaces the stale report
+ * that was received first, and is rejected if none is stale. The list is not stored on disk. */
 #pragma once
 
-#include "node/core/state/state.h"
+#include "node/monitor/programs/table.h"
 
 /* The kind of a program that waits for a directory or partition which another program holds. */
 #define NODE_REPORT_STANDBY "standby"
@@ -32,7 +32,7 @@ enum {
 int node_store_report(struct node *n, uint32_t client, const struct request *r, struct error *err);
 
 /* Adds to the stage's count of failures, which its sources and sinks share. */
-void node_count_failures(struct node *n, const char *stage, uint64_t failures);
+void node_count_failures(struct node *n, struct bytes stage, uint64_t failures);
 
 /* Marks the reports of a client that has disconnected as stale. */
 void node_release_reports(struct node *n, uint32_t client);
@@ -52,34 +52,46 @@ uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_
  *     example because it was refused, and other sinks are doing its work. */
 void node_drop_outdated_reports(struct node *n);
 
-/* Iterates over the reports. Start with `*next` set to 0. Returns NULL after the last report. */
-const struct node_report *node_next_report(const struct node *n, size_t *next);
+static inline struct node_program *node_sinks_of(const struct node *n, struct bytes stage)
+{
+    return node_programs_of(&n->programs.sinks, stage);
+}
 
-bool node_report_is_stale(const struct node *n, const struct node_report *report);
-bool node_report_is_of_database(const struct node_report *report);
+/* The report of a silent program is hidden instead of dropped, so that its failures are not counted
+ * again when the program resumes. */
+bool node_report_is_shown(const struct node *n, const struct node_program *sink);
+
+bool node_report_is_stale(const struct node *n, const struct node_program *sink);
+bool node_report_is_of_database(const struct node_program *sink);
 bool node_report_has_backlog(const struct request_progress *progress);
+
+/* Returns true if the report has a backlog, or records that were set aside. */
+bool node_report_holds_records(const struct request_report *report);
 
 /* Advances the ages in a report by `elapsed_ms`. */
 void node_age_report(struct request_report *report, uint64_t elapsed_ms);
 
-/* Returns the report with its current ages. The texts are borrowed from `report`. */
-struct request_report node_report_now(const struct node *n, const struct node_report *report);
+/* Returns the report with its current ages. The texts are borrowed from `sink`. */
+struct request_report node_report_now(const struct node *n, const struct node_program *sink);
 
 /* Returns what follows the database's URL and a colon in a worker's error, or else all of it. */
 struct bytes node_error_without_url(const struct request_report *report);
 
 /* The sum of a stage's reports. Numbers that a report leaves out add nothing. */
 struct node_stage_backlog {
+    const char *stage;
+    uint64_t failures;
     /* The totals of the sinks without a database, and the work of those with a database. */
     struct request_report local;
-    bool is_failing; /* A sink or source has an error. */
+    bool is_failing; /* A sink has an error. */
     /* The newest known backlog of the stage's database, which the sums above do not include. Its
      * numbers are ROW_UNKNOWN if there is none. */
     struct request_report database;
 };
 
+/* `counter` is the stage's row in the list of failures. */
 struct node_stage_backlog node_sum_reports(
-        const struct node *n, const struct node_reported_stage *stage);
+        const struct node *n, const struct node_program *counter);
 
 struct json_object;
 

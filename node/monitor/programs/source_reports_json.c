@@ -4,12 +4,10 @@
 
 #include <json-c/json.h>
 
-#include "base/array.h"
 #include "base/macros.h"
 #include "base/text/build_json.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
-#include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/programs/crash_log.h"
 #include "node/monitor/programs/sink_reports.h"
@@ -18,12 +16,17 @@
 
 /* --- reading --- */
 
-static bool holds_name(const struct node_source *source)
+static struct node_program *sources_of(const struct node *n, struct bytes stage)
+{
+    return node_programs_of(&n->programs.sources, stage);
+}
+
+static bool holds_name(const struct node_program *source)
 {
     return source->generation != 0;
 }
 
-static bool is_adopted(const struct node *n, const struct node_source *source)
+static bool is_adopted(const struct node *n, const struct node_program *source)
 {
     return holds_name(source) &&
            (source->node != n->options.id || source->generation != n->streams.options.generation);
@@ -31,7 +34,7 @@ static bool is_adopted(const struct node *n, const struct node_source *source)
 
 /* Returns the entry of the source's name, or NULL if the source is not its latest holder. A
  * released name has no node, but keeps the generation and the number of its last holder. */
-static const struct shuffle_name *name_of(const struct node *n, const struct node_source *source)
+static const struct shuffle_name *name_of(const struct node *n, const struct node_program *source)
 {
     const struct shuffle_name *name = shuffle_names_find(
             &n->commit.decided.named_sources, bytes_text(source->stage), bytes_text(source->name));
@@ -42,12 +45,14 @@ static const struct shuffle_name *name_of(const struct node *n, const struct nod
                    : NULL;
 }
 
-static bool is_attached(const struct node *n, const struct node_source *source)
+static bool is_attached(const struct node *n, const struct node_program *source)
 {
-    if (!holds_name(source) || is_adopted(n, source)) {
+    const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, bytes_text(source->stage));
+
+    if (stage == NULL || !holds_name(source) || is_adopted(n, source)) {
         return false;
     }
-    for (const struct shuffle_source *s = n->streams.sources; s != NULL; s = s->next) {
+    for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
         if (s->number == source->number) {
             return s->program.client != 0;
         }
@@ -55,7 +60,7 @@ static bool is_attached(const struct node *n, const struct node_source *source)
     return false;
 }
 
-static enum node_source_state state_of(const struct node *n, const struct node_source *source)
+static enum node_source_state state_of(const struct node *n, const struct node_program *source)
 {
     if (!holds_name(source)) {
         return NODE_SOURCE_FAILED;
@@ -69,7 +74,7 @@ static enum node_source_state state_of(const struct node *n, const struct node_s
 /* Returns false if the source has ended, has a successor or is forgotten, or if the error of a
  * source without a name has expired. A stopped source needs its entry only until its name is
  * released, because the table of names shows it as the holder until then. */
-static bool is_current(const struct node *n, const struct node_source *source)
+static bool is_current(const struct node *n, const struct node_program *source)
 {
     const struct shuffle_name *name;
 
@@ -81,86 +86,67 @@ static bool is_current(const struct node *n, const struct node_source *source)
            (is_attached(n, source) || (source->is_watched ? name->ended == 0 : name->node != 0));
 }
 
-bool node_has_failing_source(const struct node *n, const char *stage)
+bool node_has_failing_source(const struct node *n, struct bytes stage)
 {
-    for (size_t i = 0; i < n->sources.count; i++) {
-        const struct node_source *source = &n->sources.items[i];
-
-        if (source->error[0] != '\0' && source->node == n->options.id &&
-                strcmp(source->stage, stage) == 0 && is_current(n, source)) {
+    for (const struct node_program *p = sources_of(n, stage); p != NULL; p = p->next_of_stage) {
+        if (p->report.error.size > 0 && p->node == n->options.id && is_current(n, p)) {
             return true;
         }
     }
     return false;
 }
 
-/* --- the table --- */
+/* --- the list --- */
 
 /* A name has at most two entries: one for its holder, and one for a source that failed without
  * holding it. */
-static struct node_source *find(
+static struct node_program *find(
         const struct node *n, struct bytes stage, struct bytes name, bool is_holder)
 {
-    for (size_t i = 0; i < n->sources.count; i++) {
-        struct node_source *source = &n->sources.items[i];
-
-        if (holds_name(source) == is_holder && bytes_equal_text(name, source->name) &&
-                bytes_equal_text(stage, source->stage)) {
-            return source;
+    for (struct node_program *p = sources_of(n, stage); p != NULL; p = p->next_of_stage) {
+        if (holds_name(p) == is_holder && bytes_equal_text(name, p->name)) {
+            return p;
         }
     }
     return NULL;
 }
 
-/* Returns NULL if the table is full. Sources without a name may take only half of it. */
-static struct node_source *add(
+/* Returns NULL if the list is full. Sources without a name may take only half of it. */
+static struct node_program *find_or_add(
         struct node *n, struct bytes stage, struct bytes name, bool is_holder)
 {
-    struct node_sources *table = &n->sources;
-    struct node_source *source;
+    struct node_program *known = find(n, stage, name, is_holder);
+    struct node_program source = {.node = n->options.id};
 
-    assert(stage.size <= SHUFFLE_STAGE_MAX && name.size <= SHUFFLE_STAGE_MAX);
-    if (table->count >= (is_holder ? NODE_SOURCES_MAX : NODE_SOURCES_MAX / 2)) {
-        return NULL;
+    if (known != NULL || (!is_holder && n->programs.sources.count >= NODE_SOURCES_MAX / 2)) {
+        return known;
     }
-    table->items = xreallocarray(table->items, table->count + 1, sizeof(*source));
-    source = &table->items[table->count++];
-    *source = (struct node_source){.node = n->options.id, .changed_ms = n->now_ms};
-    (void)format_shortened(stage, source->stage, sizeof(source->stage));
-    (void)format_shortened(name, source->name, sizeof(source->name));
-    return source;
+    (void)rows_copy_name(name, source.name, sizeof(source.name));
+    return node_programs_add(&n->programs.sources, stage, &source);
 }
 
-static void drop(struct node *n, struct node_source *source)
+static void set_error(struct node_program *source, struct bytes error, uint64_t since_ms)
 {
-    struct node_sources *table = &n->sources;
+    char printable[NODE_REPORT_ERROR_BYTES];
+    char text[NODE_REPORT_TEXT_BYTES];
 
-    if (source != NULL) {
-        array_remove(table->items, &table->count, (size_t)(source - table->items), 1,
-                sizeof(*table->items));
-    }
-}
-
-static void set_error(struct node_source *source, struct bytes error, uint64_t since_ms)
-{
-    char text[NODE_REPORT_ERROR_BYTES];
-
-    if (source->error[0] == '\0') {
+    if (source->report.error.size == 0) {
         source->failing_since_ms = since_ms;
     }
-    error = bytes_trim_partial_utf8(bytes_text(format_printable(error, text, sizeof(text))));
-    (void)format_shortened(error, source->error, sizeof(source->error));
+    error = bytes_text(format_printable(error, printable, sizeof(printable)));
+    node_program_set_error(
+            source, format_shortened(bytes_trim_partial_utf8(error), text, sizeof(text)));
 }
 
 /* True if a local source has disappeared without reporting a stop or a failure, and the log does
  * not say so yet. A node that is stopping detaches its sources itself. */
-static bool has_unlogged_crash(const struct node *n, const struct node_source *source)
+static bool has_unlogged_crash(const struct node *n, const struct node_program *source)
 {
     return source->end != NODE_SOURCE_END_LOGGED && n->state < NODE_DRAINING &&
            !is_adopted(n, source) && state_of(n, source) == NODE_SOURCE_CRASHED;
 }
 
-static void log_crash(struct node *n, struct node_source *source)
+static void log_crash(struct node *n, struct node_program *source)
 {
     struct error program;
 
@@ -170,43 +156,24 @@ static void log_crash(struct node *n, struct node_source *source)
     source->end = NODE_SOURCE_END_LOGGED;
 }
 
-/* A source's last report uses a connection of its own, and can arrive after the source has
- * detached. A crash is therefore logged only by the second check that sees it. */
-static void check_crashes(struct node *n)
-{
-    for (size_t i = 0; i < n->sources.count; i++) {
-        struct node_source *source = &n->sources.items[i];
-
-        if (!has_unlogged_crash(n, source)) {
-            continue;
-        }
-        if (source->end == NODE_SOURCE_END_SUSPECTED) {
-            log_crash(n, source);
-        } else {
-            source->end = NODE_SOURCE_END_SUSPECTED;
-        }
-    }
-}
-
 void node_note_source_granted(struct node *n, const struct shuffle_name *name)
 {
-    struct node_source *source = find(n, name->stage, name->name, true);
+    struct node_program *source = find(n, name->stage, name->name, true);
+    struct node_program *refused = find(n, name->stage, name->name, false);
 
     if (name->node != 0 && name->ended == 0 && source != NULL && has_unlogged_crash(n, source)) {
         log_crash(n, source); /* Its successor has arrived before the next check. */
     }
-    if (name->node != 0) {
-        drop(n, find(n, name->stage, name->name, false));
+    if (name->node != 0 && refused != NULL) {
+        node_programs_drop(&n->programs.sources, refused);
     }
     if (name->node != n->options.id || name->generation != n->streams.options.generation) {
         return;
     }
-    source = find(n, name->stage, name->name, true);
-    if (source == NULL) {
-        source = add(n, name->stage, name->name, true);
-    } else if (is_adopted(n, source)) {
-        source->error[0] = '\0'; /* The source has lost its node, and did not fail by itself. */
+    if (source != NULL && is_adopted(n, source)) {
+        node_program_set_error(source, ""); /* It has lost its node, and did not fail by itself. */
     }
+    source = find_or_add(n, name->stage, name->name, true);
     if (source != NULL) {
         source->node = name->node;
         source->generation = name->generation;
@@ -222,65 +189,65 @@ void node_note_source_granted(struct node *n, const struct shuffle_name *name)
  * the table already has an entry for its name. */
 static void adopt(struct node *n, const struct source_row *holder, uint64_t age_ms)
 {
-    struct node_source *source = find(n, holder->stage, holder->name, true) == NULL
-                                         ? add(n, holder->stage, holder->name, true)
-                                         : NULL;
+    struct node_program source = {.node = holder->node,
+            .generation = holder->generation,
+            .changed_ms = n->now_ms,
+            .number = holder->number,
+            .is_watched = true};
+    struct node_program *added;
 
-    if (source != NULL) {
-        source->node = holder->node;
-        source->generation = holder->generation;
-        source->number = holder->number;
-        set_error(source, holder->error, n->now_ms - MIN(age_ms, n->now_ms));
-        source->is_watched = true;
-        drop(n, is_current(n, source) ? NULL : source);
+    (void)rows_copy_name(holder->stage, source.stage, sizeof(source.stage));
+    (void)rows_copy_name(holder->name, source.name, sizeof(source.name));
+    if (find(n, holder->stage, holder->name, true) == NULL && is_current(n, &source) &&
+            (added = node_programs_add(&n->programs.sources, holder->stage, &source)) != NULL) {
+        set_error(added, holder->error, n->now_ms - MIN(age_ms, n->now_ms));
     }
 }
 
 /* Drops the entries that were adopted from this session of another node. */
 static void drop_adopted(struct node *n, uint64_t node, uint64_t session)
 {
-    for (size_t i = n->sources.count; i-- > 0;) {
-        struct node_source *source = &n->sources.items[i];
-
-        if (source->node == node && source->generation == session) {
-            drop(n, source);
+    for (struct node_program *p = n->programs.sources.first, *next; p != NULL; p = next) {
+        next = p->next;
+        if (p->node == node && p->generation == session) {
+            node_programs_drop(&n->programs.sources, p);
         }
     }
 }
 
-static bool has_recovered(const struct node *n, const struct node_source *source)
+static bool has_recovered(const struct node *n, const struct node_program *source)
 {
     return is_attached(n, source) && n->now_ms >= source->error_kept_ms &&
            (n->now_ms >= source->changed_ms + NODE_SOURCE_RECOVERY_MS ||
                    name_of(n, source)->records > source->records);
 }
 
-/* Drops the entries and the errors that no longer apply. */
-static void expire(struct node *n)
+/* Clears an error that no longer applies, logs a crash, and returns whether the entry is current.
+ * A source's last report uses a connection of its own, and can arrive after the source has
+ * detached. A crash is therefore logged only by the second check that sees it. */
+static bool check_source(struct node *n, struct node_program *source)
 {
-    for (size_t i = n->sources.count; i-- > 0;) {
-        struct node_source *source = &n->sources.items[i];
-
-        if (!is_current(n, source)) {
-            drop(n, source);
-        } else if (source->error[0] != '\0' && has_recovered(n, source)) {
-            source->error[0] = '\0';
-        }
+    if (!is_current(n, source)) {
+        return false;
     }
+    if (source->report.error.size > 0 && has_recovered(n, source)) {
+        node_program_set_error(source, "");
+    }
+    if (has_unlogged_crash(n, source) && source->end == NODE_SOURCE_END_SUSPECTED) {
+        log_crash(n, source);
+    } else if (has_unlogged_crash(n, source)) {
+        source->end = NODE_SOURCE_END_SUSPECTED;
+    }
+    return true;
 }
 
 /* --- the request --- */
 
 /* `source` is the entry of the source that has failed, or NULL if that source holds no name. */
-static void store_failure(struct node *n, struct node_source *source, const struct request *r)
+static void store_failure(struct node *n, struct node_program *source, const struct request *r)
 {
-    char stage[SHUFFLE_STAGE_MAX + 1];
-
-    node_count_failures(n, format_shortened(r->stage, stage, sizeof(stage)), 1);
-    if (source == NULL) {
-        source = find(n, r->stage, r->name, false);
-    }
-    if (source == NULL && (source = add(n, r->stage, r->name, false)) == NULL) {
+    node_count_failures(n, r->stage, 1);
+    if (source == NULL && (source = find_or_add(n, r->stage, r->name, false)) == NULL) {
         return;
     }
     set_error(source, r->source.error.size > 0 ? r->source.error : bytes_text("unknown error"),
@@ -291,18 +258,18 @@ static void store_failure(struct node *n, struct node_source *source, const stru
     if (node_may_log_again(n, &source->error_logged_ms)) {
         node_log(n, LOG_WARN, "%s%s of stage %s has failed: %s",
                 r->name.size == 0 ? "a source" : "the source ", source->name, source->stage,
-                source->error);
+                (const char *)source->report.error.data);
     }
 }
 
 /* A wait is reported again while it lasts. It counts once, and does not hide a loss. */
-static void store_trouble(struct node *n, struct node_source *source, const struct request *r)
+static void store_trouble(struct node *n, struct node_program *source, const struct request *r)
 {
     bool is_loss = r->source.state == REQUEST_SOURCE_LOSING;
     uint64_t kept_ms = n->now_ms + (is_loss ? NODE_SOURCE_LOSS_MS : NODE_SOURCE_RECOVERY_MS);
 
     if (is_loss || n->now_ms >= source->error_kept_ms) {
-        node_count_failures(n, source->stage, 1);
+        node_count_failures(n, r->stage, 1);
     }
     if (kept_ms >= source->error_kept_ms) {
         source->error_kept_ms = kept_ms;
@@ -314,7 +281,7 @@ static void store_trouble(struct node *n, struct node_source *source, const stru
  * change the entry of the holder. */
 void node_store_source_status(struct node *n, const struct request *r)
 {
-    struct node_source *holder = find(n, r->stage, r->name, true);
+    struct node_program *holder = find(n, r->stage, r->name, true);
     bool is_local = holder != NULL && !is_adopted(n, holder);
     bool is_same_run = is_local && holder->is_watched && holder->run == r->source.run;
 
@@ -328,7 +295,7 @@ void node_store_source_status(struct node *n, const struct request *r)
     case REQUEST_SOURCE_STOPPED:
         if (is_same_run) {
             holder->is_watched = false;
-            holder->error[0] = '\0';
+            node_program_set_error(holder, "");
             holder->error_kept_ms = 0;
         }
         break;
@@ -346,15 +313,15 @@ void node_store_source_status(struct node *n, const struct request *r)
 
 /* --- telling other nodes and later runs --- */
 
-static struct source_row row_of(const struct node *n, const struct node_source *source)
+static struct source_row row_of(const struct node *n, const struct node_program *source)
 {
     return (struct source_row){.stage = bytes_text(source->stage),
             .name = bytes_text(source->name),
             .node = source->node,
             .state = state_of(n, source),
-            .error = bytes_text(source->error),
-            .error_ms =
-                    source->error[0] != '\0' ? n->now_ms - source->failing_since_ms : ROW_UNKNOWN,
+            .error = source->report.error,
+            .error_ms = source->report.error.size > 0 ? n->now_ms - source->failing_since_ms
+                                                      : ROW_UNKNOWN,
             .generation = source->generation,
             .number = source->number};
 }
@@ -371,11 +338,9 @@ static struct json_object *write_row(struct source_row row, enum row_use use)
 
 void node_add_source_rows(struct json_object *rows, const struct node *n)
 {
-    for (size_t i = 0; i < n->sources.count; i++) {
-        const struct node_source *source = &n->sources.items[i];
-
-        if (is_current(n, source)) {
-            (void)json_object_array_add(rows, write_row(row_of(n, source), ROW_SUMMARY));
+    for (const struct node_program *p = n->programs.sources.first; p != NULL; p = p->next) {
+        if (is_current(n, p)) {
+            (void)json_object_array_add(rows, write_row(row_of(n, p), ROW_SUMMARY));
         }
     }
     for (const struct shuffle_source *s = n->streams.sources; s != NULL; s = s->next) {
@@ -395,11 +360,9 @@ void node_add_source_rows(struct json_object *rows, const struct node *n)
 static void append_watched(
         struct json_object *rows, const struct node *n, enum node_source_state state, size_t *room)
 {
-    for (size_t i = 0; i < n->sources.count; i++) {
-        const struct node_source *source = &n->sources.items[i];
-
-        if (source->is_watched && state_of(n, source) == state) {
-            (void)rows_append(rows, write_row(row_of(n, source), ROW_GOSSIP), room);
+    for (const struct node_program *p = n->programs.sources.first; p != NULL; p = p->next) {
+        if (p->is_watched && state_of(n, p) == state) {
+            (void)rows_append(rows, write_row(row_of(n, p), ROW_GOSSIP), room);
         }
     }
 }
@@ -477,8 +440,7 @@ static void follow_member(struct node *n, const struct gossip_member *m)
 
 void node_check_sources(struct node *n)
 {
-    expire(n);
-    check_crashes(n);
+    node_programs_expire(n, &n->programs.sources, check_source);
     for (size_t i = 0; n->commit.decided.named_sources.count > 0 && i < n->gossip.members.count;
             i++) {
         follow_member(n, n->gossip.members.list[i]);

@@ -1,4 +1,4 @@
-/* The table of sources: which named sources have crashed, and the errors of all sources.
+/* The sources in the table of programs: which named sources have crashed, and the errors of all.
  *
  * A node cannot tell from a closed connection whether a source was stopped or has crashed. A source
  * therefore reports with the request `source_status` (docs/internals/local.md) that it is
@@ -17,14 +17,13 @@
  * restart and the loss of the node, provided that its source fits into the entry.
  *
  * The error of a source that holds no name cannot be cleared by its return, so it expires after
- * NODE_REPORT_EXPIRY_MS. The table holds NODE_SOURCES_MAX entries, and ignores further ones. */
+ * NODE_REPORT_EXPIRY_MS. The list holds NODE_SOURCES_MAX entries, and ignores further ones. */
 #pragma once
 
-#include "node/core/state/state.h"
 #include "node/monitor/programs/rows_json.h"
+#include "node/monitor/programs/table.h"
 
 enum {
-    NODE_SOURCES_MAX = 2 * CONTROL_NAMES_MAX,
     NODE_SOURCES_ENTRY_BYTES = 4096,
     /* A source that returns keeps its error until it commits a record or has run for this long, so
      * that a source which fails at every start does not look healthy in between. */
@@ -40,7 +39,7 @@ void node_store_source_status(struct node *n, const struct request *r);
 void node_note_source_granted(struct node *n, const struct shuffle_name *name);
 
 /* Returns true if a source of the stage has an error on this node. */
-bool node_has_failing_source(const struct node *n, const char *stage);
+bool node_has_failing_source(const struct node *n, struct bytes stage);
 
 struct json_object;
 

@@ -24,7 +24,7 @@ static bool knows_stage(const struct node *n)
             return true;
         }
     }
-    return shuffle_streams_next_stage(&n->streams, &stage) || n->programs.count > 0 ||
+    return shuffle_streams_next_stage(&n->streams, &stage) || n->programs.sinks.count > 0 ||
            n->commit.decided.placements_count > 0 || n->commit.decided.partitions.entries.count > 0;
 }
 
@@ -84,7 +84,7 @@ void node_timeline_note_member(
     timeline_add_node_event(n->sampling.timeline, &event);
 }
 
-void node_timeline_note_crash(struct node *n, const struct node_incident *crash)
+void node_timeline_note_crash(struct node *n, const struct node_program *crash)
 {
     struct timeline_node_event event = {
             .at_ms = (int64_t)n->now_ms - (int64_t)node_incident_age_ms(n, crash),

@@ -52,7 +52,7 @@ struct timeline_node_event {
     enum timeline_node_change kind;
     uint64_t node;
     /* Each of the following fields is empty or 0 if it is unknown or does not apply. */
-    char name[NODE_INCIDENT_NAME_BYTES];
+    char name[NODE_PROGRAM_NAME_BYTES];
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t exit_code;
     uint64_t signal;

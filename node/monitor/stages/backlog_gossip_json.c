@@ -2,13 +2,16 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <json-c/json.h>
 
 #include "api/request_json.h"
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/macros.h"
+#include "base/sort.h"
 #include "base/text/build_json.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
@@ -44,110 +47,95 @@ static struct bytes shorten(struct bytes text)
     }
 }
 
-static void write_report(struct writer *w, const struct node *n, const struct node_report *report)
+static struct json_object *write_report(const struct node *n, const struct node_program *sink)
 {
-    struct request_report now = node_report_now(n, report);
+    struct json_object *row = json_object_new_object();
+    struct request_report now = node_report_now(n, sink);
     char error[QUOTED_BYTES];
     size_t error_bytes;
 
-    if (node_report_is_of_database(report)) {
+    if (node_report_is_of_database(sink)) {
         now.error = node_error_without_url(&now);
     }
     error_bytes = MAX(shorten(now.error).size + 1, sizeof("..."));
     now.error = bytes_text(format_shortened(now.error, error, error_bytes));
     now.directory = shorten(now.directory);
     now.kind = shorten(now.kind);
-    if (!report->is_disk_error) {
+    if (!request_report_has_disk_error(&now)) {
         now.error_kind = bytes_text(""); /* This saves room, and readers assume "program". */
     }
-    json_write(w, "{\"stage\":");
-    json_write_text(w, bytes_text(report->stage));
-    request_report_write(w, now, ROW_GOSSIP);
-    json_write(w, node_report_is_stale(n, report) ? ",\"is_stale\":true}" : "}");
+    json_add_text(row, "stage", sink->stage);
+    rows_write(request_report_fields, ROW_GOSSIP | ROW_ONLY_KNOWN, &now, row);
+    if (node_report_is_stale(n, sink)) {
+        json_add_flag(row, "is_stale", true);
+    }
+    return row;
 }
 
 /* A rank function returns 0 for a report that an entry leaves out. Higher ranks are listed first. */
-typedef uint64_t rank_function(const struct node *n, const struct node_report *report);
+typedef uint64_t rank_function(const struct node *n, const struct node_program *sink);
 
-static uint64_t backlog_rank(const struct node *n, const struct node_report *report)
+static uint64_t backlog_rank(const struct node *n, const struct node_program *sink)
 {
-    struct request_progress now = node_report_now(n, report).progress;
+    struct request_progress now = node_report_now(n, sink).progress;
+    uint64_t oldest_ms = node_report_has_backlog(&now) ? row_known_or_zero(now.oldest_ms) : 0;
 
-    return !node_report_is_of_database(report) && node_report_has_backlog(&now) &&
-                           now.oldest_ms != ROW_UNKNOWN && now.oldest_ms > NODE_BACKLOG_OLD_MS
-                   ? now.oldest_ms
-                   : 0;
+    return !node_report_is_of_database(sink) && oldest_ms > NODE_BACKLOG_OLD_MS ? oldest_ms : 0;
 }
 
-static uint64_t fault_rank(const struct node *n, const struct node_report *report)
+static uint64_t fault_rank(const struct node *n, const struct node_program *sink)
 {
-    if (node_report_is_of_database(report)) {
+    if (node_report_is_of_database(sink) || sink->report.error.size == 0) {
         return 0;
     }
-    if (report->is_disk_error) {
-        return 2;
-    }
-    return report->error[0] != '\0' && node_report_is_stale(n, report) ? 1 : 0;
+    return request_report_has_disk_error(&sink->report) ? 2 : node_report_is_stale(n, sink);
 }
 
-static uint64_t database_rank(const struct node *n, const struct node_report *report)
+static uint64_t database_rank(const struct node *n, const struct node_program *sink)
 {
-    return report->error[0] != '\0' && strcmp(report->fault, "database") == 0 &&
-           !node_report_is_stale(n, report);
+    return sink->report.error.size > 0 && bytes_equal_text(sink->report.fault, "database") &&
+           !node_report_is_stale(n, sink);
 }
 
-/* Returns the index of the report with the highest rank, or `count` if all ranks are 0. */
-static size_t find_highest(const uint64_t *ranks, size_t count)
-{
-    size_t highest = count;
+struct ranked {
+    uint64_t order; /* The complement of the rank, so that the highest rank is sorted first. */
+    const struct node_program *sink;
+};
 
-    for (size_t i = 0; i < count; i++) {
-        if (ranks[i] > (highest == count ? 0 : ranks[highest])) {
-            highest = i;
-        }
-    }
-    return highest;
-}
-
-/* Writes the reports with the highest ranks as an array. Returns their checksum, or 0 if there are
- * none. */
-static uint64_t write_entry(
-        const struct node *n, rank_function *rank, char text[static NODE_REPORT_ENTRY_BYTES + 1])
+/* Appends the reports with the highest ranks. Returns their checksum, or 0 if there are none. */
+static uint64_t list_reports(struct json_object *rows, const struct node *n, rank_function *rank)
 {
-    struct writer w = writer_of(text, NODE_REPORT_ENTRY_BYTES - 1); /* Leave room for "]". */
-    size_t count = n->programs.count;
-    uint64_t ranks[NODE_REPORTS_MAX];
+    size_t room = NODE_REPORT_ENTRY_BYTES - strlen("[");
+    struct ranked *all = NULL;
     uint64_t checksum = 0;
-    size_t size = 0;
-    size_t at;
+    size_t count = 0;
 
-    for (size_t i = 0; i < count; i++) {
-        ranks[i] = rank(n, &n->programs.reports[i]);
-    }
-    while ((at = find_highest(ranks, count)) < count) {
-        const struct node_report *report = &n->programs.reports[at];
-        const uint64_t parts[] = {report->key, report->error[0] != '\0', report->is_disk_error,
-                node_report_is_stale(n, report)};
+    for (const struct node_program *p = n->programs.sinks.last; p != NULL; p = p->previous) {
+        const struct ranked next = {~rank(n, p), p};
+        size_t at = sort_position(&next, all, count, sizeof(next), sort_compare_id);
 
-        json_write(&w, size == 0 ? "[" : ",");
-        write_report(&w, n, report);
-        if (w.failed) {
-            break;
+        if (next.order != UINT64_MAX) {
+            *ARRAY_PUSH_AT(all, count, at) = next;
         }
-        size = w.size;
-        checksum += hash_words(parts, COUNT_OF(parts));
-        ranks[at] = 0;
     }
-    memcpy(text + size, "]", sizeof("]"));
-    return size == 0 ? 0 : checksum | 1;
+    for (size_t i = 0; i < count && rows_append(rows, write_report(n, all[i].sink), &room); i++) {
+        const struct node_program *p = all[i].sink;
+        const uint64_t parts[] = {p->key, p->report.error.size > 0,
+                request_report_has_disk_error(&p->report), node_report_is_stale(n, p)};
+
+        checksum += hash_words(parts, COUNT_OF(parts));
+    }
+    free(all);
+    return json_count(rows) == 0 ? 0 : checksum | 1;
 }
 
 /* An entry is created and deleted at once. Only its updates are rate-limited. */
 static void update_entry(
         struct node *n, const char *key, rank_function *rank, struct node_report_entry *entry)
 {
-    char text[NODE_REPORT_ENTRY_BYTES + 1];
-    uint64_t checksum = write_entry(n, rank, text);
+    struct json_object *rows = json_object_new_array();
+    uint64_t checksum = list_reports(rows, n, rank);
+    char *text = json_finish(rows);
     bool exists = node_member_value(n->gossip.self, key).size > 0;
     uint64_t interval_ms = checksum == entry->checksum ? NODE_BACKLOG_REFRESH_MS : CHANGE_MS;
 
@@ -157,6 +145,7 @@ static void update_entry(
         node_publish(n, key, text);
         *entry = (struct node_report_entry){.published_ms = n->now_ms, .checksum = checksum};
     }
+    free(text);
 }
 
 /* --- reading --- */
@@ -324,16 +313,14 @@ static bool has_published_stale_report(
 
 bool node_knows_stale_report(const struct node *n, struct bytes stage)
 {
-    const struct node_report *report;
     const struct gossip_member *m;
     size_t next = 0;
 
-    while ((report = node_next_report(n, &next)) != NULL) {
-        if (bytes_equal_text(stage, report->stage) && node_report_is_stale(n, report)) {
+    for (struct node_program *p = node_sinks_of(n, stage); p != NULL; p = p->next_of_stage) {
+        if (node_report_is_stale(n, p) && node_report_is_shown(n, p)) {
             return true;
         }
     }
-    next = 0;
     while ((m = node_next_member(n, &next)) != NULL) {
         if (!m->is_self && has_published_stale_report(n, m, stage)) {
             return true;
@@ -352,7 +339,7 @@ static void forget_locally(struct node *n, struct bytes stage, uint64_t partitio
     *order = (struct node_forgotten){.partition = partition, .at_ms = n->now_ms};
     memcpy(order->stage, stage.data, stage.size);
     if (partition == ROW_UNKNOWN) {
-        node_forget_crashes(n, stage, unix_ms);
+        node_forget_crashes(n, order->stage, unix_ms);
         shuffle_stage_forget(&n->streams, stage);
         node_log(n, LOG_INFO, "stage %s was forgotten on request", order->stage);
     } else {
@@ -362,7 +349,7 @@ static void forget_locally(struct node *n, struct bytes stage, uint64_t partitio
     node_drop_stale_reports(n, stage, partition);
 }
 
-void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition)
+void node_forget_reports(struct node *n, const char *stage, uint64_t partition)
 {
     char key[sizeof(NODE_FORGET_REPORTS_PREFIX) + SHUFFLE_STAGE_MAX + FORMAT_TEXT_BYTES];
     char number[FORMAT_TEXT_BYTES] = "";
@@ -370,12 +357,11 @@ void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition)
     uint64_t unix_ms = MAX(node_incidents_now_ms(n), node_latest_unsettled_ms(n, stage));
     uint64_t earlier_ms;
 
-    forget_locally(n, stage, partition, unix_ms);
+    forget_locally(n, bytes_text(stage), partition, unix_ms);
     if (partition != ROW_UNKNOWN) {
         (void)snprintf(number, sizeof(number), "/%" PRIu64, partition);
     }
-    (void)snprintf(key, sizeof(key), NODE_FORGET_REPORTS_PREFIX "%.*s%s", (int)stage.size,
-            (const char *)stage.data, number);
+    (void)snprintf(key, sizeof(key), NODE_FORGET_REPORTS_PREFIX "%s%s", stage, number);
     /* The value differs each time, so that a repeated order is gossiped again. */
     if (bytes_to_u64(node_member_value(n->gossip.self, key), &earlier_ms)) {
         unix_ms = MAX(unix_ms, earlier_ms + 1);

@@ -43,7 +43,7 @@ bool node_has_forgotten_stage(
 
 /* Makes all nodes drop the stale reports of one partition, or of the whole stage if `partition` is
  * ROW_UNKNOWN. */
-void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition);
+void node_forget_reports(struct node *n, const char *stage, uint64_t partition);
 
 /* Handles a changed KV entry of another node, which may be an order to forget reports. */
 void node_backlog_read_entry(struct node *n, const struct kv_entry *entry);

@@ -55,30 +55,27 @@ static uint64_t stage_quiet_ms(const struct monitor_stage *stage)
 
 /* --- recent crashes and lost messages (incidents_json.h) --- */
 
-static bool has_caused(const struct node_incident *crash, const struct node_incident *loss)
+static bool has_caused(const struct node_program *crash, const struct node_program *loss)
 {
     return crash->origin == loss->origin && loss->origin != loss->node &&
-           loss->unix_ms >= crash->unix_ms && loss->unix_ms < crash->unix_ms + SAME_EVENT_MS;
+           loss->changed_ms >= crash->changed_ms &&
+           loss->changed_ms < crash->changed_ms + SAME_EVENT_MS;
 }
 
 /* Updates the peer's count of lost messages. It already holds the total that the senders' nodes
  * reported, but a node forgets its losses when it restarts. The incident table survives restarts,
  * but arrives later through gossip. Either total may be too low, so use the larger. */
 static void add_loss(
-        struct monitor_peer *peer, const struct node *n, const struct node_incident *loss)
+        struct monitor_peer *peer, const struct node *n, const struct node_program *loss)
 {
     uint64_t total = 0;
 
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        const struct node_incident *other = &n->incidents.items[i];
-
-        if (strcmp(other->stage, loss->stage) != 0) {
-            continue;
-        }
-        if (other->kind == NODE_INCIDENT_LOSS && other->node == loss->node) {
-            total += other->count;
-        } else if (other->kind == NODE_INCIDENT_CRASH && has_caused(other, loss)) {
-            peer->crashed_sender = other->origin;
+    for (struct node_program *p = node_incidents_of(n, loss->stage); p != NULL;
+            p = p->next_of_stage) {
+        if (p->kind == NODE_INCIDENT_LOSS && p->node == loss->node) {
+            total += p->count;
+        } else if (p->kind == NODE_INCIDENT_CRASH && has_caused(p, loss)) {
+            peer->crashed_sender = p->origin;
         }
     }
     peer->lost_messages = MAX(peer->lost_messages, total);
@@ -88,14 +85,14 @@ static void add_loss(
 /* Adds a crash or a loss to its peer. A restarted container gets a new node id, so a crash on a
  * node that is gone is listed under the id of the latest run with the same node name. */
 static void add_incident(
-        struct monitor_view *view, const struct node *n, const struct node_incident *incident)
+        struct monitor_view *view, const struct node *n, const struct node_program *incident)
 {
     struct monitor_stage *stage = monitor_view_stage(view, bytes_text(incident->stage));
     uint64_t node = incident->node;
     struct monitor_peer *peer;
 
     if (incident->kind == NODE_INCIDENT_CRASH && !node_is_running(n, node)) {
-        const struct node_incident *latest = node_latest_crash(n, incident);
+        const struct node_program *latest = node_latest_crash(n, incident);
 
         node = latest->successor != 0 ? latest->successor : latest->node;
     }
@@ -114,7 +111,7 @@ static void add_incident(
 }
 
 static void add_failed_runs(
-        struct monitor_view *view, const struct node *n, const struct node_incident *incident)
+        struct monitor_view *view, const struct node *n, const struct node_program *incident)
 {
     struct monitor_group *group = monitor_view_group(view, bytes_text(incident->stage));
 
@@ -133,13 +130,11 @@ static void add_failed_runs(
 /* Adds each incident to the row of its peer or group, and creates the rows that are missing. */
 static void add_incidents(struct monitor_view *view, const struct node *n)
 {
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        const struct node_incident *incident = &n->incidents.items[i];
-
-        if (incident->kind == NODE_INCIDENT_GROUP) {
-            add_failed_runs(view, n, incident);
-        } else if (incident->count > 0 && incident->stage[0] != '\0') {
-            add_incident(view, n, incident);
+    for (const struct node_program *p = n->programs.incidents.first; p != NULL; p = p->next) {
+        if (p->kind == NODE_INCIDENT_GROUP) {
+            add_failed_runs(view, n, p);
+        } else if (p->count > 0 && p->stage[0] != '\0') {
+            add_incident(view, n, p);
         }
     }
 }

@@ -53,9 +53,7 @@ static const struct row_field peer_fields[] = {
 /* Appends the row of another peer to an array, which is created if necessary. */
 static struct json_object *add_pair(struct json_object *object, const char *array, uint64_t node)
 {
-    struct json_object *rows = json_field(object, array);
-    struct json_object *row =
-            json_append_object(rows != NULL ? rows : json_add_array(object, array));
+    struct json_object *row = json_append_row(object, array);
 
     json_add_digits(row, "node", node);
     return row;
@@ -243,9 +241,9 @@ static struct bytes name_of(const struct node *n, uint64_t node)
 {
     struct bytes name = monitor_cut_text(node_value_of(n, node, NODE_NAME_KEY));
 
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        if (name.size == 0 && n->incidents.items[i].node == node) {
-            name = bytes_text(n->incidents.items[i].name);
+    for (const struct node_program *p = n->programs.incidents.first; p != NULL; p = p->next) {
+        if (name.size == 0 && p->node == node) {
+            name = bytes_text(p->name);
         }
     }
     return name;
@@ -254,9 +252,8 @@ static struct bytes name_of(const struct node *n, uint64_t node)
 /* True for the earlier ids of a container that keeps crashing, whose latest row has the note. */
 static bool is_superseded(const struct node *n, const struct monitor_peer *peer)
 {
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        if (n->incidents.items[i].kind == NODE_INCIDENT_CRASH &&
-                n->incidents.items[i].node == peer->node) {
+    for (const struct node_program *p = n->programs.incidents.first; p != NULL; p = p->next) {
+        if (p->kind == NODE_INCIDENT_CRASH && p->node == peer->node) {
             return peer->state == PEER_GONE && peer->crashed.crashes == 0 && peer->late_ms == 0;
         }
     }
@@ -320,7 +317,7 @@ static void describe(const struct monitor_peer *peer, struct error *note)
 /* Begins a note with, for example, "the peer on node 2 (beta)". */
 static void add_subject(struct error *note, const char *subject, uint64_t node, struct bytes name)
 {
-    if (name.size > 0 && name.size < NODE_INCIDENT_NAME_BYTES) {
+    if (name.size > 0 && name.size < NODE_PROGRAM_NAME_BYTES) {
         (void)error_prefix(note, 0, "(%.*s) ", (int)name.size, (const char *)name.data);
     }
     (void)error_prefix(note, 0, "the %s on node %" PRIu64 " ", subject, node);
@@ -369,15 +366,13 @@ void monitor_crashed_programs_answer(struct json_object *rows, const struct node
 {
     struct error note;
 
-    for (size_t i = 0; i < n->incidents.count; i++) {
-        const struct node_incident *latest = &n->incidents.items[i];
-        struct monitor_peer program = {
-                .node = latest->node, .crashed = node_sum_crashes(n, latest)};
+    for (struct node_program *p = node_incidents_of(n, ""); p != NULL; p = p->next_of_stage) {
+        struct monitor_peer program = {.node = p->node, .crashed = node_sum_crashes(n, p)};
 
-        if (program.crashed.crashes > 0 && latest->stage[0] == '\0') {
+        if (program.crashed.crashes > 0) {
             describe_crashes(&program.crashed, &note);
-            add_subject(&note, "program", latest->node, bytes_text(latest->name));
-            add_row(rows, &program, ROW_CRASH, bytes_text(latest->name), note.text);
+            add_subject(&note, "program", p->node, bytes_text(p->name));
+            add_row(rows, &program, ROW_CRASH, bytes_text(p->name), note.text);
         }
     }
 }

@@ -10,6 +10,7 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "node/admission/workers.h"
+#include "node/monitor/programs/sink_reports.h"
 #include "shuffle/wire/reason.h"
 
 struct monitor_view *monitor_view_new(uint64_t now_ms)
@@ -156,15 +157,10 @@ struct monitor_sink monitor_sink_of(uint64_t node, enum monitor_presence presenc
     return sink;
 }
 
-static bool holds_records(const struct monitor_sink *sink)
-{
-    return sink->report.progress.batches > 0 ||
-           row_known_or_zero(sink->report.progress.failed_records) > 0;
-}
-
 bool monitor_sink_needs_attention(const struct monitor_sink *sink)
 {
-    return holds_records(sink) || sink->report.error.size > 0 || sink->is_missing;
+    return node_report_holds_records(&sink->report) || sink->report.error.size > 0 ||
+           sink->is_missing;
 }
 
 static void add_backlog(struct monitor_stage *stage, const struct monitor_sink *sink)
@@ -250,7 +246,8 @@ void monitor_view_add_database(struct monitor_stage *stage, uint64_t tables)
                 row_merge(request_report_fields, ROW_BACKLOG | ROW_TOTAL, &sink.report,
                         &newest.report);
             }
-        } else if (!is_newest && sink.is_database && sink.is_stale && holds_records(&sink)) {
+        } else if (!is_newest && sink.is_database && sink.is_stale &&
+                   node_report_holds_records(&sink.report)) {
             add_backlog(stage, &sink); /* The stage has moved, and left these records behind. */
         }
         if (sink.is_database && sink.is_stale && !monitor_sink_needs_attention(&sink) &&

@@ -188,7 +188,7 @@ TEST(full_table_rejects_reports_until_one_is_stale_and_gossips_the_oldest)
     }
     world_run(w, NODE_REPORT_STALE_MS);
     report(w, program, json);
-    assert_int_equal(world_node(w, 1)->programs.count, NODE_REPORTS_MAX);
+    assert_int_equal(world_node(w, 1)->programs.sinks.count, NODE_REPORTS_MAX);
     assert_in_range(node_value_of(world_node(w, 1), 1, NODE_BACKLOG_KEY).size, 900,
             NODE_REPORT_ENTRY_BYTES);
     expect_gossip(w, 1, 1, "[{\"stage\":\"s7\"");

@@ -260,7 +260,7 @@ STORY(close_tells_only_the_senders_of_unread_records)
     end_peer(2, false);
     expect_reset(SETTLE_MS, "discarded unread records");
     assert_true(exports(w, 2, "weft_unread_records_total 3\n"));
-    assert_int_equal(world_node(w, 2)->incidents.count, 0);
+    assert_int_equal(world_node(w, 2)->programs.incidents.count, 0);
 }
 
 STORY(no_flush_confirms_a_record_after_the_program_has_stopped_receiving)
@@ -333,6 +333,6 @@ STORY(abandoned_handle_tells_the_others_and_leaves_no_incident)
     assert_int_equal(
             shuffle_pairs_touch(&world_node(w, 3)->streams.sinks->stage->pairs, 2, 0)->gaps, 0);
     for (size_t node = 1; node <= NODES; node++) {
-        assert_int_equal(world_node(w, node)->incidents.count, 0);
+        assert_int_equal(world_node(w, node)->programs.incidents.count, 0);
     }
 }
