@@ -258,7 +258,7 @@ need_tool() {
 }
 
 # need_for_bench [ARGS]: fetches the servers and Python packages of the benchmarks "keys", "group",
-# "large", "peers", "streaming", "timely", "waits", "job" and "service", if a run with ARGS
+# "large", "peers", "streaming", "timely", "arrow", "waits", "job" and "service", if a run with ARGS
 # includes them.
 need_for_bench() {
     if [[ " $* " == *" keys "* ]]; then
@@ -276,6 +276,11 @@ need_for_bench() {
             command -v javac >/dev/null || need default-jdk-headless
             need_from_pip flink
         fi
+    fi
+    if [[ " $* " == *" arrow "* ]]; then
+        need iproute2 openssl
+        need_cargo
+        need_aegis
     fi
     if [[ " $* " == *" timely "* ]]; then
         need iproute2 nftables

@@ -59,6 +59,8 @@ BENCHES = {
     "streaming": ("stream jobs, latency and barriers, compared with timely and Flink",
                   nodes("streaming")),
     "timely": ("timely-dataflow on Weft, compared with its own TCP", nodes("timely")),
+    "arrow": ("Arrow batches on embedded nodes, compared with Arrow Flight and bare TCP",
+              nodes("arrow")),
     "rust": ("the crate's tasks on tokio, compared with its threads", nodes("rust")),
     "links": ("links of a limited rate, compared with a load on bare TCP", nodes("links")),
     "group": ("a round of a group, compared with Open MPI", nodes("group")),
@@ -88,10 +90,10 @@ BENCHES = {
 }
 
 # These run only by name: LaminarDB compiles for minutes, "rust" needs cargo, "static" needs
-# ./dev package, the soak takes an hour, "keys", "large", "links", "streaming" and "timely" take
-# minutes, and the others are parts of "job".
+# ./dev package, the soak takes an hour, "arrow", "keys", "large", "links", "streaming" and
+# "timely" take minutes, and the others are parts of "job".
 BY_NAME = {"laminar", "rust", "static", "job-postgres-soak", "keys", "large", "links", "streaming",
-           "timely", "job-totals", "job-latency", "job-members", "job-awk", "job-start"}
+           "timely", "arrow", "job-totals", "job-latency", "job-members", "job-awk", "job-start"}
 
 
 def parse():

@@ -11,7 +11,9 @@ COPIES = {
     "clients/python/src/weft/__init__.py": r'^__version__ = "(.*)\+cluster"$',
     "clients/rust/Cargo.lock": r'^name = "weft"\nversion = "(.*)"$',
     "clients/rust/Cargo.toml": r'^version = "(.*)"$',
+    "docs/examples/arrow/Cargo.lock": r'^name = "weft"\nversion = "(.*)"$',
     "packaging/debian/changelog": r"^weft \((.*)\)",
+    "tests/bench/arrow/Cargo.lock": r'^name = "weft"\nversion = "(.*)"$',
     "tests/bench/timely/Cargo.lock": r'^name = "weft"\nversion = "(.*)"$',
 }
 
