@@ -59,7 +59,7 @@ install_files(FILE README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE cl
     conf/weft.ini conf/[abc].ini conf/sim-*.ini conf/alerts.yml conf/grafana.json
     conf/kubernetes.yaml docs/examples/*.c docs/examples/*.py docs/examples/*/config/weft.ini
     docs/examples/counters/*.py docs/examples/counters/requirements.txt
-    docs/examples/checkouts/*.mjs)
+    docs/examples/checkouts/*.mjs docs/examples/arrow/*.toml docs/examples/arrow/src/*.rs)
 foreach(folder docs docs/* docs/*/*)
     install_files(FILE ${folder}/*.md ${folder}/*.png ${folder}/*.svg)
 endforeach()
