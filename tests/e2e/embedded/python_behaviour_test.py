@@ -30,7 +30,8 @@ class Limits(ForRelease, python_peers_test.Limits):
 
 
 class Alike(ForRelease, python_engines_test.Alike):
-    pass
+    # This test would count the nodes' own wake-ups. embedded_test.py has its counterpart.
+    test_handle_that_is_held_back_lets_the_process_sleep = None
 
 
 class Credit(ForRelease, peer_flow_test.Credit):
@@ -74,7 +75,8 @@ class CancellationsOnUvloop(ForRelease, asyncio_test.CancellationsOnUvloop):
 
 
 class TaskCalls(ForRelease, asyncio_test.Calls):
-    pass
+    # This test counts the sockets of a handle, which has none on an embedded node.
+    test_forked_child_is_refused_and_keeps_no_connection = None
 
 
 class GroupBasics(OnEmbeddedNodes, python_groups_test.Basics):

@@ -460,9 +460,10 @@ class SharedClusterTest(ProcessTest):
     """Tests that hurt no node: one cluster of three for all of them."""
 
     settings = {}
+    new_cluster = Cluster
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster()
+        cls.cluster = cls.new_cluster()
         cls.addClassCleanup(cls.cluster.close)
         cls.nodes = cls.cluster.start(3, **cls.settings)

@@ -75,8 +75,4 @@ class OnEmbeddedNodes:
     """Precedes a SharedClusterTest among the bases of a class. Its handles of peers then reach
     their nodes by function calls, because they name the socket of a node in their process."""
 
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = EmbeddedCluster()
-        cls.addClassCleanup(cls.cluster.close)
-        cls.nodes = cls.cluster.start(3, **cls.settings)
+    new_cluster = EmbeddedCluster
