@@ -22,7 +22,9 @@ class Basics(OnEmbeddedNodes, python_peers_test.Basics):
 
 
 class Sharing(OnEmbeddedNodes, python_peers_test.Sharing):
-    pass
+    def test_ctrl_c_at_any_line_is_as_harmless_with_shared_memory(self):
+        """An embedded node takes large frames by reference instead."""
+        self.interrupt_each_line(100_000, lambda _: None)
 
 
 class Limits(ForRelease, python_peers_test.Limits):

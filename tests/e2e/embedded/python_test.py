@@ -242,16 +242,16 @@ class Processes(Embedding):
 
             if __name__ == "__main__":
                 with weft.start(settings=settings) as node, node.peers("orders") as peers:
+                    if os.fork() == 0:
+                        node.stop()
+                        sys.exit()
+                    peers.send_to(node.id, str(os.wait()[1]))
                     for method in "fork", "spawn":
                         child = multiprocessing.get_context(method).Process(target=greet,
                                                                             args=[node])
                         child.start()
                         child.join()
                         assert child.exitcode == 0
-                    if os.fork() == 0:
-                        node.stop()
-                        sys.exit()
-                    peers.send_to(node.id, str(os.wait()[1]))
                     print(peers.recv().record, node.stop_reason(), os.path.exists(node.path))
             """)), "b'EmbeddedNode'\nb'Node'\nb'0' None True\n")
 

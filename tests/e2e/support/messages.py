@@ -3,6 +3,8 @@
 Errors and notices look alike on standard error, and a slow machine causes additional notices. The
 errors are therefore taken from the calls of error_set in the sources."""
 
+from __future__ import annotations
+
 import functools
 import pathlib
 import re
