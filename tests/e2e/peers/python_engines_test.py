@@ -237,7 +237,7 @@ class DeadNode(ClusterTest, Handles):
 
 class Stress(ClusterTest):
     slots = 3
-    counts = {"interrupts": 3000, "closes": 20, "exits": 3, "leaks": 100_000, "reopens": 200}
+    counts = {"interrupts": 1000, "closes": 7, "exits": 3, "leaks": 100_000, "reopens": 200}
 
     def environment(self):
         return {}
@@ -254,7 +254,7 @@ class Stress(ClusterTest):
 
 class LongStress(Stress):
     is_release_check = True
-    counts = {"leaks": 1_000_000, "reopens": 2000}
+    counts = {"interrupts": 3000, "closes": 20, "leaks": 1_000_000, "reopens": 2000}
 
 
 class ThreadSanitizer(Stress):
