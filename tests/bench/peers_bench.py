@@ -149,7 +149,8 @@ class Mesh:
         seeds = ",".join(f"127.0.0.1:{port}" for port in ports)
         common = ["shuffle.bind=127.0.0.1:0", "log.level=error", f"cluster.seed={seeds}"]
         return [{"WEFT_NODE_SOCKET": f"{node.socket}.embedded", "EMBED_1": " ".join(
-            [f"node.id={node.number}", f"gossip.bind=127.0.0.1:{port}", *common, *self.security])}
+            [f"node.id={node.number}", f"node.socket={node.socket}.embedded",
+             f"gossip.bind=127.0.0.1:{port}", *common, *self.security])}
                 for node, port in zip(self.nodes, ports)]
 
     def measure(self, system, load):
