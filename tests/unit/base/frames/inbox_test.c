@@ -312,3 +312,38 @@ TEST(a_full_data_frame_is_short)
     expect(f, INBOX_MORE);
     end(f);
 }
+
+TEST(read_into_a_supplied_block_may_include_the_next_frames)
+{
+    enum {
+        PAYLOAD_BYTES = 60000,
+        MEMORY_BYTES = 2 * PAYLOAD_BYTES
+    };
+    static uint8_t input[MEMORY_BYTES];
+    struct fixture *f = begin(1 << 20, 1 << 20);
+    struct block *block = block_new_supplied(&f->longs, malloc(MEMORY_BYTES), MEMORY_BYTES);
+    size_t size = put_frame(input, 1, PAYLOAD_BYTES);
+    uint8_t ahead[INBOX_HEAD_BYTES];
+    struct frame frame;
+    size_t room_bytes;
+    uint8_t *room;
+
+    size += put_frame(input + size, 2, 10);
+    inbox_feed(&f->in, bytes_of(input, BLOCK_OWN_BYTES));
+    block_append(block, inbox_peek_long_head(&f->in));
+    block->records = 1;
+    inbox_continue_in(&f->in, block);
+    assert_int_equal(inbox_next(&f->in, &frame), INBOX_MORE);
+    room = inbox_room(&f->in, &room_bytes);
+    assert_int_equal(inbox_read_ahead_bytes(&f->in), INBOX_HEAD_BYTES);
+    memcpy(room, input + BLOCK_OWN_BYTES, size - BLOCK_OWN_BYTES);
+    inbox_feed_ahead(&f->in, bytes_of(room, size - BLOCK_OWN_BYTES), ahead);
+    expect_frame(f, 1, PAYLOAD_BYTES);
+
+    /* The next frame must not depend on the block, which its new owner may change or free. */
+    assert_ptr_equal(inbox_take(&f->in), block);
+    memset(room + room_bytes, 0, INBOX_HEAD_BYTES);
+    block_free(block);
+    expect_frame(f, 2, 10);
+    end(f);
+}
