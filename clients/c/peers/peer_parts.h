@@ -1,6 +1,8 @@
 /* A record that consists of several parts, as weft_peers_send_parts receives it. */
 #pragma once
 
+#include <assert.h>
+
 #include "base/macros.h"
 #include "clients/c/weft.h"
 #include "shuffle/wire/peer_frames.h"
@@ -54,7 +56,8 @@ static inline struct bytes peer_parts_outline(struct peer_parts *parts)
 static inline void peer_parts_copy(
         const struct peer_parts *parts, struct bytes outline, uint8_t *to)
 {
-    if (!peer_parts_are_scattered(parts)) {
+    assert(outline.data != NULL);
+    if (parts == NULL || !peer_parts_are_scattered(parts)) {
         memcpy(to, outline.data, outline.size);
         return;
     }
