@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use crate::loans::Offer;
 pub use crate::monitor::Watch;
-use crate::peers::{Handle, Inbox};
+use crate::peers::{Handle, Inbox, finished};
 pub use crate::request::Node;
 use crate::{Barrier, Message, Options, OwnedMessage};
 
@@ -31,7 +31,7 @@ impl Node {
     pub fn open(&self, stage: &str, options: Options) -> io::Result<(Sender, Receiver)> {
         let (handle, inbox) = Handle::open(self.path()?, stage, options)?;
         handle.caller().set_timeout(options.open_timeout_ms());
-        let id = handle.call(|caller| caller.id())?;
+        let id = finished(handle.caller().id())?;
         handle.caller().set_timeout(options.timeout_ms);
         let sender = Sender { handle: handle.clone(), id };
         Ok((sender, Receiver { handle, inbox }))
@@ -66,7 +66,7 @@ impl Sender {
     /// Waits until the stage has at least `wait` peers, including this one, and returns the ids of
     /// all its peers in ascending order.
     pub fn list(&self, wait: usize) -> io::Result<Vec<u64>> {
-        self.handle.call(|caller| caller.list(wait))
+        finished(self.handle.caller().list(wait))
     }
 
     /// Sends a copy of a record of up to 16 MiB to a peer, which may be this one.
@@ -76,14 +76,14 @@ impl Sender {
     /// seconds for an absent peer, and then fails with [`NotFound`](io::ErrorKind::NotFound).
     #[inline]
     pub fn send_to(&self, node: u64, record: &[u8]) -> io::Result<()> {
-        self.handle.call(|caller| caller.send_to(node, record))
+        finished(self.handle.caller().send_to(node, record))
     }
 
     /// Works like [`send_to`](Sender::send_to), for one record that consists of these parts. It
     /// saves you the copy that would join them.
     #[inline]
     pub fn send_vectored(&self, node: u64, parts: &[IoSlice<'_>]) -> io::Result<()> {
-        self.handle.call(|caller| caller.send_vectored(node, parts))
+        finished(self.handle.caller().send_vectored(node, parts))
     }
 
     /// Works like [`send_vectored`](Sender::send_vectored), but takes the owners of the parts, such
@@ -95,7 +95,7 @@ impl Sender {
     /// error, they are dropped at once, so keep clones if you want to try again.
     ///
     /// Their destructors run in any call of this peer or on a background thread, and never under a
-    /// lock of Weft. They should not wait. If one panics there, only the panic hook reports it.
+    /// lock of Weft. They should not wait. If one panics, only the panic hook reports it.
     ///
     /// ```
     /// use weft::{blocking::Node, Options, OwnedMessage};
@@ -116,7 +116,7 @@ impl Sender {
         B: AsRef<[u8]> + Send + 'static,
     {
         let mut offer = Offer::new(parts, &self.handle.ledger)?;
-        self.handle.call(|caller| caller.send_owned(node, &mut offer))
+        finished(self.handle.caller().send_owned(node, &mut offer))
     }
 
     /// Sends a barrier to each of the nodes, after the records that were sent to that node.
@@ -133,7 +133,7 @@ impl Sender {
     /// your list. After an error, `unsent` contains the nodes that still lack the barrier.
     pub fn fan_out_barrier(&self, unsent: &mut Vec<u64>, barrier: Barrier) -> io::Result<()> {
         let nodes = unsent.clone();
-        self.handle.call(|caller| caller.fan_out_barrier(&nodes, barrier, unsent))
+        finished(self.handle.caller().fan_out_barrier(&nodes, barrier, unsent))
     }
 
     /// Transmits the buffered records now, instead of up to 2 ms later. This does not wait.
@@ -150,7 +150,7 @@ impl Sender {
     /// been lost. Each *thread* that has sent is told of a loss once, whichever clone it uses. The
     /// next send to each peer opens a new stream, so do not flush after every record.
     pub fn flush(&self) -> io::Result<()> {
-        self.handle.call(|caller| caller.flush())?;
+        finished(self.handle.caller().flush())?;
         self.handle.ledger.wait_until_settled();
         Ok(())
     }
@@ -168,7 +168,7 @@ impl Sender {
     /// Removes this peer from the list, and asks its senders to finish. It can still send to
     /// others. Then receive until the result is `None`, and flush, so that no message is lost.
     pub fn leave(&self) -> io::Result<()> {
-        self.handle.call(|caller| caller.leave())
+        finished(self.handle.caller().leave())
     }
 
     /// Gives up the exchange on purpose, as a query does that has enough rows. The other peers get
@@ -198,7 +198,7 @@ impl Receiver {
     /// The result is `None` only after [`Sender::leave`], when the last message has been read.
     #[inline]
     pub fn recv(&mut self) -> io::Result<Option<(u64, Message<'_>)>> {
-        self.handle.call(|caller| self.inbox.recv(caller))?;
+        finished(self.inbox.recv(self.handle.caller()))?;
         Ok(self.inbox.unread().next())
     }
 
@@ -206,7 +206,7 @@ impl Receiver {
     /// embedded node hands over a large [`Record`](crate::Record) without copying it.
     #[inline]
     pub fn recv_owned(&mut self) -> io::Result<Option<(u64, OwnedMessage)>> {
-        self.handle.call(|caller| self.inbox.recv_owned(caller))
+        finished(self.inbox.recv_owned(self.handle.caller()))
     }
 
     /// Returns up to 256 messages that have already arrived, and does not wait.
@@ -216,7 +216,7 @@ impl Receiver {
     pub fn drain_available(
         &mut self,
     ) -> io::Result<impl ExactSizeIterator<Item = (u64, Message<'_>)>> {
-        self.handle.call(|caller| self.inbox.drain(caller))?;
+        finished(self.inbox.drain(self.handle.caller()))?;
         Ok(self.inbox.unread())
     }
 }

@@ -3,7 +3,9 @@
 //! An owner's destructor can run any code. It can wait, panic, send, or drop the last half of its
 //! own peer. The library allows none of that, so [`release`] only sets the owners aside:
 //!
-//! - Within [`collect`], they are dropped when that function's call has returned.
+//! - If the send itself has copied the record, they stay with its [`Offer`].
+//! - Within [`collect`], they are dropped when that function's call has returned. Only the calls
+//!   that are usual beside loans collect, so that the others cost no more for small records.
 //! - Anywhere else, such as on the library's background thread, they go to a thread of this module.
 //!
 //! A flush or a close then waits for these drops, with the help of the handle's [`Ledger`].
@@ -23,15 +25,17 @@ use std::{mem, ptr};
 use crate::sys;
 
 thread_local! {
+    /// The loan that this thread is sending, until the library releases it. Otherwise null.
+    static SENDING: Cell<*mut c_void> = const { Cell::new(ptr::null_mut()) };
     /// The list of the innermost [`collect`] on this thread, or null.
     static COLLECTED: Cell<*mut Vec<Ended>> = const { Cell::new(ptr::null_mut()) };
     /// An owner's destructor is running on this thread.
     static IS_DROPPING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The parts of a record that the library has not accepted yet. Dropping this drops their owners.
+/// The parts of a record. Dropping this drops their owners, unless the library has borrowed them.
 pub(crate) struct Offer<B> {
-    /// This is null once the library has accepted it.
+    /// This is null once the library has borrowed the parts.
     loan: *mut Loan<B>,
     parts: Vec<sys::weft_record>,
 }
@@ -65,12 +69,14 @@ impl<B: AsRef<[u8]> + Send + 'static> Offer<B> {
     pub(crate) unsafe fn send(&mut self, peers: *mut sys::weft_peers, node: u64) -> c_int {
         assert!(!self.loan.is_null(), "the parts have already been sent");
         let (parts, count, loan) = (self.parts.as_ptr(), self.parts.len(), self.loan.cast());
+        SENDING.set(loan);
         // SAFETY: The bytes are valid until the loan is freed. The library calls `release` once if
         // the result is WEFT_OK, and otherwise keeps no pointer.
         let result = unsafe {
             sys::weft_peers_send_parts(peers, node, parts, count, Some(release::<B>), loan)
         };
-        if result == sys::WEFT_OK {
+        let is_released = SENDING.replace(ptr::null_mut()).is_null();
+        if result == sys::WEFT_OK && !is_released {
             self.loan = ptr::null_mut();
         }
         result
@@ -80,16 +86,20 @@ impl<B: AsRef<[u8]> + Send + 'static> Offer<B> {
 impl<B> Drop for Offer<B> {
     fn drop(&mut self) {
         if !self.loan.is_null() {
-            // SAFETY: The library has not accepted the loan, so the offer still owns it.
-            drop(unsafe { Box::from_raw(self.loan) });
+            // SAFETY: The library does not have the loan, so the offer still owns it.
+            drop_owners(unsafe { Box::from_raw(self.loan) });
         }
     }
 }
 
 /// # Safety
 ///
-/// `context` must be a boxed `Loan<B>` that has no other owner.
+/// `context` must be the loan that this thread is sending, or a boxed `Loan<B>` without an owner.
 unsafe extern "C" fn release<B: Send + 'static>(context: *mut c_void) {
+    if SENDING.get() == context {
+        SENDING.set(ptr::null_mut());
+        return;
+    }
     // SAFETY: The caller guarantees this.
     let loan = unsafe { Box::from_raw(context.cast::<Loan<B>>()) };
     let (ledger, dropper) = (loan.ledger.clone(), loan.dropper);
@@ -109,14 +119,18 @@ struct Ended {
 }
 
 impl Drop for Ended {
-    /// The panic of a destructor stops here, because it concerns neither the call nor the thread
-    /// that happens to drop the owner. The panic hook has already reported it.
     fn drop(&mut self) {
         let was_dropping = IS_DROPPING.replace(true);
-        _ = panic::catch_unwind(AssertUnwindSafe(|| drop(self.loan.take())));
+        drop_owners(self.loan.take());
         self.ledger.remove(self.number); // This runs wakers, which can close a peer too.
         IS_DROPPING.set(was_dropping);
     }
+}
+
+/// The panic of a destructor stops here, because it concerns neither the call nor the thread that
+/// happens to drop the owner. The panic hook has already reported it.
+fn drop_owners<T>(loan: T) {
+    _ = panic::catch_unwind(AssertUnwindSafe(|| drop(loan)));
 }
 
 /// Makes a call of the library, and then drops the owners that it has released. No lock may be held
@@ -136,9 +150,7 @@ pub(crate) fn collect<T>(call: impl FnOnce() -> T) -> T {
     let restore = Restore(COLLECTED.replace(&raw mut collected));
     let result = call();
     drop(restore);
-    if collected.is_empty() {
-        mem::forget(collected); // This keeps the vector's destructor off the path of each record.
-    }
+    drop(collected);
     result
 }
 

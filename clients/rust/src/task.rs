@@ -290,8 +290,7 @@ impl Task {
     #[inline]
     fn call<T>(&mut self, call: impl FnOnce(Caller<'_>) -> T) -> T {
         // SAFETY: `raw` is a task of this handle, and `&mut self` keeps it open and exclusive.
-        let caller = unsafe { Caller::of_task(self.raw, &self.shared().handle) };
-        let result = loans::collect(|| call(caller));
+        let result = call(unsafe { Caller::of_task(self.raw, &self.shared().handle) });
         self.shared().driver.notify_woken();
         result
     }
