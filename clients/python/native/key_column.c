@@ -131,7 +131,7 @@ int key_column_read_type(
         const struct arrow_schema *schema, struct key_type *type, struct error *err)
 {
     *type = (struct key_type){.is_dictionary = schema->dictionary != NULL};
-    if (!type->is_dictionary) {
+    if (schema->dictionary == NULL) {
         return read_format(schema, &type->values, err);
     }
     if (read_format(schema, &type->indices, err) != 0) {
