@@ -103,18 +103,20 @@ class Buffers(Shared, Handles):
         async def send():
             async with self.open_for_tasks() as one:
                 await one.list(2)
-                count = 0
-                while (count := count + 1) < 10_000:
+                count, is_cancelled = 0, False
+                while not is_cancelled and count < 10_000:
                     head, view = bytearray(b"head"), memoryview(body)
                     sending = asyncio.ensure_future(one.send_to(2, [head, view]))
                     await asyncio.sleep(0)
                     wipe(head)
                     view.release()
+                    count += 1
                     if not (await asyncio.wait([sending], timeout=0.3))[0]:
-                        break
-                cancelled = asyncio.ensure_future(one.send_to(2, [b"cancelled", body]))
-                await asyncio.sleep(0.01)
-                self.assertTrue(cancelled.cancel())
+                        behind = asyncio.ensure_future(one.send_to(2, [b"head", body]))
+                        await asyncio.sleep(0.01)
+                        is_cancelled = behind.cancel()
+                        count += not is_cancelled
+                self.assertTrue(is_cancelled)
                 received = asyncio.wrap_future(reader.submit(records, two, count + 1))
                 await sending
                 await one.send_to(2, "last")
