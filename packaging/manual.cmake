@@ -56,6 +56,7 @@ endfunction()
 
 set(pages "")
 install_files(FILE README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE clients/*/README.md
+    packaging/README.md
     conf/weft.ini conf/[abc].ini conf/sim-*.ini conf/alerts.yml conf/grafana.json
     conf/kubernetes.yaml docs/examples/*.c docs/examples/*.py docs/examples/*/config/weft.ini
     docs/examples/counters/*.py docs/examples/counters/requirements.txt

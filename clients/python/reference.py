@@ -43,12 +43,16 @@ Begin with [the guide](../../clients/python/README.md). The rules for [errors](#
 
 def public_members(parent: griffe.Object) -> list[griffe.Object]:
     """Returns the members to describe. Attributes other than properties are omitted, because
-    the docstring of their class or module describes them."""
+    the docstring of their class or module describes them. So are the methods of a public base
+    class, which has its own section."""
     members = [member.final_target if member.is_alias else member
                for name, member in parent.all_members.items()
                if member.is_public and not name.startswith("_") and not member.is_module]
     members = [member for member in members
                if not member.is_attribute or "property" in member.labels]
+    if parent.is_class:
+        members = [member for member in members
+                   if member.parent is parent or member.parent.name not in ORDER]
     if parent.is_module:
         return sorted(members, key=lambda member: (ORDER + [member.name]).index(member.name))
     return sorted(members, key=lambda member: ((MEMBER_ORDER + [member.name]).index(member.name),
