@@ -1,4 +1,4 @@
-"""The program of docs/recipes/several-shuffles.md must neither miscount nor stall in silence."""
+"""The program of docs/examples/visits/README.md must neither miscount nor stall in silence."""
 
 import pathlib
 import sys
@@ -12,7 +12,7 @@ from support.programs import FAST
 class Visits(ClusterTest):
     def setUp(self):
         super().setUp()
-        code = saved_file("docs/recipes/several-shuffles.md", "visits.py")
+        code = saved_file("docs/examples/visits/README.md", "visits.py")
         code = code.replace("REPORT_SECONDS = 5", "REPORT_SECONDS = 0.2")
         self.folder = pathlib.Path(self.path("visits.py", code)).parent
         self.nodes = self.start_nodes(4, **FAST)
