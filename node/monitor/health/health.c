@@ -576,8 +576,9 @@ bool node_is_healthy(const struct node *n, struct error *reason)
  * a readiness probe would fail during every long round or snapshot. */
 static bool hangs_since_start(const struct node *n, const struct shuffle_sink *sink)
 {
+    struct shuffle_process_sum sum = {.member = NULL};
     struct shuffle_process_progress process =
-            shuffle_progress_of_process(&n->streams, sink, n->now_ms);
+            shuffle_progress_of_process(&n->streams, sink, n->now_ms, &sum);
 
     return process.moved_ms < sink->attached_ms + PEER_STEADY_S * UINT64_C(1000) &&
            process.waits_in == NULL && n->now_ms >= process.moved_ms + PEER_SILENT_MS &&

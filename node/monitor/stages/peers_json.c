@@ -12,7 +12,6 @@
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
-#include "shuffle/peers/progress.h"
 
 #define PEER(member, kind) ROW_FIELD(monitor_peer, member, #member, kind)
 #define PEER_AS(member, name, kind) ROW_FIELD(monitor_peer, member, name, kind)
@@ -74,14 +73,14 @@ static void write_stream(
             shuffle_pair_wait_percent(pair, n->now_ms, waiting_ms));
 }
 
-static void write_peer(
-        struct json_object *row, const struct node *n, const struct shuffle_sink *sink)
+static void write_peer(struct json_object *row, const struct node *n,
+        const struct shuffle_sink *sink, struct shuffle_process_sum *sum)
 {
     const struct shuffle_sink_progress *p = &sink->progress;
     const struct shuffle_stage *stage = sink->stage;
     bool is_reading = n->now_ms < p->taken_ms + MONITOR_LONG_WAIT_MS;
     struct shuffle_process_progress process =
-            shuffle_progress_of_process(&n->streams, sink, n->now_ms);
+            shuffle_progress_of_process(&n->streams, sink, n->now_ms, sum);
     const struct monitor_peer peer = {.taken_per_minute = is_reading ? p->taken_per_minute : 0,
             .alignment_ms = p->alignment_ms,
             .is_leaving = shuffle_sink_is_departing(sink),
@@ -115,11 +114,11 @@ static void write_peer(
     }
 }
 
-void monitor_peers_write(
-        struct json_object *row, const struct node *n, const struct shuffle_stage *stage)
+void monitor_peers_write(struct json_object *row, const struct node *n,
+        const struct shuffle_stage *stage, struct shuffle_process_sum *sum)
 {
     if (stage->sink != NULL && shuffle_sink_is_handle(stage->sink)) {
-        write_peer(json_add_object(row, "peer"), n, stage->sink);
+        write_peer(json_add_object(row, "peer"), n, stage->sink, sum);
     }
     for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
         if (s->is_handle && shuffle_source_is_established(s) && s->streams_count > 0) {

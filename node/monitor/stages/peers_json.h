@@ -6,12 +6,14 @@
 
 #include "node/core/state/state.h"
 #include "node/monitor/stages/view.h"
+#include "shuffle/peers/progress.h"
 
 struct json_object;
 
-/* These write and read the fields `peer` and `receivers` of a stage's row in a summary. */
-void monitor_peers_write(
-        struct json_object *row, const struct node *n, const struct shuffle_stage *stage);
+/* These write and read the fields `peer` and `receivers` of a stage's row in a summary. All
+ * stages of one summary share `sum`. */
+void monitor_peers_write(struct json_object *row, const struct node *n,
+        const struct shuffle_stage *stage, struct shuffle_process_sum *sum);
 void monitor_peers_read(struct monitor_view *view, struct monitor_stage *stage,
         const struct monitor_node *node, struct json_object *row);
 

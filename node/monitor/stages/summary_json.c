@@ -38,8 +38,8 @@ static uint64_t count_attached_sources(const struct shuffle_stage_info *stage)
     return count;
 }
 
-static void add_stage(
-        struct json_object *row, const struct node *n, const struct shuffle_stage_info *stage)
+static void add_stage(struct json_object *row, const struct node *n,
+        const struct shuffle_stage_info *stage, struct shuffle_process_sum *sum)
 {
     const struct stage_reason *wait = stage_reasons_find(&n->streams.waits, stage->name);
     const struct stage_reason *congestion = stage_reasons_find(&n->streams.congested, stage->name);
@@ -50,7 +50,7 @@ static void add_stage(
     json_add_bytes(row, "name", stage->name);
     rows_write(rows_stage_fields, ROW_SUMMARY, &counters, row);
     json_add_text_or_null(row, "mode", stage->mode);
-    monitor_peers_write(row, n, stage->stage);
+    monitor_peers_write(row, n, stage->stage, sum);
     if (stage->partitions > 0) {
         json_add_number(row, "partitions", stage->partitions);
     }
@@ -122,6 +122,7 @@ char *monitor_summary_write(const struct node *n, size_t bytes_max)
     struct json_object *programs = json_add_array(summary, "programs");
     struct json_object *sources = json_add_array(summary, "source_rows");
     struct shuffle_stage_info stage = {.stage = NULL};
+    struct shuffle_process_sum sum = {.member = NULL};
     size_t room = bytes_max - ENVELOPE_BYTES;
     bool has_all;
 
@@ -130,10 +131,10 @@ char *monitor_summary_write(const struct node *n, size_t bytes_max)
         if (node_stage_is_finished(n, stage.stage)) {
             struct json_object *row = json_append_object(finished);
 
-            add_stage(row, n, &stage);
+            add_stage(row, n, &stage, &sum);
             json_add_flag(row, "is_finished", true);
         } else if (!stage.stage->is_forgotten || stage.sources + stage.sinks > 0) {
-            add_stage(json_append_object(all_stages), n, &stage);
+            add_stage(json_append_object(all_stages), n, &stage, &sum);
         }
     }
     monitor_groups_write(json_add_array(all, "groups"), n);
