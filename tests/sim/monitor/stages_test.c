@@ -618,3 +618,29 @@ TEST(summary_of_512_stages_fits_and_a_cut_one_keeps_its_faults)
     free(summary);
     golden_end(w);
 }
+
+/* --- the states that the displays print --- */
+
+#define WITH_SINK(fields)                                                                          \
+    "{\"stages\":[],\"programs\":[{\"stage\":\"s\",\"directory\":\"/d\"," fields "}]}"
+#define WITH_MEMBER(fields) "{\"stages\":[],\"groups\":[{\"name\":\"g\"," fields "}]}"
+#define CONDITION(word) "\"condition\":\"" word "\""
+
+TEST(node_decides_the_conditions_of_sinks_and_groups)
+{
+    static const char *const cases[][2] = {
+            {WITH_SINK("\"error\":\"exit 1\",\"is_stale\":true"), CONDITION("stopped")},
+            {WITH_SINK("\"error\":\"exit 1\"," BACKLOG), CONDITION("failing")},
+            {WITH_SINK(BACKLOG), CONDITION("behind")},
+            {WITH_SINK("\"kind\":\"postgres\"," BACKLOG), CONDITION("running")},
+            {WITH_MEMBER("\"is_running\":false,\"wait\":\"w\""), CONDITION("joining")},
+            {WITH_MEMBER("\"is_running\":true,\"wait\":\"w\""), CONDITION("waiting")},
+            {WITH_MEMBER("\"is_running\":true"), CONDITION("running")},
+    };
+    struct world *w = begin_with_disks(2, NULL);
+
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        expect_from_summary(w, cases[i][0], cases[i][1]);
+    }
+    story_end(w);
+}
