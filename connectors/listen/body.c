@@ -2,7 +2,7 @@
 
 #include "base/macros.h"
 #include "base/text/json_walk.h"
-#include "clients/c/sources_sinks/separators.h"
+#include "shuffle/wire/separators.h"
 #include "connectors/formats/json_error.h"
 #include "connectors/formats/magic.h"
 #include "connectors/formats/text.h"

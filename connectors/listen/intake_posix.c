@@ -3,7 +3,7 @@
 #include "base/list.h"
 #include "base/macros.h"
 #include "base/text/format.h"
-#include "clients/c/sources_sinks/separators.h"
+#include "shuffle/wire/separators.h"
 #include "connectors/common/cmd.h"
 
 enum {

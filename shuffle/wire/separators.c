@@ -1,4 +1,4 @@
-#include "clients/c/sources_sinks/separators.h"
+#include "shuffle/wire/separators.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Which records a sink would split at its separator. */
-#include "clients/c/sources_sinks/separators.h"
+#include "shuffle/wire/separators.h"
 
 #include <string.h>
 
