@@ -90,14 +90,14 @@ ARROWS = {
     "sim": ["node/core"],
     "sim/scenario": ["sim"],
     "connectors/formats": ["base/text", "shuffle/wire"],
-    "connectors/common": ["clients/c/exactly_once/files"],
+    "connectors/common": ["clients/c"],
     "connectors/spool": ["base/files", "api", "connectors/formats"],
-    "connectors/input": ["connectors/spool", "clients/c/sources_sinks"],
+    "connectors/input": ["connectors/spool", "clients/c"],
     "connectors/follow": ["connectors/input"],
     "connectors/send": ["connectors/common", "connectors/follow"],
     "connectors/pipe": ["connectors/send", "clients/c/batches"],
     "connectors/listen": ["connectors/send", "base/http"],
-    "cli/common": ["connectors/common"],
+    "cli/common": ["connectors/common", "clients/c/exactly_once/files"],
     "cli/admin": ["cli/common"],
     "cli/send": ["cli/common", "connectors/listen", "connectors/pipe"],
     "cli/recv": ["cli/common", "clients/c/sources_sinks"],
@@ -186,6 +186,13 @@ def folder_of(path):
     return path.rpartition("/")[0]
 
 
+def is_private_to_library(folder, target):
+    """The connectors use the library as a user's program does. The pipe is the exception, because
+    it extends the library's directory of batches."""
+    return (folder.startswith("connectors/") and folder != "connectors/pipe"
+            and target.startswith("clients/") and target != "clients/c/weft.h")
+
+
 def check_ours(path, target, root):
     """What is wrong with `path` including our own `target`, or None."""
     folder, target_folder = folder_of(path), folder_of(target)
@@ -197,6 +204,8 @@ def check_ours(path, target, root):
         return f'"{target}" is not a header, named from the root'
     if target_folder not in ALLOWED[folder]:
         return f"{folder} may not include {target_folder}"
+    if is_private_to_library(folder, target):
+        return f"{folder} may use the library only through weft.h"
     if SYSTEM_ADAPTOR.fullmatch(target) and not ADAPTOR.fullmatch(path):
         return f"a core may not include the adaptor {target}"
     return None

@@ -127,6 +127,13 @@ class Layers(unittest.TestCase):
         with self.assertRaises(graphlib.CycleError):
             layers.reachable({**arrows, "kv/entries": ["gossip"]})
 
+    def test_private_header_of_the_library_in_a_connector_is_found(self):
+        include = '#include "clients/c/packer.h"'
+        tree = self.tree({"clients/c/packer.h": "", "connectors/send/x.c": include,
+                          "connectors/pipe/x.c": include})
+        self.assertEqual(list(layers.violations(tree)), [
+            "connectors/send/x.c:1: connectors/send may use the library only through weft.h"])
+
     def test_admission_cannot_include_the_monitor(self):
         self.assertEqual([end for end in layers.ALLOWED["node/admission"] if "monitor" in end], [])
 

@@ -10,8 +10,8 @@
  * lead to another history, so it pledges nothing until one of them has answered.
  *
  * A node of release 0.16 that has a history refuses the question for its id, but accepts a node
- * that reports the history 0. The newcomer then pledges itself to that one node, for long enough to
- * learn the id from its gossip. */
+ * that reports the history 0. The newcomer then accepts no other history until it has had time to
+ * learn the id from the gossip of that node. */
 #pragma once
 
 #include "node/core/state/state.h"
