@@ -441,7 +441,7 @@ static void put_stages(struct page *p, const struct node *n)
 }
 
 /* `sums` has an item for each stage whose programs have reported. */
-static void put_sums(struct page *p, const struct node *n, const struct node_stage_backlog *sums,
+static void put_sums(struct page *p, const struct node_stage_backlog *sums, size_t count,
         unsigned uses, bool of_database)
 {
     const struct row_field *table = request_report_fields;
@@ -453,7 +453,7 @@ static void put_sums(struct page *p, const struct node *n, const struct node_sta
         if (!begin_metric(p, metric)) {
             continue;
         }
-        for (size_t i = 0; i < n->programs.failures.count; i++) {
+        for (size_t i = 0; i < count; i++) {
             put_field(p, metric, bytes_text(sums[i].stage),
                     of_database ? &sums[i].database : &sums[i].local, field);
         }
@@ -469,7 +469,7 @@ static void put_backlogs(struct page *p, const struct node *n)
     for (const struct node_program *s = n->programs.failures.first; s != NULL; s = s->next) {
         *ARRAY_PUSH(sums, count) = node_sum_reports(n, s);
     }
-    put_sums(p, n, sums, ROW_BACKLOG, false);
+    put_sums(p, sums, count, ROW_BACKLOG, false);
     put_family(p, "stage_failures_total", "Failures that local programs have reported.");
     for (size_t i = 0; i < count; i++) {
         put_series(p, "{stage=\"%s\"} %.15g", sums[i].stage, (double)sums[i].failures);
@@ -479,8 +479,8 @@ static void put_backlogs(struct page *p, const struct node *n)
         put_series(p, "{stage=\"%s\"} %d", sums[i].stage,
                 sums[i].is_failing || node_has_failing_source(n, bytes_text(sums[i].stage)));
     }
-    put_sums(p, n, sums, ROW_TOTAL | ROW_WORK, false);
-    put_sums(p, n, sums, ROW_BACKLOG | ROW_TOTAL, true);
+    put_sums(p, sums, count, ROW_TOTAL | ROW_WORK, false);
+    put_sums(p, sums, count, ROW_BACKLOG | ROW_TOTAL, true);
     free(sums);
 }
 

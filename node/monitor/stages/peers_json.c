@@ -279,11 +279,11 @@ static void describe(const struct monitor_peer *peer, struct error *note)
     char count[FORMAT_TEXT_BYTES];
     char time[FORMAT_TEXT_BYTES];
 
-    if (peer->crashed.is_loop && peer->crashed.crashes == 1) {
+    if (peer->crashed.is_loop || peer->has_open_crash) {
         describe_crashes(&peer->crashed, note);
-        error_append(note, ", as did the peers before it");
-    } else if (peer->crashed.is_loop || peer->has_open_crash) {
-        describe_crashes(&peer->crashed, note);
+        if (peer->crashed.is_loop && peer->crashed.crashes == 1) {
+            error_append(note, ", as did the peers before it");
+        }
     } else if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
         (void)error_set(note, 0, SHUFFLE_OTHER_HANDLE_TEXT);
     } else if (peer->state == PEER_UNRESPONSIVE) {
