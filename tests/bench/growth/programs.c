@@ -26,6 +26,7 @@ struct programs {
     uint64_t now_ms;
     uint32_t source;
     uint32_t sink;
+    uint32_t grant_flags; /* of the sink */
     uint64_t records; /* sent, and acked by the sink */
     uint64_t written_bytes; /* to the sink */
 };
@@ -150,8 +151,9 @@ static void pass_record(struct programs *p)
     end_turn(p);
     assert(p->written_bytes > before);
     send_frame(p, p->sink, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){
-                    .taken = p->records, .limit = CREDIT_BYTES + p->records * sizeof(record)});
+            &(struct shuffle_wire_grant){.taken = p->records,
+                    .limit = CREDIT_BYTES + p->records * sizeof(record),
+                    .flags = p->grant_flags});
     end_turn(p);
 }
 
@@ -192,13 +194,13 @@ static uint32_t attach_handle(struct programs *p, uint8_t role, const char *stag
 
 static void open_stage(struct programs *p, size_t number, size_t sources)
 {
-    const uint32_t flags = SHUFFLE_GRANT_PER_SENDER | SHUFFLE_GRANT_REPORTS | SHUFFLE_GRANT_EXITING;
     char stage[32];
 
     (void)snprintf(stage, sizeof(stage), "query-%zu", number);
+    p->grant_flags = SHUFFLE_GRANT_PER_SENDER | SHUFFLE_GRANT_REPORTS | SHUFFLE_GRANT_EXITING;
     p->sink = attach_handle(p, SHUFFLE_ROLE_SINK, stage);
     send_frame(p, p->sink, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){.limit = CREDIT_BYTES, .flags = flags});
+            &(struct shuffle_wire_grant){.limit = CREDIT_BYTES, .flags = p->grant_flags});
     for (size_t i = 0; i < sources; i++) {
         p->source = attach_handle(p, SHUFFLE_ROLE_SOURCE, stage);
     }
