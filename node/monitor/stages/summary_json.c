@@ -19,7 +19,7 @@
 
 enum {
     ENVELOPE_BYTES = 256, /* This is enough for everything in a summary except its rows. */
-    UNREPORTED_MAX = LOCAL_LONG_LIVED_MAX, /* No node has more sinks than this. */
+    UNREPORTED_MAX = LOCAL_LONG_LIVED_MAX, /* No separate node has more sinks than this. */
 };
 
 /* --- writing --- */
@@ -102,7 +102,8 @@ static bool copy_rows(struct json_object *to, struct json_object *from, bool fau
 /* Appends the stage of each sink that is kept out. Such a sink is unknown to the streams. */
 static void add_kept_out(struct json_object *names, const struct node *n, size_t *room)
 {
-    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+    for (uint32_t i = local_find_client(&n->local, 0); i != LOCAL_NO_CLIENT;
+            i = local_find_client(&n->local, i + 1)) {
         const struct local_program *program = &n->local.clients[i].program;
 
         if (program->is_kept_out) {

@@ -27,5 +27,7 @@ class AllToAll(ClusterTest):
 
 class AThousandStagesAmongNinePeers(AllToAll):
     is_release_check = True
+    usual_seconds = 30
+    slots = 2
     nodes = 9
     stages = 1000
