@@ -9,7 +9,7 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/commit_cut.h"
-#include "shuffle/exactly_once/pace.h"
+#include "shuffle/exactly_once/throttle.h"
 #include "shuffle/exactly_once/severed.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/tables/stage_reasons.h"
@@ -67,7 +67,7 @@ static void check_source(struct shuffle_streams *st, const struct shuffle_source
 /* Blocks the sink's stage if the sink is slow, or if one of its streams cannot carry a mark. */
 static void check_sink(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (shuffle_pace_is_blocking(st, sink)) {
+    if (shuffle_throttle_is_blocking(st, sink)) {
         shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
@@ -127,7 +127,7 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
         } else if (in != NULL) {
             shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SOURCE_UNMARKED, in->source.node);
         } else {
-            shuffle_pace_on_sink_late(st, sink);
+            shuffle_throttle_on_sink_late(st, sink);
             shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
         }
     }

@@ -24,7 +24,7 @@
 #include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/job.h"
 #include "shuffle/exactly_once/named_source.h"
-#include "shuffle/exactly_once/pace.h"
+#include "shuffle/exactly_once/throttle.h"
 #include "shuffle/exactly_once/placements.h"
 #include "shuffle/exactly_once/severed.h"
 #include "shuffle/sources_sinks/open_send.h"
@@ -294,7 +294,7 @@ static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *
     if (in->exactly_once.is_published) {
         shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
     } else if (!shuffle_job_is_over(in->sink)) {
-        (void)shuffle_pace_send_own_mark(st, in->sink);
+        (void)shuffle_throttle_send_own_mark(st, in->sink);
     }
 }
 
@@ -348,7 +348,7 @@ const struct shuffle_mode shuffle_exactly_once = {
         .stream_mark = stream_mark,
         .mark_sink = shuffle_cut_mark_sink,
         .before_sink_mark = shuffle_commit_subtract_sink_marks,
-        .sink_echoed = shuffle_pace_on_echo,
+        .sink_echoed = shuffle_throttle_on_echo,
         .withholds_open = shuffle_severed_withholds_open,
         .stream_opened = stream_opened,
         .stream_unlisted = stream_unlisted,

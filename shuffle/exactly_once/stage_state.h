@@ -119,6 +119,6 @@ struct shuffle_stage_commit {
     struct shuffle_job job;
     struct shuffle_stage_demand demand;
     /* How often the stage's local sinks have been slow to sync their records. A quick commit resets
-     * the count. Written by pace.c. */
+     * the count. Written by throttle.c. */
     uint64_t slow_marks;
 };

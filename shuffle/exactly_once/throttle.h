@@ -27,26 +27,27 @@
 #include "shuffle/data_path/context.h"
 
 /* Called when the sink has not written its part of the running cut in time. */
-void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_throttle_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Returns how long the sink may take for a mark before it is evicted. */
-uint64_t shuffle_pace_patience_ms(
+uint64_t shuffle_throttle_patience_ms(
         const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* True if a cut would have to wait for the sink. */
-bool shuffle_pace_is_blocking(const struct shuffle_streams *st, const struct shuffle_sink *sink);
+bool shuffle_throttle_is_blocking(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* Called when the client is sent the MARK of a cut. */
-void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *sink);
+void shuffle_throttle_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Sends the node's own mark if that is possible now, and returns true if it did. The echo will also
  * prove that the streams that have drained by now are published. */
-bool shuffle_pace_send_own_mark(struct shuffle_streams *st, struct shuffle_sink *sink);
+bool shuffle_throttle_send_own_mark(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Handles the echo of any mark. Returns false if that mark was never sent. */
-bool shuffle_pace_on_echo(struct shuffle_streams *st, struct shuffle_sink *sink,
+bool shuffle_throttle_on_echo(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_mark *mark);
 
 /* Advances the states that end after a time, evicts sinks that are stuck, and passes a changed
  * commit interval on to the sources. Called at the end of each turn. */
-void shuffle_pace_end_turn(struct shuffle_streams *st);
+void shuffle_throttle_end_turn(struct shuffle_streams *st);

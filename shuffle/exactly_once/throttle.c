@@ -1,4 +1,4 @@
-#include "shuffle/exactly_once/pace.h"
+#include "shuffle/exactly_once/throttle.h"
 
 #include "base/hash.h"
 #include "base/macros.h"
@@ -38,18 +38,18 @@ static void schedule_grants(struct shuffle_sink *sink)
 
 /* Changes the sink's state. If that pauses or resumes its sources, schedules a GRANT to tell
  * them. */
-static void enter(
-        struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_sink_pace_state pace)
+static void enter(struct shuffle_streams *st, struct shuffle_sink *sink,
+        enum shuffle_sink_throttle_state state)
 {
     bool was_pausing = shuffle_sink_pauses_sources(sink);
 
-    sink->pace.state = pace;
-    sink->pace.since_ms = st->now_ms;
+    sink->throttle.state = state;
+    sink->throttle.since_ms = st->now_ms;
     st->is_unsettled = true;
     if (shuffle_sink_pauses_sources(sink) == was_pausing) {
         return;
     }
-    sink->pace.paused_ms = st->now_ms;
+    sink->throttle.paused_ms = st->now_ms;
     schedule_grants(sink);
 }
 
@@ -61,7 +61,7 @@ static uint32_t find_interval_ms(const struct shuffle_sink *sink)
     uint32_t longest_ms = 0;
     uint32_t max_ms = SHUFFLE_COMMIT_MAX_MS;
 
-    if (sink->workers == NULL || sink->pace.state != SHUFFLE_SINK_PROMPT) {
+    if (sink->workers == NULL || sink->throttle.state != SHUFFLE_SINK_PROMPT) {
         return 0;
     }
     for (const struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
@@ -81,8 +81,8 @@ static void update_interval(struct shuffle_streams *st, struct shuffle_sink *sin
 {
     uint32_t interval_ms = find_interval_ms(sink);
 
-    if (interval_ms != sink->pace.interval_ms) {
-        sink->pace.interval_ms = interval_ms;
+    if (interval_ms != sink->throttle.interval_ms) {
+        sink->throttle.interval_ms = interval_ms;
         st->is_unsettled = true;
         schedule_grants(sink);
     }
@@ -95,7 +95,8 @@ static bool is_empty(const struct shuffle_sink *sink)
            sink->cut.echoes.count == 0;
 }
 
-uint64_t shuffle_pace_patience_ms(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+uint64_t shuffle_throttle_patience_ms(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     uint64_t normal_ms = shuffle_commit_wait_max_ms(st);
     bool is_slow = sink->stage->commit->slow_marks > 0 || st->commit->has_slow_disk;
@@ -103,23 +104,23 @@ uint64_t shuffle_pace_patience_ms(const struct shuffle_streams *st, const struct
     return is_slow && normal_ms < PATIENCE_MS ? PATIENCE_MS : normal_ms;
 }
 
-void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_throttle_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->pace.state != SHUFFLE_SINK_EMPTYING) {
+    if (sink->throttle.state != SHUFFLE_SINK_EMPTYING) {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
-        sink->pace.since_ms = st->commit->begun_ms + shuffle_blocked_network_ms(st, sink);
-        sink->pace.emptying_ms = sink->pace.since_ms;
+        sink->throttle.since_ms = st->commit->begun_ms + shuffle_blocked_network_ms(st, sink);
+        sink->throttle.emptying_ms = sink->throttle.since_ms;
     }
 }
 
-bool shuffle_pace_is_blocking(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+bool shuffle_throttle_is_blocking(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    switch (sink->pace.state) {
+    switch (sink->throttle.state) {
     case SHUFFLE_SINK_PROMPT:
     case SHUFFLE_SINK_READY:
         return false;
     case SHUFFLE_SINK_FILLING:
-        return sink->pace.pause_cut != st->commit->cut.cut_id &&
+        return sink->throttle.pause_cut != st->commit->cut.cut_id &&
                (!shuffle_sink_is_fully_committed(sink) || !is_empty(sink));
     case SHUFFLE_SINK_EMPTYING:
     case SHUFFLE_SINK_SYNCING:
@@ -128,17 +129,17 @@ bool shuffle_pace_is_blocking(const struct shuffle_streams *st, const struct shu
     return true;
 }
 
-void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *sink)
+void shuffle_throttle_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->pace.state == SHUFFLE_SINK_READY) {
-        sink->pace.pause_cut = st->commit->cut.cut_id;
+    if (sink->throttle.state == SHUFFLE_SINK_READY) {
+        sink->throttle.pause_cut = st->commit->cut.cut_id;
         enter(st, sink, SHUFFLE_SINK_FILLING);
     }
 }
 
 /* The mark's number is a hash, so that it matches no real cut. If the client crashes and later asks
  * for its outcome, the answer is "aborted" once the epoch is decided. */
-bool shuffle_pace_send_own_mark(struct shuffle_streams *st, struct shuffle_sink *sink)
+bool shuffle_throttle_send_own_mark(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     const uint64_t parts[] = {st->options.id, st->options.generation, sink->number,
             sink->output.delivered_records, st->now_ms};
@@ -168,14 +169,14 @@ static void on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
             .interval_ms = (uint32_t)(st->now_ms - sink->cut.awaited_ms + network_ms)};
 
     shuffle_streams_emit(st, &action);
-    if (sink->pace.state == SHUFFLE_SINK_FILLING &&
-            sink->pace.pause_cut == st->commit->cut.cut_id) {
-        sink->pace.since_ms = st->now_ms; /* The time spent on the mark is not filling time. */
+    if (sink->throttle.state == SHUFFLE_SINK_FILLING &&
+            sink->throttle.pause_cut == st->commit->cut.cut_id) {
+        sink->throttle.since_ms = st->now_ms; /* The time spent on the mark is not filling time. */
     }
     if (took_ms >= SLOW_MS) {
         sink->stage->commit->slow_marks++;
     } else if (took_ms < FAST_MS && sink->commit.cut_records > sink->commit.committed_records &&
-               sink->pace.state == SHUFFLE_SINK_PROMPT) {
+               sink->throttle.state == SHUFFLE_SINK_PROMPT) {
         sink->stage->commit->slow_marks = 0;
     }
 }
@@ -187,7 +188,7 @@ static void on_own_mark_echo(
             .epoch = mark->epoch,
             .code = SHUFFLE_OUTCOME_ABORTED,
             .text = bytes_text("this checkpoint only flushed the sink's records to disk")};
-    uint64_t wrote_ms = st->now_ms - sink->pace.emptying_ms;
+    uint64_t wrote_ms = st->now_ms - sink->throttle.emptying_ms;
 
     sink->own_mark = 0;
     (void)shuffle_cut_notify_sink(st, sink, &aborted, false);
@@ -197,7 +198,7 @@ static void on_own_mark_echo(
             shuffle_sink_wake_stream(in);
         }
     }
-    if (sink->pace.state != SHUFFLE_SINK_SYNCING) {
+    if (sink->throttle.state != SHUFFLE_SINK_SYNCING) {
         return;
     }
     sink->stage->commit->slow_marks += wrote_ms >= SLOW_MS ? 1 : 0;
@@ -208,7 +209,7 @@ static void on_own_mark_echo(
     }
 }
 
-bool shuffle_pace_on_echo(
+bool shuffle_throttle_on_echo(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
 {
     struct shuffle_stage_commit *stage = sink->stage->commit;
@@ -237,25 +238,25 @@ bool shuffle_pace_on_echo(
  * this time must not grow with the previous delay, whose cause may be gone. */
 static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t end_ms = sink->pace.since_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
+    uint64_t end_ms = sink->throttle.since_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
 
     if (sink->cut.state != SHUFFLE_SINK_CUT_NONE ||
             !shuffle_stage_has_expired(st, sink->stage, end_ms)) {
         return;
     }
-    if (!shuffle_pace_is_blocking(st, sink)) {
+    if (!shuffle_throttle_is_blocking(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
     } else {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
-        sink->pace.emptying_ms = st->now_ms;
+        sink->throttle.emptying_ms = st->now_ms;
     }
 }
 
 /* Enters SYNCING once the sources have had time to pause and the sink has written its backlog. */
 static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (shuffle_stage_has_expired(st, sink->stage, sink->pace.paused_ms + PAUSE_MS) &&
-            is_empty(sink) && shuffle_pace_send_own_mark(st, sink)) {
+    if (shuffle_stage_has_expired(st, sink->stage, sink->throttle.paused_ms + PAUSE_MS) &&
+            is_empty(sink) && shuffle_throttle_send_own_mark(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_SYNCING);
     }
 }
@@ -263,15 +264,15 @@ static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
 /* Evicts a sink that makes no progress, so that it cannot stall its stage. */
 static void evict_if_stuck(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (shuffle_stage_has_expired(
-                st, sink->stage, sink->pace.since_ms + shuffle_pace_patience_ms(st, sink))) {
+    if (shuffle_stage_has_expired(st, sink->stage,
+                sink->throttle.since_ms + shuffle_throttle_patience_ms(st, sink))) {
         sink->stage->commit->slow_marks++;
         shuffle_sink_evict(st, sink,
                 "was detached, because it did not write its records to disk in time for a commit");
     }
 }
 
-void shuffle_pace_end_turn(struct shuffle_streams *st)
+void shuffle_throttle_end_turn(struct shuffle_streams *st)
 {
     struct shuffle_program *next;
 
@@ -284,14 +285,15 @@ void shuffle_pace_end_turn(struct shuffle_streams *st)
             continue;
         }
         update_interval(st, sink);
-        st->commit->has_slow_sink |= sink->pace.state != SHUFFLE_SINK_PROMPT;
-        if (sink->pace.state == SHUFFLE_SINK_FILLING) {
+        st->commit->has_slow_sink |= sink->throttle.state != SHUFFLE_SINK_PROMPT;
+        if (sink->throttle.state == SHUFFLE_SINK_FILLING) {
             end_filling(st, sink);
         }
-        if (sink->pace.state == SHUFFLE_SINK_EMPTYING) {
+        if (sink->throttle.state == SHUFFLE_SINK_EMPTYING) {
             end_emptying(st, sink);
         }
-        if (sink->pace.state == SHUFFLE_SINK_EMPTYING || sink->pace.state == SHUFFLE_SINK_SYNCING) {
+        if (sink->throttle.state == SHUFFLE_SINK_EMPTYING ||
+                sink->throttle.state == SHUFFLE_SINK_SYNCING) {
             evict_if_stuck(st, sink);
         }
     }
