@@ -14,7 +14,7 @@
 #include "node/core/requests/events.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
-#include "shuffle/barriers/rotate.h"
+#include "shuffle/alignment/rotate.h"
 #include "shuffle/link/info.h"
 
 /* The kinds of checkpoint records that members exchange. A kind is both the kind of a CONTROL frame

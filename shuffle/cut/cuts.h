@@ -1,7 +1,7 @@
 /* Aligned barrier snapshots: the part that checkpoints and epochs have in common.
  *
  * A node has at most two cuts at a time. One goes through all at-most-once stages, for a
- * checkpoint (barriers.h), and the other through exactly-once stages, for an epoch (commit_cut.h).
+ * checkpoint (alignment.h), and the other through exactly-once stages, for an epoch (commit_cut.h).
  * They differ in how the nodes establish that no mark is missing: a checkpoint waits for a
  * Barrier from each member, and an epoch compares checksums, so it skips ALIGNING.
  *

@@ -1,5 +1,5 @@
 /* The stage `laminar`, which exchanges VnodeData with LaminarDB nodes. Their protocol has
- * neither acknowledgements nor credit. shuffle/barriers/laminar_cut.h describes its checkpoints.
+ * neither acknowledgements nor credit. shuffle/alignment/laminar_cut.h describes its checkpoints.
  *
  * Receiving. Records wait here for the local sink (in format 3: node, vnode, bytes), even if no
  * sink is attached yet. At SHUFFLE_LAMINAR_WAITING_BYTES the node stops reading all LaminarDB

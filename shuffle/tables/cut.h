@@ -33,8 +33,8 @@
  * members. If `is_exact` is set and a connected node that is neither listed nor excluded has a
  * stream here, the attempt fails before anything is marked, and no records are lost.
  *
- * The headers in shuffle/barriers describe the other cases: marks that arrive before their Prepare
- * (barriers.h), a source whose sink takes no part (coverage.h), a checkpoint that *rotates* stages
+ * The headers in shuffle/alignment describe the other cases: marks that arrive before their Prepare
+ * (alignment.h), a source whose sink takes no part (coverage.h), a checkpoint that *rotates* stages
  * to a new placement (rotate.h), and LaminarDB members, which send no MARK (laminar_cut.h). */
 #pragma once
 

@@ -144,9 +144,9 @@ class Layers(unittest.TestCase):
                     tops = {end.split("/")[0] for end in allowed}
                     self.assertEqual(tops & {"cli", "node", "sim", "embedded"}, set())
 
-    def test_barriers_and_exactly_once_cannot_include_each_other(self):
-        self.assertNotIn("shuffle/exactly_once", layers.ALLOWED["shuffle/barriers"])
-        self.assertNotIn("shuffle/barriers", layers.ALLOWED["shuffle/exactly_once"])
+    def test_alignment_and_exactly_once_cannot_include_each_other(self):
+        self.assertNotIn("shuffle/exactly_once", layers.ALLOWED["shuffle/alignment"])
+        self.assertNotIn("shuffle/alignment", layers.ALLOWED["shuffle/exactly_once"])
 
     def test_no_other_subfolder_of_the_shuffle_can_include_exactly_once(self):
         for folder, allowed in layers.ALLOWED.items():

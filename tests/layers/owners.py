@@ -18,7 +18,7 @@ import tempfile
 from collections.abc import Iterator
 
 FOLDERS = ["shuffle/data_path", "shuffle/peers", "shuffle/sources_sinks", "shuffle/cut",
-           "shuffle/barriers", "shuffle/exactly_once", "shuffle"]
+           "shuffle/alignment", "shuffle/exactly_once", "shuffle"]
 STRUCTS = {
     "shuffle/data_path/programs.h": "shuffle_program",
     "shuffle/data_path/source_state.h": "shuffle_source",

@@ -251,7 +251,7 @@ void report_add_checkpoint(struct json_object *object, const struct node *n)
     dropped = json_add_object(object, "dropped");
     json_add_number(dropped, "record", n->invalid_control_count);
     json_add_number(dropped, "contradicting", n->checkpoint.contradictions);
-    json_add_number(dropped, "unannounced", n->streams.barriers->discarded);
+    json_add_number(dropped, "unannounced", n->streams.alignment->discarded);
 }
 
 /* --- cluster keys --- */

@@ -1,6 +1,6 @@
-#include "shuffle/barriers/laminar_cut.h"
+#include "shuffle/alignment/laminar_cut.h"
 
-#include "shuffle/barriers/barriers.h"
+#include "shuffle/alignment/alignment.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/send.h"
@@ -50,8 +50,8 @@ static bool has_barrier_of(const struct shuffle_laminar_link *link, const struct
 static bool is_held_for_current_cut(
         const struct shuffle_streams *st, const struct shuffle_laminar_link *link)
 {
-    return st->barriers->cut.phase != SHUFFLE_PHASE_NONE &&
-           has_barrier_of(link, &st->barriers->cut);
+    return st->alignment->cut.phase != SHUFFLE_PHASE_NONE &&
+           has_barrier_of(link, &st->alignment->cut);
 }
 
 /* If the link holds records after the announced cut's barrier, its entry stays until the node is
@@ -80,7 +80,7 @@ void shuffle_laminar_on_link_down(struct shuffle_streams *st, uint32_t link)
 static bool is_finished(
         const struct shuffle_streams *st, const struct shuffle_wire_barrier *barrier)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_cut *cut = &st->alignment->cut;
 
     for (size_t i = 0; i < SHUFFLE_CUT_FINISHED_MAX && i < cut->finished_count; i++) {
         const struct shuffle_cut_finished *f = &cut->finished[i];
@@ -96,7 +96,7 @@ static bool is_finished(
 void shuffle_laminar_on_barrier(struct shuffle_streams *st, uint32_t link, uint64_t node,
         const struct shuffle_wire_barrier *barrier)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_cut *cut = &st->alignment->cut;
     bool is_current = cut->phase != SHUFFLE_PHASE_NONE && barrier->cut_id == cut->announced &&
                       barrier->epoch == cut->epoch;
     struct shuffle_laminar_link *from;
@@ -135,7 +135,7 @@ void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool ot
     for (size_t i = 0; i < laminar->links_count; i++) {
         struct shuffle_laminar_link *link = &laminar->links[i];
 
-        if (link->has_barrier && (has_barrier_of(link, &st->barriers->cut) ? announced : others)) {
+        if (link->has_barrier && (has_barrier_of(link, &st->alignment->cut) ? announced : others)) {
             release_link(st, link);
         }
         if (link->link != 0 || link->has_barrier) {
@@ -153,7 +153,8 @@ void shuffle_laminar_mark_sources(struct shuffle_streams *st)
         struct shuffle_laminar_source *source = &laminar->sources[i];
 
         shuffle_notify_mark(st, source->client,
-                shuffle_cut_make_mark(&st->barriers->cut, source->sent_records), &source->outcomes);
+                shuffle_cut_make_mark(&st->alignment->cut, source->sent_records),
+                &source->outcomes);
     }
 }
 
@@ -165,10 +166,11 @@ const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
 
     for (; i < laminar->links_count; i++) {
         const struct shuffle_laminar_link *link = &laminar->links[i];
-        const struct shuffle_barriers_remote *remote = shuffle_barriers_find_remote(st, link->node);
+        const struct shuffle_alignment_remote *remote =
+                shuffle_alignment_find_remote(st, link->node);
 
         if (remote != NULL && !remote->speaks_weft && link->has_data &&
-                !has_barrier_of(link, &st->barriers->cut)) {
+                !has_barrier_of(link, &st->alignment->cut)) {
             return link;
         }
     }

@@ -1,9 +1,9 @@
 /* The at-most-once delivery mode. A record is confirmed when its sink acknowledges it. A source
- * fails with its sink, and any failure also fails the running checkpoint (barriers.h). */
+ * fails with its sink, and any failure also fails the running checkpoint (alignment.h). */
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "shuffle/barriers/barriers.h"
+#include "shuffle/alignment/alignment.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
@@ -23,7 +23,7 @@
 
 static const struct shuffle_cut *cut(const struct shuffle_streams *st)
 {
-    return &st->barriers->cut;
+    return &st->alignment->cut;
 }
 
 /* A stream that is ending needs no mark if all its records are acknowledged. Any other stream gets
@@ -68,8 +68,8 @@ static void source_failed(struct shuffle_streams *st, const struct shuffle_sourc
     if (!shuffle_source_is_established(source) || shuffle_source_is_uncut(source)) {
         return;
     }
-    st->barriers->has_failed_source = cut(st)->phase == SHUFFLE_PHASE_WRITTEN;
-    shuffle_barriers_fail(st, culprit == NULL ? 0 : culprit->sink.node,
+    st->alignment->has_failed_source = cut(st)->phase == SHUFFLE_PHASE_WRITTEN;
+    shuffle_alignment_fail(st, culprit == NULL ? 0 : culprit->sink.node,
             "source %" PRIu32 " of %s has failed: %s", source->number, source->stage->name, why);
 }
 
@@ -94,7 +94,7 @@ static bool defers_open(const struct shuffle_streams *st, uint64_t node,
         return true;
     }
     return shuffle_cut_is_undecided(cut(st)) &&
-           (is_installed || !shuffle_barriers_includes(st, node));
+           (is_installed || !shuffle_alignment_includes(st, node));
 }
 
 static void stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
@@ -112,8 +112,8 @@ static void stream_added(struct shuffle_streams *st, struct shuffle_instream *in
  * for the outcome. */
 static void first_records(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    const struct shuffle_barriers_remote *remote =
-            shuffle_barriers_find_remote(st, in->source.node);
+    const struct shuffle_alignment_remote *remote =
+            shuffle_alignment_find_remote(st, in->source.node);
     const struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut(st), 0);
 
     if (shuffle_instream_is_uncut(in)) {
@@ -145,9 +145,9 @@ static void fail_cuts(struct shuffle_streams *st, const struct shuffle_instream 
     (void)snprintf(text, sizeof(text),
             "source %" PRIu32 " of node %" PRIu64 " was lost on stage %s", in->source.number,
             in->source.node, in->stage);
-    shuffle_barriers_fail(st, in->source.node, "%s", text);
+    shuffle_alignment_fail(st, in->source.node, "%s", text);
     if (in->mark.cut_id != 0) {
-        shuffle_barriers_fail_cut(st, in->mark.cut_id, in->source.node, text);
+        shuffle_alignment_fail_cut(st, in->mark.cut_id, in->source.node, text);
     }
 }
 
@@ -191,7 +191,7 @@ static void sink_left(struct shuffle_streams *st, const struct shuffle_sink *sin
     if (shuffle_sink_is_handle(sink)) {
         return;
     }
-    shuffle_barriers_fail(st, 0, "the sink of %s on this node has exited", sink->stage->name);
+    shuffle_alignment_fail(st, 0, "the sink of %s on this node has exited", sink->stage->name);
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
         shuffle_laminar_unpark(st->laminar);
     }
@@ -204,7 +204,7 @@ static void sink_left(struct shuffle_streams *st, const struct shuffle_sink *sin
 static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker *worker)
 {
     if (worker->echoes.count > 0) {
-        shuffle_barriers_fail(
+        shuffle_alignment_fail(
                 st, 0, "a sink of %s on this node has exited", worker->sink->stage->name);
     }
     return true;
@@ -218,7 +218,7 @@ const struct shuffle_mode shuffle_at_most_once = {
         .lost_source_code = SHUFFLE_FAIL_NODE_LOST,
 
         .cut = cut,
-        .marks_node = shuffle_barriers_includes,
+        .marks_node = shuffle_alignment_includes,
         .needs_mark = needs_mark,
         .stream_mark = stream_mark,
         .mark_sink = shuffle_cut_mark_sink,
@@ -228,7 +228,7 @@ const struct shuffle_mode shuffle_at_most_once = {
         .source_established = shuffle_cut_on_source_established,
         .done_received = done_received,
         .source_failed = source_failed,
-        .fail_checkpoint = shuffle_barriers_fail,
+        .fail_checkpoint = shuffle_alignment_fail,
         .defers_open = defers_open,
         .admit = shuffle_sink_admit,
         .stream_added = stream_added,

@@ -1,7 +1,7 @@
 /* The cut of a checkpoint: beginning it, collecting its marks, exchanging Barriers with the other
- * participants, and applying its outcome. barriers.h and shuffle/tables/cut.h describe the
+ * participants, and applying its outcome. alignment.h and shuffle/tables/cut.h describe the
  * protocol. */
-#include "shuffle/barriers/barriers.h"
+#include "shuffle/alignment/alignment.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -13,9 +13,9 @@
 #include "base/sort.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
-#include "shuffle/barriers/coverage.h"
-#include "shuffle/barriers/laminar_cut.h"
-#include "shuffle/barriers/rotate.h"
+#include "shuffle/alignment/coverage.h"
+#include "shuffle/alignment/laminar_cut.h"
+#include "shuffle/alignment/rotate.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
@@ -37,26 +37,26 @@ enum {
     BARRIER_RETRY_MS = 200,
 };
 
-void shuffle_barriers_close(struct shuffle_barriers *b)
+void shuffle_alignment_close(struct shuffle_alignment *b)
 {
     shuffle_cut_close(&b->cut);
     free(b->remotes);
     free(b->early);
     free(b->blockers);
-    *b = (struct shuffle_barriers){0};
+    *b = (struct shuffle_alignment){0};
 }
 
-struct shuffle_barriers_remote *shuffle_barriers_find_remote(
+struct shuffle_alignment_remote *shuffle_alignment_find_remote(
         const struct shuffle_streams *st, uint64_t node)
 {
-    const struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_alignment *b = st->alignment;
 
     return sort_find_id(b->remotes, b->remotes_count, sizeof(*b->remotes), node);
 }
 
-bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node)
+bool shuffle_alignment_includes(const struct shuffle_streams *st, uint64_t node)
 {
-    return node == st->options.id || shuffle_barriers_find_remote(st, node) != NULL;
+    return node == st->options.id || shuffle_alignment_find_remote(st, node) != NULL;
 }
 
 /* True if checkpoints mark the streams of this source. */
@@ -72,7 +72,7 @@ static void emit(
         struct shuffle_streams *st, enum shuffle_cut_event event, uint64_t node, const char *text)
 {
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CUT,
-            .barrier = {.cut_id = st->barriers->cut.cut_id, .epoch = st->barriers->cut.epoch},
+            .barrier = {.cut_id = st->alignment->cut.cut_id, .epoch = st->alignment->cut.epoch},
             .event = event,
             .node = node,
             .text = bytes_text(text)};
@@ -80,25 +80,25 @@ static void emit(
     shuffle_streams_emit(st, &action);
 }
 
-void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t node, const char *format, ...)
+void shuffle_alignment_fail(struct shuffle_streams *st, uint64_t node, const char *format, ...)
 {
     char text[SHUFFLE_CUT_TEXT_BYTES];
     va_list args;
 
-    if (!shuffle_cut_is_running(&st->barriers->cut)) {
+    if (!shuffle_cut_is_running(&st->alignment->cut)) {
         return;
     }
     va_start(args, format);
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
-    st->barriers->cut.phase = SHUFFLE_PHASE_FAILED;
+    st->alignment->cut.phase = SHUFFLE_PHASE_FAILED;
     shuffle_streams_request_turn(st);
     emit(st, SHUFFLE_CUT_FAILED, node, text);
 }
 
 /* ---- early cuts ---- */
 
-static void remove_early(struct shuffle_barriers *b, uint64_t cut_id)
+static void remove_early(struct shuffle_alignment *b, uint64_t cut_id)
 {
     size_t kept = 0;
 
@@ -113,7 +113,7 @@ static void remove_early(struct shuffle_barriers *b, uint64_t cut_id)
 /* Gives up an early cut. Its parked records are released, and its later marks are ignored. */
 static void discard_early_cut(struct shuffle_streams *st, uint64_t cut_id)
 {
-    struct shuffle_barriers *b = st->barriers;
+    struct shuffle_alignment *b = st->alignment;
 
     remove_early(b, cut_id);
     shuffle_cut_unmark(st, &b->cut, cut_id);
@@ -121,9 +121,9 @@ static void discard_early_cut(struct shuffle_streams *st, uint64_t cut_id)
     b->discarded++;
 }
 
-void shuffle_barriers_expire(struct shuffle_streams *st)
+void shuffle_alignment_expire(struct shuffle_streams *st)
 {
-    const struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_alignment *b = st->alignment;
 
     while (b->early_count > 0 &&
             shuffle_streams_has_expired(st, b->early[0].since_ms + st->options.align_timeout_ms)) {
@@ -136,7 +136,7 @@ void shuffle_barriers_expire(struct shuffle_streams *st)
 static struct shuffle_early_cut *find_or_add_early(
         struct shuffle_streams *st, uint64_t cut_id, uint64_t node)
 {
-    struct shuffle_barriers *b = st->barriers;
+    struct shuffle_alignment *b = st->alignment;
     size_t at = 0;
 
     while (at < b->early_count && b->early[at].node != node) {
@@ -154,14 +154,14 @@ static struct shuffle_early_cut *find_or_add_early(
     return &b->early[b->early_count - 1];
 }
 
-void shuffle_barriers_fail_cut(
+void shuffle_alignment_fail_cut(
         struct shuffle_streams *st, uint64_t cut_id, uint64_t node, const char *text)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_cut *cut = &st->alignment->cut;
     struct shuffle_early_cut *early;
 
     if (shuffle_cut_is_current(cut, cut_id)) {
-        shuffle_barriers_fail(st, node, "%s", text);
+        shuffle_alignment_fail(st, node, "%s", text);
     } else if (shuffle_cut_find_finished(cut, cut_id) == NULL) {
         early = find_or_add_early(st, cut_id, node);
         if (early->failure[0] == '\0') { /* the first failure is the cause of later ones */
@@ -187,7 +187,7 @@ static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in,
             " placed the checkpoint after %s records of stage %s, but %s %s",
             in->source.number, in->source.node, format_count(next, marked), in->stage,
             format_count(found, expected), what);
-    shuffle_barriers_fail_cut(st, cut_id, in->source.node, text);
+    shuffle_alignment_fail_cut(st, cut_id, in->source.node, text);
     shuffle_instream_abort(st, in, text);
     return false;
 }
@@ -214,10 +214,10 @@ static bool check_mark(struct shuffle_streams *st, struct shuffle_instream *in,
 
 /* A new mark replaces the stream's previous one. If the previous mark still parks records, its cut
  * can no longer complete, and is failed or discarded. */
-void shuffle_barriers_on_mark(struct shuffle_streams *st, struct shuffle_instream *in,
+void shuffle_alignment_on_mark(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_cut *cut = &st->alignment->cut;
     bool is_current = shuffle_cut_is_current(cut, mark->cut_id);
 
     if (mark->cut_id == 0 || shuffle_cut_find_finished(cut, mark->cut_id) != NULL ||
@@ -229,7 +229,7 @@ void shuffle_barriers_on_mark(struct shuffle_streams *st, struct shuffle_instrea
         (void)find_or_add_early(st, mark->cut_id, in->source.node);
     }
     if (in->park_at != UINT64_MAX && shuffle_cut_is_current(cut, in->mark.cut_id)) {
-        shuffle_barriers_fail(st, in->source.node,
+        shuffle_alignment_fail(st, in->source.node,
                 "node %" PRIu64 " has started another checkpoint", in->source.node);
     } else if (in->park_at != UINT64_MAX) {
         discard_early_cut(st, in->mark.cut_id);
@@ -249,10 +249,10 @@ static bool is_done(
     return in != NULL && in->state == SHUFFLE_IN_DONE && mark->records_before <= in->acked_records;
 }
 
-void shuffle_barriers_on_stray_mark(
+void shuffle_alignment_on_stray_mark(
         struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_mark *mark)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_cut *cut = &st->alignment->cut;
     char text[SHUFFLE_CUT_TEXT_BYTES];
 
     if ((mark->flags & (SHUFFLE_FLAG_DRAIN | SHUFFLE_FLAG_COMMIT)) != 0 ||
@@ -262,10 +262,10 @@ void shuffle_barriers_on_stray_mark(
     }
     (void)snprintf(text, sizeof(text),
             "node %" PRIu64 " sent a barrier for a source that had already ended here", node);
-    shuffle_barriers_fail_cut(st, mark->cut_id, node, text);
+    shuffle_alignment_fail_cut(st, mark->cut_id, node, text);
 }
 
-bool shuffle_barriers_on_stream_end(
+bool shuffle_alignment_on_stream_end(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next)
 {
     return in->park_at == UINT64_MAX || next >= in->mark.records_before ||
@@ -278,22 +278,22 @@ bool shuffle_barriers_on_stream_end(
 /* Ends the cut, and releases the records that it has parked at the sinks. */
 static void end_cut(struct shuffle_streams *st, bool is_committed)
 {
-    shuffle_cut_end(st, &st->barriers->cut, is_committed);
+    shuffle_cut_end(st, &st->alignment->cut, is_committed);
     shuffle_laminar_unpark(st->laminar);
     shuffle_laminar_release(st, true, false);
-    st->barriers->remotes_count = 0;
+    st->alignment->remotes_count = 0;
 }
 
 /* Resumes the sources and the OPENs that were waiting for the cut to end. */
 static void release_cut(struct shuffle_streams *st)
 {
-    shuffle_cut_release_sources(st, &st->barriers->cut);
+    shuffle_cut_release_sources(st, &st->alignment->cut);
     shuffle_open_accept_resume(st);
 }
 
-void shuffle_barriers_clear_failed(struct shuffle_streams *st)
+void shuffle_alignment_clear_failed(struct shuffle_streams *st)
 {
-    if (st->barriers->cut.phase == SHUFFLE_PHASE_FAILED) {
+    if (st->alignment->cut.phase == SHUFFLE_PHASE_FAILED) {
         end_cut(st, false);
         release_cut(st);
     }
@@ -316,7 +316,7 @@ static bool is_unlisted(const struct shuffle_streams *st, const struct shuffle_c
         uint64_t node, uint64_t generation)
 {
     return !array_has_u64(order->excluded, order->excluded_count, node) &&
-           !shuffle_barriers_includes(st, node) && !has_died(&st->members, node, generation);
+           !shuffle_alignment_includes(st, node) && !has_died(&st->members, node, generation);
 }
 
 /* Returns a node that has a connected stream here although the order neither lists nor excludes it,
@@ -335,7 +335,7 @@ static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_c
             }
         }
     }
-    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
+    while ((in = shuffle_cut_next_stream(st, &st->alignment->cut, in)) != NULL) {
         if (in->state == SHUFFLE_IN_OPEN && in->link != 0 &&
                 is_unlisted(st, order, in->source.node, in->source.generation)) {
             return in->source.node;
@@ -351,7 +351,7 @@ static void check_acked(struct shuffle_streams *st, struct shuffle_source *sourc
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
-        if (!shuffle_barriers_includes(st, out->sink.node) &&
+        if (!shuffle_alignment_includes(st, out->sink.node) &&
                 out->acked_records < out->records_before_cut) {
             shuffle_source_fail_excluded(st, out);
             return;
@@ -366,8 +366,8 @@ static void drop_unlisted(struct shuffle_streams *st)
     struct shuffle_instream *in = NULL;
     struct shuffle_source *next;
 
-    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
-        if (in->state == SHUFFLE_IN_OPEN && !shuffle_barriers_includes(st, in->source.node)) {
+    while ((in = shuffle_cut_next_stream(st, &st->alignment->cut, in)) != NULL) {
+        if (in->state == SHUFFLE_IN_OPEN && !shuffle_alignment_includes(st, in->source.node)) {
             shuffle_instream_abort(st, in, "its node was excluded from a checkpoint");
         }
     }
@@ -386,15 +386,15 @@ static void drop_unlisted(struct shuffle_streams *st)
  * MARK. */
 static void find_blocked(struct shuffle_streams *st)
 {
-    struct shuffle_barriers *b = st->barriers;
+    struct shuffle_alignment *b = st->alignment;
 
     for (size_t i = 0; i < b->remotes_count; i++) {
         b->remotes[i].is_blocked = false;
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
-            struct shuffle_barriers_remote *remote =
-                    shuffle_barriers_find_remote(st, s->streams[i]->sink.node);
+            struct shuffle_alignment_remote *remote =
+                    shuffle_alignment_find_remote(st, s->streams[i]->sink.node);
 
             if (remote != NULL && is_cut(s) && shuffle_outstream_owes_mark(s->streams[i])) {
                 remote->is_blocked = true;
@@ -404,9 +404,9 @@ static void find_blocked(struct shuffle_streams *st)
 }
 
 /* Sends our Barrier to the node. LaminarDB nodes know the cut by a different number. */
-static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_remote *remote)
+static void send_barrier(struct shuffle_streams *st, const struct shuffle_alignment_remote *remote)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_cut *cut = &st->alignment->cut;
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BARRIER,
             .node = remote->id,
             .barrier = {.cut_id = remote->speaks_weft ? cut->cut_id : cut->announced,
@@ -418,7 +418,7 @@ static void send_barrier(struct shuffle_streams *st, const struct shuffle_barrie
 /* Sends our due Barriers. Each must follow all our MARKs to the same node. */
 static void send_barriers(struct shuffle_streams *st)
 {
-    struct shuffle_barriers *b = st->barriers;
+    struct shuffle_alignment *b = st->alignment;
 
     if (!b->has_due || b->has_failed_source || !shuffle_streams_has_expired(st, b->retry_ms)) {
         return;
@@ -426,7 +426,7 @@ static void send_barriers(struct shuffle_streams *st)
     find_blocked(st);
     b->has_due = false;
     for (size_t i = 0; i < b->remotes_count; i++) {
-        struct shuffle_barriers_remote *remote = &b->remotes[i];
+        struct shuffle_alignment_remote *remote = &b->remotes[i];
 
         if (remote->is_due && !remote->is_blocked) {
             remote->is_due = false;
@@ -443,7 +443,7 @@ static void send_barriers(struct shuffle_streams *st)
 /* ---- the beginning ---- */
 
 /* Sets up the cut and its list of nodes from the leader's order. */
-static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_order *order)
+static void copy_order(struct shuffle_alignment *b, const struct shuffle_cut_order *order)
 {
     b->cut.cut_id = order->cut_id;
     b->cut.announced = order->announced;
@@ -457,7 +457,7 @@ static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_orde
     b->remotes = xrealloc(b->remotes, (b->remotes_count + 1) * sizeof(*b->remotes));
     for (size_t i = 0; i < order->members_count; i++) {
         assert(i == 0 || order->members[i - 1].id < order->members[i].id);
-        b->remotes[i] = (struct shuffle_barriers_remote){.id = order->members[i].id,
+        b->remotes[i] = (struct shuffle_alignment_remote){.id = order->members[i].id,
                 .speaks_weft = order->members[i].speaks_weft,
                 .is_due = true};
     }
@@ -466,11 +466,11 @@ static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_orde
 /* Applies the Barriers and the failure that arrived before Prepare. */
 static void apply_early(struct shuffle_streams *st)
 {
-    struct shuffle_barriers *b = st->barriers;
+    struct shuffle_alignment *b = st->alignment;
 
     for (size_t i = 0; i < b->early_count; i++) {
         const struct shuffle_early_cut *early = &b->early[i];
-        struct shuffle_barriers_remote *remote = shuffle_barriers_find_remote(st, early->node);
+        struct shuffle_alignment_remote *remote = shuffle_alignment_find_remote(st, early->node);
 
         if (early->cut_id != b->cut.cut_id) {
             continue;
@@ -479,7 +479,7 @@ static void apply_early(struct shuffle_streams *st)
             remote->has_barrier = early->has_barrier;
         }
         if (early->failure[0] != '\0') {
-            shuffle_barriers_fail(st, early->node, "%s", early->failure);
+            shuffle_alignment_fail(st, early->node, "%s", early->failure);
         }
     }
     remove_early(b, b->cut.cut_id);
@@ -488,7 +488,7 @@ static void apply_early(struct shuffle_streams *st)
 void shuffle_streams_begin_checkpoint_cut(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order)
 {
-    struct shuffle_cut *cut = &st->barriers->cut;
+    struct shuffle_cut *cut = &st->alignment->cut;
     bool is_late = shuffle_cut_find_finished(cut, order->cut_id) != NULL;
     uint64_t unlisted;
 
@@ -501,14 +501,14 @@ void shuffle_streams_begin_checkpoint_cut(
         end_cut(st, false);
         shuffle_cut_release_sources(st, cut);
     }
-    copy_order(st->barriers, order);
+    copy_order(st->alignment, order);
     unlisted = order->is_exact ? find_unlisted(st, order) : 0;
     if (unlisted == 0) {
         drop_unlisted(st);
     }
     cut->phase = SHUFFLE_PHASE_ALIGNING;
     if (unlisted != 0) {
-        shuffle_barriers_fail(st, unlisted,
+        shuffle_alignment_fail(st, unlisted,
                 "node %" PRIu64
                 " exchanges records with this node, but the leader does not know it yet",
                 unlisted);
@@ -516,7 +516,7 @@ void shuffle_streams_begin_checkpoint_cut(
     shuffle_laminar_release(st, false, true);
     apply_early(st);
     if (is_late) {
-        shuffle_barriers_fail(st, 0,
+        shuffle_alignment_fail(st, 0,
                 "barriers of this checkpoint arrived before the leader's announcement, and were "
                 "discarded");
     }
@@ -535,8 +535,8 @@ void shuffle_streams_begin_checkpoint_cut(
 void shuffle_streams_on_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t node, bool speaks_weft, const struct shuffle_wire_barrier *barrier)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
-    struct shuffle_barriers_remote *listed;
+    const struct shuffle_cut *cut = &st->alignment->cut;
+    struct shuffle_alignment_remote *listed;
 
     shuffle_streams_enter(st, now_ms);
     if (!speaks_weft) {
@@ -544,7 +544,7 @@ void shuffle_streams_on_barrier(struct shuffle_streams *st, uint64_t now_ms, uin
         return;
     }
     if (shuffle_cut_is_current(cut, barrier->cut_id)) {
-        listed = shuffle_barriers_find_remote(st, node);
+        listed = shuffle_alignment_find_remote(st, node);
         if (listed != NULL) {
             listed->has_barrier = true;
         }
@@ -556,29 +556,30 @@ void shuffle_streams_on_barrier(struct shuffle_streams *st, uint64_t now_ms, uin
 void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t node,
         uint64_t cut_id, int code, const char *text)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
-    const struct shuffle_barriers_remote *listed = shuffle_barriers_find_remote(st, node);
+    const struct shuffle_cut *cut = &st->alignment->cut;
+    const struct shuffle_alignment_remote *listed = shuffle_alignment_find_remote(st, node);
 
     shuffle_streams_enter(st, now_ms);
     if (code == 0 || listed == NULL ||
             cut_id != (listed->speaks_weft ? cut->cut_id : cut->announced)) {
         return;
     }
-    shuffle_barriers_fail(st, node, "the barrier to node %" PRIu64 " was not sent: %s", node, text);
-    if (shuffle_cut_is_undecided(&st->barriers->cut)) {
+    shuffle_alignment_fail(
+            st, node, "the barrier to node %" PRIu64 " was not sent: %s", node, text);
+    if (shuffle_cut_is_undecided(&st->alignment->cut)) {
         /* The cut is WRITTEN, so it can no longer fail. */
-        st->barriers->retry_ms = now_ms + BARRIER_RETRY_MS;
-        shuffle_barriers_on_link_down(st, node);
+        st->alignment->retry_ms = now_ms + BARRIER_RETRY_MS;
+        shuffle_alignment_on_link_down(st, node);
     }
 }
 
 /* The streams repeat their MARKs on the next link, and the Barrier follows them. A source that has
  * failed since the cut was WRITTEN does not repeat its MARKs, so in that case the Barrier must not
  * be repeated either. */
-void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t node)
+void shuffle_alignment_on_link_down(struct shuffle_streams *st, uint64_t node)
 {
-    struct shuffle_barriers *b = st->barriers;
-    struct shuffle_barriers_remote *listed = shuffle_barriers_find_remote(st, node);
+    struct shuffle_alignment *b = st->alignment;
+    struct shuffle_alignment_remote *listed = shuffle_alignment_find_remote(st, node);
 
     if (shuffle_cut_is_undecided(&b->cut) && listed != NULL && !b->has_failed_source) {
         listed->is_due = true;
@@ -592,7 +593,7 @@ void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t node)
 /* True if all Barriers have arrived, and every incoming stream that needs a MARK has one. */
 static bool is_aligned(const struct shuffle_streams *st)
 {
-    const struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_alignment *b = st->alignment;
     const struct shuffle_instream *in = NULL;
 
     for (size_t i = 0; i < b->remotes_count; i++) {
@@ -608,9 +609,9 @@ static bool is_aligned(const struct shuffle_streams *st)
     return shuffle_laminar_next_blocker(st, NULL) == NULL;
 }
 
-void shuffle_barriers_align(struct shuffle_streams *st)
+void shuffle_alignment_align(struct shuffle_streams *st)
 {
-    struct shuffle_barriers *b = st->barriers;
+    struct shuffle_alignment *b = st->alignment;
 
     if (!shuffle_cut_is_undecided(&b->cut)) {
         return;
@@ -624,11 +625,11 @@ void shuffle_barriers_align(struct shuffle_streams *st)
     }
 }
 
-void shuffle_barriers_finish(struct shuffle_streams *st)
+void shuffle_alignment_finish(struct shuffle_streams *st)
 {
-    struct shuffle_cut *cut = &st->barriers->cut;
+    struct shuffle_cut *cut = &st->alignment->cut;
 
-    if (cut->phase == SHUFFLE_PHASE_WRITING && !st->barriers->has_due &&
+    if (cut->phase == SHUFFLE_PHASE_WRITING && !st->alignment->has_due &&
             shuffle_cut_is_written(st, cut)) {
         cut->phase = SHUFFLE_PHASE_WRITTEN;
         emit(st, SHUFFLE_CUT_WRITTEN, 0, "");
@@ -663,7 +664,7 @@ static void notify_clients(
 /* Records an outcome that arrives before its Prepare, or for a second time. */
 static void note_outcome(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
 {
-    struct shuffle_barriers *b = st->barriers;
+    struct shuffle_alignment *b = st->alignment;
     const struct shuffle_cut_finished *before = shuffle_cut_find_finished(&b->cut, outcome->cut_id);
     const struct shuffle_cut_finished finished = {.cut_id = outcome->cut_id,
             .announced = before == NULL ? 0 : before->announced,
@@ -678,7 +679,7 @@ static void note_outcome(struct shuffle_streams *st, const struct shuffle_cut_ou
 void shuffle_streams_apply_checkpoint_outcome(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_cut *cut = &st->alignment->cut;
     const struct shuffle_wire_outcome wire = {
             outcome->cut_id, outcome->epoch, (uint8_t)outcome->code, bytes_text(outcome->text)};
     bool is_current = shuffle_cut_is_current(cut, outcome->cut_id);
@@ -703,7 +704,7 @@ void shuffle_streams_apply_checkpoint_outcome(
 /* Asserts that the stream's mark belongs to a known cut, and that only a mark parks records. */
 static void check_stream(const struct shuffle_streams *st, const struct shuffle_instream *in)
 {
-    const struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_alignment *b = st->alignment;
     uint64_t cut_id = in->mark.cut_id;
     bool is_known = cut_id == 0 || cut_id == b->cut.cut_id;
 
@@ -723,9 +724,9 @@ static void check_unmarked(const struct shuffle_source *source)
     }
 }
 
-void shuffle_barriers_check(const struct shuffle_streams *st)
+void shuffle_alignment_check(const struct shuffle_streams *st)
 {
-    const struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_alignment *b = st->alignment;
     const struct shuffle_instream *in = NULL;
 
     for (size_t i = 0; i < b->early_count; i++) {

@@ -1,4 +1,4 @@
-#include "shuffle/barriers/rotate.h"
+#include "shuffle/alignment/rotate.h"
 
 #include "base/array.h"
 #include "base/hash.h"

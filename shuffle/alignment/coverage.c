@@ -1,10 +1,10 @@
 /* Decides whether a checkpoint covers the records of a source. See coverage.h. */
-#include "shuffle/barriers/coverage.h"
+#include "shuffle/alignment/coverage.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "shuffle/barriers/barriers.h"
+#include "shuffle/alignment/alignment.h"
 #include "shuffle/data_path/outstream.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/sources_sinks/open_send.h"
@@ -18,7 +18,7 @@ static bool is_sink_marked(const struct shuffle_streams *st, const struct shuffl
     if (out->cut_mark != SHUFFLE_CUT_MARK_NONE) {
         return true;
     }
-    if (!shuffle_barriers_includes(st, out->sink.node)) {
+    if (!shuffle_alignment_includes(st, out->sink.node)) {
         return false;
     }
     present = shuffle_open_send_list_sinks(
@@ -38,7 +38,7 @@ void shuffle_coverage_on_cut(struct shuffle_streams *st)
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         for (size_t i = 0; i < s->streams_count; i++) {
             if (!s->mode->is_exactly_once && is_sink_missing(st, s->streams[i])) {
-                shuffle_pending_outcomes_add(&s->uncovered_by, st->barriers->cut.cut_id);
+                shuffle_pending_outcomes_add(&s->uncovered_by, st->alignment->cut.cut_id);
                 s->missing_node = s->streams[i]->sink.node;
                 break;
             }
@@ -55,7 +55,7 @@ void shuffle_coverage_notify_source(struct shuffle_streams *st, struct shuffle_s
     struct shuffle_wire_outcome reported = *outcome;
     char reason[SHUFFLE_REASON_BYTES];
 
-    if (is_committed && shuffle_cut_is_current(&st->barriers->cut, outcome->cut_id)) {
+    if (is_committed && shuffle_cut_is_current(&st->alignment->cut, outcome->cut_id)) {
         for (size_t i = 0; i < source->streams_count; i++) {
             source->streams[i]->is_uncovered = is_sink_missing(st, source->streams[i]);
         }

@@ -16,7 +16,7 @@
 
 #include "shuffle/cut/cuts.h"
 
-struct shuffle_barriers_remote {
+struct shuffle_alignment_remote {
     uint64_t id;
     bool speaks_weft;
     bool has_barrier; /* its Barrier has arrived; Weft participants only */
@@ -33,13 +33,13 @@ struct shuffle_early_cut {
     char failure[SHUFFLE_CUT_TEXT_BYTES]; /* why the cut has failed; empty if it has not */
 };
 
-struct shuffle_barriers {
+struct shuffle_alignment {
     struct shuffle_cut cut;
     bool is_marked; /* the event MARKED was emitted */
     bool has_due; /* our Barrier is due for at least one node */
     bool has_failed_source; /* a local source has failed since the cut was WRITTEN */
     uint64_t retry_ms; /* when a Barrier that could not be sent is retried */
-    struct shuffle_barriers_remote *remotes; /* the other participants, sorted by id */
+    struct shuffle_alignment_remote *remotes; /* the other participants, sorted by id */
     size_t remotes_count;
     struct shuffle_early_cut *early; /* at most one for each node, the oldest first */
     size_t early_count;
@@ -47,53 +47,53 @@ struct shuffle_barriers {
     uint64_t *blockers; /* memory for the result of shuffle_streams_list_cut_blockers */
 };
 
-void shuffle_barriers_close(struct shuffle_barriers *b);
-void shuffle_barriers_check(const struct shuffle_streams *st);
+void shuffle_alignment_close(struct shuffle_alignment *b);
+void shuffle_alignment_check(const struct shuffle_streams *st);
 
 /* True if the node is this one or a participant of the cut. */
-bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node);
+bool shuffle_alignment_includes(const struct shuffle_streams *st, uint64_t node);
 
 /* Returns the participant with that id, or NULL. */
-struct shuffle_barriers_remote *shuffle_barriers_find_remote(
+struct shuffle_alignment_remote *shuffle_alignment_find_remote(
         const struct shuffle_streams *st, uint64_t node);
 
 /* Fails the announced cut if it is running. `node` is the node that caused the failure, or 0. */
-void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t node, const char *format, ...)
+void shuffle_alignment_fail(struct shuffle_streams *st, uint64_t node, const char *format, ...)
         __attribute__((format(printf, 3, 4)));
 
 /* Schedules our Barrier to be repeated, because it may have been lost with our link to the node. */
-void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t node);
+void shuffle_alignment_on_link_down(struct shuffle_streams *st, uint64_t node);
 
 /* Removes a cut that has failed. This is the first step of a turn. */
-void shuffle_barriers_clear_failed(struct shuffle_streams *st);
+void shuffle_alignment_clear_failed(struct shuffle_streams *st);
 
 /* Sends the Barriers that are due, and enters WRITING if the node is aligned. */
-void shuffle_barriers_align(struct shuffle_streams *st);
+void shuffle_alignment_align(struct shuffle_streams *st);
 
 /* Enters WRITTEN if all sinks have written their part and all our Barriers are sent. */
-void shuffle_barriers_finish(struct shuffle_streams *st);
+void shuffle_alignment_finish(struct shuffle_streams *st);
 
 /* --- marks at the sinks --- */
 
 /* Fails the cut with that number. An early cut remembers the failure until it is announced. */
-void shuffle_barriers_fail_cut(
+void shuffle_alignment_fail_cut(
         struct shuffle_streams *st, uint64_t cut_id, uint64_t node, const char *text);
 
 /* Discards early cuts after `align_timeout`, and arms the next tick. */
-void shuffle_barriers_expire(struct shuffle_streams *st);
+void shuffle_alignment_expire(struct shuffle_streams *st);
 
 /* Handles the MARK of a checkpoint. */
-void shuffle_barriers_on_mark(struct shuffle_streams *st, struct shuffle_instream *in,
+void shuffle_alignment_on_mark(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_mark *mark);
 
 /* Handles a MARK for a stream that has ended here. The cut fails if records that the MARK counts
  * are lost. */
-void shuffle_barriers_on_stray_mark(
+void shuffle_alignment_on_stray_mark(
         struct shuffle_streams *st, uint64_t node, const struct shuffle_wire_mark *mark);
 
 /* Checks the end of a stream after `next` records against its mark. Returns false, and fails the
  * stream, if the mark counted more records. */
-bool shuffle_barriers_on_stream_end(
+bool shuffle_alignment_on_stream_end(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next);
 
 /* --- for the node --- */

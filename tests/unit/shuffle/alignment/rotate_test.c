@@ -2,7 +2,7 @@
 #include <time.h>
 
 #include "base/writer.h"
-#include "shuffle/barriers/rotate.h"
+#include "shuffle/alignment/rotate.h"
 #include "tests/unit/shuffle/streams_fixture.h"
 
 enum {

@@ -8,8 +8,8 @@
 #include "base/array.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
-#include "shuffle/barriers/barriers.h"
-#include "shuffle/barriers/laminar_cut.h"
+#include "shuffle/alignment/alignment.h"
+#include "shuffle/alignment/laminar_cut.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
@@ -83,7 +83,7 @@ static void add_network(struct description *desc)
 /* Adds the node to the list of blocking nodes, unless it is already listed. */
 static void add_node(struct description *desc, uint64_t node)
 {
-    uint64_t *nodes = desc->st->barriers->blockers;
+    uint64_t *nodes = desc->st->alignment->blockers;
 
     note_connection(desc, node);
     if (!array_has_u64(nodes, desc->blockers->nodes_count, node)) {
@@ -94,7 +94,7 @@ static void add_node(struct description *desc, uint64_t node)
 /* Adds the nodes whose Barrier has not arrived. */
 static void add_missing_barriers(struct description *desc)
 {
-    const struct shuffle_barriers *b = desc->st->barriers;
+    const struct shuffle_alignment *b = desc->st->alignment;
     const struct shuffle_laminar_link *link = NULL;
 
     for (size_t i = 0; i < b->remotes_count; i++) {
@@ -112,7 +112,7 @@ static void add_missing_barriers(struct description *desc)
 /* Adds our own unsent Barriers, each of which waits for a stream to that node. */
 static void add_unsent_barriers(struct description *desc)
 {
-    const struct shuffle_barriers *b = desc->st->barriers;
+    const struct shuffle_alignment *b = desc->st->alignment;
 
     for (size_t i = 0; i < b->remotes_count; i++) {
         if (b->remotes[i].is_due) {
@@ -126,7 +126,7 @@ static void add_unsent_barriers(struct description *desc)
 /* Adds the incoming streams whose MARK has not arrived. */
 static void add_missing_marks(struct description *desc)
 {
-    const struct shuffle_cut *cut = &desc->st->barriers->cut;
+    const struct shuffle_cut *cut = &desc->st->alignment->cut;
     const struct shuffle_instream *in = NULL;
 
     while ((in = shuffle_cut_next_stream(desc->st, cut, in)) != NULL) {
@@ -154,7 +154,7 @@ static void count_stream(
     if (shuffle_instream_is_uncut(in)) {
         return;
     }
-    if (in->mark.cut_id == desc->st->barriers->cut.cut_id) {
+    if (in->mark.cut_id == desc->st->alignment->cut.cut_id) {
         next = in->mark.records_before;
     } else if (in->has_end && in->state == SHUFFLE_IN_OPEN) {
         next = in->total_records;
@@ -208,7 +208,7 @@ static void add_backlog(struct description *desc, const char *stage, const struc
 
 static void add_sink(struct description *desc, const struct shuffle_sink *sink)
 {
-    const struct shuffle_cut *cut = &desc->st->barriers->cut;
+    const struct shuffle_cut *cut = &desc->st->alignment->cut;
     struct backlog backlog = {0};
 
     if (cut->phase == SHUFFLE_PHASE_WRITING && sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
@@ -235,16 +235,16 @@ static void add_sink(struct description *desc, const struct shuffle_sink *sink)
 void shuffle_streams_list_cut_blockers(
         struct shuffle_streams *st, struct shuffle_cut_blockers *blockers)
 {
-    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_cut *cut = &st->alignment->cut;
     struct description desc = {.st = st, .blockers = blockers};
 
     *blockers = (struct shuffle_cut_blockers){0};
     if (!shuffle_cut_is_running(cut)) {
         return;
     }
-    st->barriers->blockers = xrealloc(st->barriers->blockers,
-            (st->barriers->remotes_count + st->instreams_count + 1) * sizeof(uint64_t));
-    blockers->nodes = st->barriers->blockers;
+    st->alignment->blockers = xrealloc(st->alignment->blockers,
+            (st->alignment->remotes_count + st->instreams_count + 1) * sizeof(uint64_t));
+    blockers->nodes = st->alignment->blockers;
     if (cut->phase == SHUFFLE_PHASE_ALIGNING) {
         add_missing_barriers(&desc);
         add_missing_marks(&desc);
@@ -263,7 +263,7 @@ uint64_t shuffle_streams_count_parked_bytes(const struct shuffle_streams *st)
     const struct shuffle_instream *in = NULL;
     uint64_t bytes = shuffle_laminar_count_parked_bytes(st);
 
-    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
+    while ((in = shuffle_cut_next_stream(st, &st->alignment->cut, in)) != NULL) {
         if (in->park_at != UINT64_MAX) {
             bytes += in->waiting.bytes -
                      shuffle_window_bytes_before(in, in->park_at - in->delivered_records);
