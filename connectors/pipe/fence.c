@@ -135,7 +135,7 @@ static void add_foreign(void *context, const char *name)
     }
 }
 
-static int claim_file(
+static int take_file(
         const struct fence *f, struct directory *d, const char *place, const char *name)
 {
     bool is_root = strcmp(place, ".") == 0;
@@ -148,7 +148,7 @@ static int claim_file(
 }
 
 /* A file that is gone may have been renamed by an earlier pipe, so the listing is repeated. */
-int fence_claim(const struct fence *f, const char *place, bool (*matches)(struct bytes name),
+int fence_take_files(const struct fence *f, const char *place, bool (*matches)(struct bytes name),
         struct error *err)
 {
     struct directory d = f->directory;
@@ -160,7 +160,7 @@ int fence_claim(const struct fence *f, const char *place, bool (*matches)(struct
 
         rc = d.ops->list(&d, place, add_foreign, &found);
         for (size_t k = 0; rc == 0 && k < found.count; k++) {
-            rc = claim_file(f, &d, place, found.names[k]);
+            rc = take_file(f, &d, place, found.names[k]);
         }
         rc = rc == 0 && found.count > 0 ? ERR_NOT_FOUND : rc;
         free(found.names);
@@ -221,7 +221,7 @@ int fence_raise(struct fence *f, uint64_t token, struct error *err)
     (void)snprintf(f->output, sizeof(f->output), OUTPUT "-%s", f->token);
     (void)snprintf(f->scratch, sizeof(f->scratch), SCRATCH "-%s", f->token);
     rc = replace_marker(f, err);
-    rc = rc == 0 ? fence_claim(f, ".", is_unfinished, err) : rc;
+    rc = rc == 0 ? fence_take_files(f, ".", is_unfinished, err) : rc;
     (void)f->directory.ops->remove(&f->directory, f->scratch);
     return rc;
 }

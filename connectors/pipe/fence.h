@@ -43,13 +43,13 @@ int fence_raise(struct fence *f, uint64_t token, struct error *err);
 /* Returns ERR_DENIED if another pipe has taken over. Any thread may call this. */
 int fence_check(const struct fence *f, struct error *err);
 
-/* Applies the first rule to `d`, which is the pipe's directory or one of its subdirectories. After a
- * takeover, `create` and `rename` return ERR_DENIED, and `remove` finds no file. */
+/* Applies the first rule to `d`, which is the pipe's directory or one of its subdirectories. After
+ * a takeover, `create` and `rename` return ERR_DENIED, and `remove` finds no file. */
 void fence_guard(const struct fence *f, struct directory *d);
 
 /* Applies the second rule to the files in the subdirectory `place` that `matches` selects by their
  * names without a token. */
-int fence_claim(const struct fence *f, const char *place, bool (*matches)(struct bytes name),
+int fence_take_files(const struct fence *f, const char *place, bool (*matches)(struct bytes name),
         struct error *err);
 
 /* Returns a name without the dash and the token at its end, if it has them. */

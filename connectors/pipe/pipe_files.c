@@ -438,7 +438,7 @@ int pipe_files_recover(struct pipe_files *p, struct error *err)
         rc = rc == 0 ? complete_run(p, run, err) : rc;
     }
     rc = rc == 0 ? recover_lists(p, err) : rc;
-    return rc == 0 ? fence_claim(p->fence, PIPE_OUT, is_output, err) : rc;
+    return rc == 0 ? fence_take_files(p->fence, PIPE_OUT, is_output, err) : rc;
 }
 
 int pipe_files_check_stage(struct pipe_files *p, struct error *err)

@@ -68,7 +68,7 @@ bool gossip_is_part(struct bytes datagram)
 
 /* Returns the slot in which this message is being reassembled. A new message gets a free slot, or
  * evicts the least recently used message. */
-static struct gossip_reassembly *find_or_claim_slot(
+static struct gossip_reassembly *find_or_take_slot(
         struct gossip_reassembler *j, uint64_t hash, size_t count)
 {
     struct gossip_reassembly *oldest = &j->slots[0];
@@ -117,7 +117,7 @@ bool gossip_reassembler_add(
     if (r.failed || !is_valid(index, count, r.rest.size)) {
         return false;
     }
-    reassembly = find_or_claim_slot(j, hash, count);
+    reassembly = find_or_take_slot(j, hash, count);
     if (reassembly->memory == NULL) {
         reassembly->memory = malloc(GOSSIP_PARTS_MAX * GOSSIP_PART_BYTES);
     }

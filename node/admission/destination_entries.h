@@ -1,7 +1,7 @@
 /* The KV entries in which nodes gossip and store the destinations of stages.
  *
- * A claim is a replicated register: claims have a total order, and every node keeps the greatest
- * claim that it has seen. The other entries describe the programs of one node.
+ * An assignment is a replicated register: assignments have a total order, and every node keeps the
+ * greatest assignment that it has seen. The other entries describe the programs of one node.
  * docs/internals/queries.md has the formats. */
 #pragma once
 
@@ -9,9 +9,9 @@
 
 /* What the entries of the other members say about a stage. */
 struct node_remote_use {
-    enum node_workers workers; /* The workers of the claimed tables, on live nodes. */
-    bool is_needed; /* A live node objects to a release, or has not heard of the claim. */
-    bool is_at_location; /* A live node has a running worker at the claimed location. */
+    enum node_workers workers; /* The workers of the assigned tables, on live nodes. */
+    bool is_needed; /* A live node objects to a release, or has not heard of the assignment. */
+    bool is_at_location; /* A live node has a running worker at the assigned location. */
     bool was_in_use; /* A node that is dead or has left was still using the stage. */
     /* Some member, whether this node or another and whether live or dead, has noted that this
      * generation of the destination is contested. */
@@ -24,9 +24,9 @@ struct bytes node_destination_stage_of(struct bytes key);
 /* Returns true for the entries that the node must store whenever it changes them. */
 bool node_destination_is_persistent(struct bytes key);
 
-/* Returns the greatest of `own` and the claims of all other members, whether live or dead. */
-struct stage_claim node_merge_claims(
-        const struct node *n, struct bytes stage, struct stage_claim own);
+/* Returns the greatest of `own` and the assignments of all other members, whether live or dead. */
+struct stage_assignment node_merge_assignments(
+        const struct node *n, struct bytes stage, struct stage_assignment own);
 
 struct node_remote_use node_read_remote_use(const struct node *n, const struct node_destination *d);
 
@@ -35,7 +35,8 @@ struct node_remote_use node_read_remote_use(const struct node *n, const struct n
 void node_publish_observations(
         struct node *n, const struct node_destination *d, bool is_contested, uint64_t location);
 
-/* Updates this node's other entries for one stage. `workers` and `is_needed` describe local programs. */
+/* Updates this node's other entries for one stage. `workers` and `is_needed` describe local
+ * programs. */
 void node_publish_destination(struct node *n, const struct node_destination *d,
         enum node_workers workers, bool is_needed);
 
@@ -45,8 +46,8 @@ void node_publish_expectation(struct node *n, const struct node_destination *d);
 /* Deletes the entries of a released destination that leaves the table. */
 void node_withdraw_destination(struct node *n, const struct node_destination *d);
 
-/* Sets the claim and `expects_workers` to what an earlier run has stored. `listed` is the stage's
- * item in NODE_DESTINATIONS_KEY without the name, and may be empty. */
+/* Sets the assignment and `expects_workers` to what an earlier run has stored. `listed` is the
+ * stage's item in NODE_DESTINATIONS_KEY without the name, and may be empty. */
 void node_load_destination(const struct node *n, struct node_destination *d, struct bytes listed);
 
 /* The last commit that a stage's PostgreSQL workers have stored, by which a worker that starts

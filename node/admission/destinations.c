@@ -11,7 +11,8 @@
 #include "node/core/cluster/member_view.h"
 #include "shuffle/sources_sinks/sink.h"
 
-/* The epoch of a claim that a node has made while it was cut off. Any other claim is older. */
+/* The epoch of an assignment that a node has made while it was cut off. Any other assignment is
+ * older. */
 #define EPOCH_UNKNOWN UINT64_MAX
 
 enum {
@@ -27,8 +28,8 @@ struct local_use {
     enum node_workers workers;
     bool has_others; /* The stage has a source, or a sink that is kept out. */
     bool has_rival; /* A sink of another kind or location is kept out. */
-    uint64_t location; /* The location of a running worker, preferably the claimed one, or 0. */
-    uint64_t new_tables; /* Other tables at the claimed location, whose worker waits, or 0. */
+    uint64_t location; /* The location of a running worker, preferably the assigned one, or 0. */
+    uint64_t new_tables; /* Other tables at the assigned location, whose worker waits, or 0. */
 };
 
 /* --- the table --- */
@@ -49,7 +50,7 @@ const struct node_destination *node_find_destination(const struct node *n, struc
 static struct node_destination *reuse_released(struct node *n)
 {
     for (size_t i = 0; i < n->destinations.count; i++) {
-        if (!n->destinations.items[i].claim.is_held) {
+        if (!n->destinations.items[i].assignment.is_held) {
             node_withdraw_destination(n, &n->destinations.items[i]);
             return &n->destinations.items[i];
         }
@@ -81,10 +82,11 @@ static struct node_destination *destination_of(struct node *n, struct bytes stag
 
 /* --- local programs --- */
 
-static bool admits(const struct stage_claim *claim, const struct local_program *program)
+static bool admits(const struct stage_assignment *assignment, const struct local_program *program)
 {
-    return program->is_source || !claim->is_held ||
-           (program->may_use_database && node_may_be_same_tables(claim->tables, program->tables));
+    return program->is_source || !assignment->is_held ||
+           (program->may_use_database &&
+                   node_may_be_same_tables(assignment->tables, program->tables));
 }
 
 static bool is_attached(const struct node *n, uint32_t client)
@@ -100,7 +102,7 @@ static void evict_other_sinks(struct node *n, const struct node_destination *d)
         const struct local_program *program = &n->local.clients[client].program;
 
         if (strcmp(program->stage, d->stage) == 0 && is_attached(n, client) &&
-                !admits(&d->claim, program)) {
+                !admits(&d->assignment, program)) {
             node_log(n, LOG_WARN,
                     "detaching a sink of stage %s that is not one of its PostgreSQL workers",
                     d->stage);
@@ -124,45 +126,46 @@ static struct local_use read_local_use(const struct node *n, const struct node_d
         if (strcmp(program->stage, d->stage) != 0) {
             continue;
         }
-        if (program->tables != 0 && program->tables == d->claim.tables) {
+        if (program->tables != 0 && program->tables == d->assignment.tables) {
             use.workers = NODE_WORKERS_RUNNING;
             if (program->location != 0 &&
-                    (use.location == 0 || use.location != d->claim.location)) {
+                    (use.location == 0 || use.location != d->assignment.location)) {
                 use.location = program->location;
             }
-        } else if (program->location != 0 && program->location == d->claim.location) {
+        } else if (program->location != 0 && program->location == d->assignment.location) {
             use.new_tables = program->tables;
         } else {
-            use.has_rival |= !admits(&d->claim, program);
+            use.has_rival |= !admits(&d->assignment, program);
         }
-        use.has_others |= program->is_source || !admits(&d->claim, program);
+        use.has_others |= program->is_source || !admits(&d->assignment, program);
     }
-    use.workers = MAX(use.workers, node_workers_state(n, d->stage, d->claim.tables));
+    use.workers = MAX(use.workers, node_workers_state(n, d->stage, d->assignment.tables));
     return use;
 }
 
 /* --- changes --- */
 
-static void adopt(struct node *n, struct node_destination *d, struct stage_claim claim)
+static void adopt(struct node *n, struct node_destination *d, struct stage_assignment assignment)
 {
-    struct stage_claim former = d->claim;
-    bool has_same_holder = claim.is_held == former.is_held && claim.tables == former.tables;
+    struct stage_assignment former = d->assignment;
+    bool has_same_holder =
+            assignment.is_held == former.is_held && assignment.tables == former.tables;
 
-    d->claim = claim;
-    if (claim.generation == former.generation && has_same_holder) {
+    d->assignment = assignment;
+    if (assignment.generation == former.generation && has_same_holder) {
         return;
     }
-    if (former.is_held && claim.generation > former.generation) {
+    if (former.is_held && assignment.generation > former.generation) {
         const char *change = "no longer belongs to its PostgreSQL tables";
 
-        if (claim.is_held) {
+        if (assignment.is_held) {
             change = has_same_holder ? "has followed its PostgreSQL tables to another address"
                                      : "now belongs to new PostgreSQL tables";
         }
         node_log(n, LOG_INFO, "stage %s %s (generation %" PRIu64 ")", d->stage, change,
-                claim.generation);
+                assignment.generation);
     }
-    d->expects_workers = claim.is_held || (d->expects_workers && claim.tables != 0);
+    d->expects_workers = assignment.is_held || (d->expects_workers && assignment.tables != 0);
     d->remains = NODE_REMAINS_UNKNOWN;
     d->seen_ms = n->now_ms;
     d->planned.generation = 0;
@@ -197,23 +200,24 @@ static void plan_change(struct node *n, struct node_destination *d, const struct
                      !remote->is_contested;
 
     if (d->planned.generation == 0 && (local->new_tables != 0 || is_unused)) {
-        d->planned = (struct stage_claim){.generation = d->claim.generation + 1,
+        d->planned = (struct stage_assignment){.generation = d->assignment.generation + 1,
                 .is_held = local->new_tables != 0,
-                .tables = local->new_tables != 0 ? local->new_tables : d->claim.tables,
-                .location = d->claim.location,
+                .tables = local->new_tables != 0 ? local->new_tables : d->assignment.tables,
+                .location = d->assignment.location,
                 .epoch = commit_head(&n->commit) + 1};
     }
 }
 
-/* Plans the next generation of a stage whose workers have all left the claimed location. Workers may
- * reach one database under several names, so the location stays while any worker uses it. */
+/* Plans the next generation of a stage whose workers have all left the assigned location. Workers
+ * may reach one database under several names, so the location stays while any worker uses it. */
 static void plan_move(struct node *n, struct node_destination *d, const struct local_use *local,
         const struct node_remote_use *remote)
 {
-    if (local->location == 0 || local->location == d->claim.location || remote->is_at_location) {
+    if (local->location == 0 || local->location == d->assignment.location ||
+            remote->is_at_location) {
         d->planned.generation = 0;
     } else if (d->planned.generation == 0 || d->planned.location != local->location) {
-        d->planned = d->claim;
+        d->planned = d->assignment;
         d->planned.generation++;
         d->planned.location = local->location;
         d->planned.epoch = commit_head(&n->commit) + 1;
@@ -240,17 +244,19 @@ static void update(struct node *n, struct node_destination *d)
     struct local_use local;
     struct node_remote_use remote;
 
-    adopt(n, d, node_merge_claims(n, bytes_text(d->stage), d->claim));
+    adopt(n, d, node_merge_assignments(n, bytes_text(d->stage), d->assignment));
     local = read_local_use(n, d);
     remote = node_read_remote_use(n, d);
     remote.is_contested |= local.has_rival;
     update_remains(n, d, &local, &remote);
-    d->has_workers = d->claim.is_held && MAX(local.workers, remote.workers) >= NODE_WORKERS_RUNNING;
+    d->has_workers =
+            d->assignment.is_held && MAX(local.workers, remote.workers) >= NODE_WORKERS_RUNNING;
     if (d->has_workers) {
         d->seen_ms = n->now_ms;
-        d->claim.location = d->claim.location != 0 ? d->claim.location : local.location;
+        d->assignment.location =
+                d->assignment.location != 0 ? d->assignment.location : local.location;
     }
-    if (!d->claim.is_held || is_cut_off(n)) {
+    if (!d->assignment.is_held || is_cut_off(n)) {
         d->planned.generation = 0;
     } else if (d->has_workers) {
         plan_move(n, d, &local, &remote);
@@ -258,8 +264,8 @@ static void update(struct node *n, struct node_destination *d)
         plan_change(n, d, &local, &remote);
     }
     confirm_change(n, d);
-    if (d->claim.epoch == EPOCH_UNKNOWN && !is_cut_off(n)) {
-        d->claim.epoch = commit_head(&n->commit);
+    if (d->assignment.epoch == EPOCH_UNKNOWN && !is_cut_off(n)) {
+        d->assignment.epoch = commit_head(&n->commit);
     }
     d->has_reporting_worker = MAX(local.workers, remote.workers) == NODE_WORKERS_REPORTING;
     evict_other_sinks(n, d);
@@ -276,9 +282,9 @@ static void acquire(struct node *n, struct bytes stage, uint64_t tables)
                        commit_find_partitions(&n->commit, stage) == NULL;
     struct node_destination *d = is_possible ? destination_of(n, stage) : NULL;
 
-    if (d != NULL && (!d->claim.is_held || (d->claim.tables == 0 && tables != 0))) {
+    if (d != NULL && (!d->assignment.is_held || (d->assignment.tables == 0 && tables != 0))) {
         adopt(n, d,
-                (struct stage_claim){.generation = d->claim.generation,
+                (struct stage_assignment){.generation = d->assignment.generation,
                         .is_held = true,
                         .tables = tables,
                         .epoch = EPOCH_UNKNOWN});
@@ -314,7 +320,7 @@ bool node_admit_program(struct node *n, uint32_t client, const struct shuffle_wi
     if (program->tables != 0) {
         acquire(n, attach->stage, program->tables); /* The update may have released the stage. */
     }
-    program->is_kept_out = !admits(&d->claim, program);
+    program->is_kept_out = !admits(&d->assignment, program);
     name = attach->stage.size <= QUOTED_STAGE_MAX ? d->stage : "STAGE";
     if (d->planned.generation != 0 && !d->has_workers) {
         (void)shuffle_reason_set(why, SHUFFLE_WAIT_NODE_NOT_READY, 0,
@@ -347,7 +353,7 @@ void node_destinations_read_report(struct node *n, const struct request *r)
     struct node_destination *d = report->is_final ? find(n, r->key) : NULL;
 
     if (d != NULL && request_report_kind_is_database(report->kind) &&
-            row_known_or_zero(report->destination) == d->claim.tables &&
+            row_known_or_zero(report->destination) == d->assignment.tables &&
             report->progress.batches == 0 &&
             row_known_or_zero(report->progress.failed_records) == 0) {
         d->remains = NODE_REMAINS_NONE;
@@ -382,7 +388,7 @@ static void update_all(struct node *n)
         struct node_destination *d = &n->destinations.items[i];
 
         node_publish_last_commit(n, d);
-        if (d->claim.is_held) {
+        if (d->assignment.is_held) {
             update(n, d);
         } else if (d->expects_workers && node_stage_has_sink(n, d->stage)) {
             d->expects_workers = false;
@@ -409,9 +415,11 @@ bool node_check_destinations(struct node *n)
 /* A full table gives up no released stage for another, or nodes would exchange them for ever. */
 static bool is_worth_adding(const struct node *n, struct bytes stage)
 {
-    struct stage_claim claim = node_merge_claims(n, stage, (struct stage_claim){.is_held = false});
+    struct stage_assignment assignment =
+            node_merge_assignments(n, stage, (struct stage_assignment){.is_held = false});
 
-    return claim.is_held || (claim.generation > 0 && n->destinations.count < NODE_REPORTS_MAX);
+    return assignment.is_held ||
+           (assignment.generation > 0 && n->destinations.count < NODE_REPORTS_MAX);
 }
 
 void node_destinations_read_entry(struct node *n, const struct kv_entry *entry)
@@ -448,7 +456,7 @@ void node_forget_destination(struct node *n, struct bytes stage)
     }
     node_forget_last_commit(n, d);
     if (d->expects_workers) {
-        adopt(n, d, (struct stage_claim){.generation = d->claim.generation + 1});
+        adopt(n, d, (struct stage_assignment){.generation = d->assignment.generation + 1});
         update(n, d);
     }
 }

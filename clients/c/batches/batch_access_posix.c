@@ -189,7 +189,7 @@ static int lock_directory(struct batch_sink *s)
     uint64_t deadline_ms = client_now_ms() + LOCK_MS;
     int rc;
 
-    while ((rc = sink_dir_claim(&s->dir, &s->error)) == SINK_HELD) {
+    while ((rc = sink_dir_acquire(&s->dir, &s->error)) == SINK_HELD) {
         if (is_standby) {
             stand_by(s);
         } else if (client_remaining_ms(deadline_ms) == 0) {
@@ -487,7 +487,7 @@ void batch_access_report_failure(struct batch_sink *s)
     } else if (s->holds_lock) {
         status_report_refusal(&s->reporter, s->error.text);
     }
-    if (s->dir.is_claimed && (l->has_held_partition || l->has_lost_history) && !hand_out_rest(s)) {
+    if (s->dir.is_acquired && (l->has_held_partition || l->has_lost_history) && !hand_out_rest(s)) {
         (void)error_set(&reason, 0,
                 "%.340s; batches remain in the directory: to receive them, start this program "
                 "again while its node is up and no other worker holds the partition",

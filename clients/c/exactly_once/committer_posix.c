@@ -419,7 +419,7 @@ void committer_give_up_directory(struct committer *c)
     struct sink_dir *dir = c->own_files->dir;
 
     status_reporter_pause(c->reporter);
-    committer_abandon_claim(c);
+    committer_release_directory(c);
     sink_dir_give_up(dir);
     c->run = (struct run_file){.dir = dir, .marker = {.fd = -1}};
 }
@@ -435,9 +435,9 @@ void committer_abandon_directory(struct committer *c)
     sink_dir_remove_lock(c->own_files->dir);
 }
 
-void committer_abandon_claim(struct committer *c)
+void committer_release_directory(struct committer *c)
 {
-    if (!c->lifecycle.has_held_partition && sink_dir_unclaim_unused(c->own_files->dir)) {
+    if (!c->lifecycle.has_held_partition && sink_dir_release_unused(c->own_files->dir)) {
         committer_abandon_directory(c);
     }
 }

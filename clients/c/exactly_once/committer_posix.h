@@ -105,7 +105,7 @@ void committer_give_up_directory(struct committer *c);
 
 /* Call this when the sink stops. If it never obtained its partition, this removes its markers from
  * an otherwise unused directory, so that a corrected command can use the directory. */
-void committer_abandon_claim(struct committer *c);
+void committer_release_directory(struct committer *c);
 
 /* Does the same for the locked directory of a rejected sink without a partition. */
 void committer_abandon_directory(struct committer *c);

@@ -16,8 +16,8 @@ enum {
 static const uint64_t GENERATION_MAX = UINT64_C(1) << 48;
 
 /* Returns true if the member ran from this node's data directory, or from the disk of which this
- * node has a clone. That includes all generations before the latest one, provided that the latest one
- * had finished joining, and had thus found them to be gone. */
+ * node has a clone. That includes all generations before the latest one, provided that the latest
+ * one had finished joining, and had thus found them to be gone. */
 static bool is_earlier_run(const struct node *n, const struct gossip_member *m)
 {
     uint64_t previous = n->options.previous_generation;
@@ -49,7 +49,7 @@ static bool has_ended(const struct node *n, const struct gossip_member *m)
  *
  * An earlier generation at our own address never makes a joining node exit, because its last
  * heartbeats can arrive at any time. If it is a duplicate after all, the active node reports it. */
-static enum node_claim claim_of(const struct node *n, const struct gossip_member *m)
+static enum node_conflict conflict_with(const struct node *n, const struct gossip_member *m)
 {
     const struct gossip_id *self = &n->gossip.self->id;
     uint64_t interval_ms = n->options.gossip.interval_ms;
@@ -61,31 +61,31 @@ static enum node_claim claim_of(const struct node *n, const struct gossip_member
                                   : m->added_ms + NEW_INTERVALS * interval_ms;
 
     if (m->is_live && m->phi.last_heartbeat_ms >= judged_ms) {
-        return is_predecessor && n->state == NODE_JOINING ? NODE_CLAIM_NONE : NODE_CLAIM_LIVE;
+        return is_predecessor && n->state == NODE_JOINING ? NODE_CONFLICT_NONE : NODE_CONFLICT_LIVE;
     }
     if (is_predecessor || has_ended(n, m) || (!is_above && gossip_member_has_left(m))) {
-        return NODE_CLAIM_NONE;
+        return NODE_CONFLICT_NONE;
     }
     if (n->now_ms < decided_ms) {
-        return NODE_CLAIM_UNDECIDED;
+        return NODE_CONFLICT_UNDECIDED;
     }
     return is_above && (n->state == NODE_JOINING || !gossip_member_is_unconfirmed(m))
-                   ? NODE_CLAIM_GENERATION
-                   : NODE_CLAIM_NONE;
+                   ? NODE_CONFLICT_GENERATION
+                   : NODE_CONFLICT_NONE;
 }
 
-enum node_claim node_find_claim(const struct node *n, const struct gossip_member **claimant)
+enum node_conflict node_find_conflict(const struct node *n, const struct gossip_member **rival)
 {
     const struct gossip_member *self = n->gossip.self;
-    enum node_claim strongest = NODE_CLAIM_NONE;
+    enum node_conflict strongest = NODE_CONFLICT_NONE;
 
     for (size_t i = n->gossip.members.count; i-- > 0;) {
         const struct gossip_member *m = n->gossip.members.list[i];
 
         if (m != self && bytes_equal(m->id.node_id, self->id.node_id) &&
-                claim_of(n, m) > strongest) {
-            strongest = claim_of(n, m);
-            *claimant = m;
+                conflict_with(n, m) > strongest) {
+            strongest = conflict_with(n, m);
+            *rival = m;
         }
     }
     return strongest;
@@ -93,7 +93,7 @@ enum node_claim node_find_claim(const struct node *n, const struct gossip_member
 
 bool node_id_is_uncontested(const struct node *n)
 {
-    const struct gossip_member *claimant;
+    const struct gossip_member *rival;
 
-    return node_find_claim(n, &claimant) == NODE_CLAIM_NONE;
+    return node_find_conflict(n, &rival) == NODE_CONFLICT_NONE;
 }

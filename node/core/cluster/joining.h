@@ -6,7 +6,8 @@
  * which means that it knows of nobody who is missing:
  *
  * - Every name of a seed has been resolved.
- * - Every seed and every member has confirmed that it is in sync with this node (gossip/early_rounds.h).
+ * - Every seed and every member has confirmed that it is in sync with this node
+ * (gossip/early_rounds.h).
  *   Exceptions are members that have left, and the former addresses of nodes that have moved.
  * - At least `checkpoint.expect` nodes are live, and so are all voters that this node has stored.
  *
@@ -35,7 +36,7 @@ enum {
 };
 
 /* Returns true if the node may advertise itself. That is the case if it has no seeds, or if no
- * member has answered in time. Otherwise no other member may claim its id, and either a member must
+ * member has answered in time. Otherwise no other member may use its id, and either a member must
  * have answered, or all seeds must have answered that they know no member yet. */
 bool node_may_announce(const struct node *n);
 

@@ -47,7 +47,7 @@
 
 /* Entries about a stage's *destination*, which is the set of PostgreSQL tables that its workers
  * write to (node/admission/destination_entries.h). */
-#define NODE_CLAIM_PREFIX "weft:tables:"
+#define NODE_ASSIGNMENT_PREFIX "weft:tables:"
 #define NODE_WORKERS_PREFIX "weft:destination:"
 #define NODE_NEEDS_PREFIX "weft:needs:"
 #define NODE_LOCATION_PREFIX "weft:location:"

@@ -539,7 +539,7 @@ static bool find_fault(const struct node *n, struct error *reason)
         (void)error_set(reason, 0, "still looking for the cluster");
     } else if (n->state != NODE_ACTIVE) {
         (void)error_set(reason, 0, "leaving");
-    } else if (node_find_claim(n, &duplicate) == NODE_CLAIM_LIVE) {
+    } else if (node_find_conflict(n, &duplicate) == NODE_CONFLICT_LIVE) {
         (void)error_set(reason, 0, "the node at %s has the same node.id as this node",
                 addr_format(&duplicate->id.addr, text));
     } else if (n->checkpoint.is_fenced) {

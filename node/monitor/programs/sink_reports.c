@@ -390,8 +390,8 @@ void node_drop_outdated_reports(struct node *n)
     for (size_t i = 0; i < n->destinations.count; i++) {
         const struct node_destination *d = &n->destinations.items[i];
 
-        if (d->claim.is_held && d->has_reporting_worker) {
-            supersede_reports(n, bytes_text(d->stage), d->claim.tables, NODE_REPORT_STALE_MS);
+        if (d->assignment.is_held && d->has_reporting_worker) {
+            supersede_reports(n, bytes_text(d->stage), d->assignment.tables, NODE_REPORT_STALE_MS);
         }
     }
     node_programs_expire(n, &n->programs.sinks, is_current);

@@ -185,7 +185,7 @@ static void add_stages_without_workers(struct monitor_view *view, const struct n
         const struct node_destination *d = &n->destinations.items[i];
         struct monitor_stage *stage;
 
-        if (d->claim.is_held && !d->has_workers &&
+        if (d->assignment.is_held && !d->has_workers &&
                 n->now_ms >= d->seen_ms + MONITOR_COMMIT_WAIT_MS &&
                 (stage = monitor_view_stage(view, bytes_text(d->stage))) != NULL) {
             stage->is_exactly_once = true;
@@ -231,7 +231,7 @@ void monitor_complete(struct monitor_view *view, const struct node *n)
 
         stage->has_database |= d != NULL;
         if (stage->has_database) {
-            monitor_view_add_database(stage, d != NULL ? d->claim.tables : 0);
+            monitor_view_add_database(stage, d != NULL ? d->assignment.tables : 0);
         }
         if (stage->nodes_count > 0) {
             qsort(stage->nodes, stage->nodes_count, sizeof(stage->nodes[0]), sort_compare_id);

@@ -57,7 +57,7 @@ CLUSTER_TEST(a_mark_of_an_ended_stream_fails_its_cut, 2)
     cluster_spread(50);
     a = cluster_propose(NULL);
     forge_mark(a, 777, 0); /* it counts no record */
-    assert_int_equal(cluster_streams(2)->barriers->early_count, 0);
+    assert_int_equal(cluster_streams(2)->alignment->early_count, 0);
     forge_mark(a, 777, 5);
     cluster_prepare(a, 2);
     expect_failed_cut(a, 2, 1, "node 1 sent a barrier for a source that had already ended here");

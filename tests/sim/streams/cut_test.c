@@ -363,7 +363,7 @@ CLUSTER_TEST(the_latest_early_mark_is_kept_until_prepare, 2)
         cluster_run(50);
         assert_int_equal(stream_at(2)->mark.cut_id, a->checkpoint);
     }
-    assert_int_equal(cluster_streams(2)->barriers->discarded, 2);
+    assert_int_equal(cluster_streams(2)->alignment->discarded, 2);
     cluster_prepare(a, 2);
     expect_exact_cut(a, 100);
 }
@@ -417,7 +417,7 @@ CLUSTER_TEST(a_peer_that_invents_cuts_displaces_only_its_own, 3)
 
         shuffle_streams_on_barrier(cluster_streams(2), cluster_now_ms(2), 1000, 3, true, &barrier);
     }
-    assert_int_equal(cluster_streams(2)->barriers->early_count, 2);
+    assert_int_equal(cluster_streams(2)->alignment->early_count, 2);
     cluster_prepare(a, 2);
     cluster_prepare(a, 3);
     expect_exact_cut(a, 100);
@@ -434,7 +434,7 @@ CLUSTER_TEST(early_cuts_are_discarded_after_align_timeout, 2)
     assert_true(shuffle_streams_count_parked_bytes(cluster_streams(2)) > 0);
     cluster_run(1000);
     assert_int_equal(shuffle_streams_count_parked_bytes(cluster_streams(2)), 0);
-    assert_int_equal(cluster_streams(2)->barriers->discarded, 1);
+    assert_int_equal(cluster_streams(2)->alignment->discarded, 1);
 }
 
 CLUSTER_TEST(marks_of_a_finished_cut_are_ignored, 2)
@@ -447,7 +447,7 @@ CLUSTER_TEST(marks_of_a_finished_cut_are_ignored, 2)
     cluster_prepare(a, 1);
     cluster_run(100);
     assert_int_equal(shuffle_streams_count_parked_bytes(cluster_streams(2)), 0);
-    assert_int_equal(cluster_streams(2)->barriers->early_count, 0);
+    assert_int_equal(cluster_streams(2)->alignment->early_count, 0);
 }
 
 CLUSTER_TEST(an_outcome_releases_parked_records, 2)

@@ -115,7 +115,7 @@ static int publish_segment(
     bool is_private = d->dir->suffix == NULL;
     int rc;
 
-    if (is_private || d->dir->is_claimed) {
+    if (is_private || d->dir->is_acquired) {
         sink_dir_note_latest(d->dir, &step->file);
     }
     rc = sink_dir_publish(d->dir, &d->marked, step->to, err);

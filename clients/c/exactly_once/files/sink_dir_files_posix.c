@@ -245,7 +245,7 @@ static int rotate(struct sink_dir *dir, struct error *err)
     dir->fd = -1;
     dir->hidden_fd = -1;
     rc = sink_dir_open(dir, &cause);
-    /* The new directory is checked, and claimed like its predecessor. */
+    /* The new directory is checked, and acquired like its predecessor. */
     rc = rc == 0 ? sink_dir_check_partition(dir, &cause) : rc;
     rc = rc == 0 ? sink_dir_restore_partition(dir, &cause) : rc;
     rc = rc == 0 ? move_unfinished(dir, &old, &cause) : rc;
@@ -253,7 +253,7 @@ static int rotate(struct sink_dir *dir, struct error *err)
         note_rotation(dir, old.fd);
     } else {
         (void)fail_rotation(old.fd, &cause, err);
-        dir->is_claimed = false;
+        dir->is_acquired = false;
         sink_dir_close(dir);
     }
     sink_dir_close_directories(&old);

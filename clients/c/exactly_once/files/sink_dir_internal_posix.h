@@ -65,5 +65,5 @@ const char *sink_dir_name_attribute(const struct sink_dir *dir, char name[static
 /* Reads that attribute. Returns false if there is none. */
 bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *marker);
 
-/* Recreates the lock and the markers of a claimed partition in a replaced subdirectory. */
+/* Recreates the lock and the markers of a acquired partition in a replaced subdirectory. */
 int sink_dir_restore_partition(struct sink_dir *dir, struct error *err);

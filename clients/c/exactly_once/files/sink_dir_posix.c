@@ -273,7 +273,7 @@ bool sink_dir_must_follow(const struct sink_dir *dir)
             return true;
         }
     }
-    return dir->is_claimed;
+    return dir->is_acquired;
 }
 
 /* A published file must be durable under its new name before its old name is durably gone. */
@@ -472,7 +472,7 @@ static int reopen(struct sink_dir *dir, struct error *err)
 
 /* A directory of another partition is rejected without waiting for its lock. Once the lock is held,
  * the check is repeated, because the previous holder may have marked the directory meanwhile. */
-int sink_dir_claim(struct sink_dir *dir, struct error *err)
+int sink_dir_acquire(struct sink_dir *dir, struct error *err)
 {
     int rc = dir->is_awaited ? 0 : sink_dir_check_partition(dir, err);
 
@@ -490,15 +490,15 @@ int sink_dir_claim(struct sink_dir *dir, struct error *err)
     rc = sink_dir_check_partition(dir, err);
     if (rc == 0 && dir->partition.count != 0) {
         rc = create_marker(dir, err);
-        dir->is_claimed = rc == 0;
+        dir->is_acquired = rc == 0;
     }
     return rc != 0 ? rc : SINK_LOCKED;
 }
 
 bool sink_dir_keeps_lock(struct sink_dir *dir)
 {
-    dir->is_claimed = try_lock(dir, NULL) == SINK_LOCKED;
-    return dir->is_claimed;
+    dir->is_acquired = try_lock(dir, NULL) == SINK_LOCKED;
+    return dir->is_acquired;
 }
 
 /* The tracked files are closed first, so that the next holder finds them unlocked. */
@@ -509,7 +509,7 @@ void sink_dir_give_up(struct sink_dir *dir)
     }
     directory_unlock(&dir->lock_fd);
     sink_dir_close(dir);
-    dir->is_claimed = false;
+    dir->is_acquired = false;
     dir->latest = (struct commit_file){.epoch = 0};
 }
 
@@ -517,7 +517,7 @@ int sink_dir_restore_partition(struct sink_dir *dir, struct error *err)
 {
     int rc;
 
-    if (!dir->is_claimed) {
+    if (!dir->is_acquired) {
         return 0;
     }
     rc = try_lock(dir, err);
@@ -541,14 +541,14 @@ bool sink_dir_is_unused(const struct sink_dir *dir)
     return survey_directory(dir, &survey, NULL) == 0 && !survey.has_commits;
 }
 
-bool sink_dir_unclaim_unused(struct sink_dir *dir)
+bool sink_dir_release_unused(struct sink_dir *dir)
 {
     char name[COMMIT_NAME_BYTES];
 
-    if (!dir->is_claimed || !sink_dir_is_unused(dir)) {
+    if (!dir->is_acquired || !sink_dir_is_unused(dir)) {
         return false;
     }
-    dir->is_claimed = false;
+    dir->is_acquired = false;
     return unlinkat(work_directory(dir), name_marker(dir, dir->partition, name), 0) == 0;
 }
 

@@ -65,9 +65,9 @@ struct sink_dir {
     /* The highest epoch of the committed files, or of removed batches, when it was opened. */
     uint64_t highest_epoch;
     bool needs_sync; /* `fd` has a committed file whose name is not durable yet. */
-    struct commit_partition partition; /* The caller sets it before sink_dir_claim. */
-    bool is_awaited; /* The latest sink_dir_claim found the directory locked. */
-    bool is_claimed; /* This process has locked the directory and marked it for `partition`. */
+    struct commit_partition partition; /* The caller sets it before sink_dir_acquire. */
+    bool is_awaited; /* The latest sink_dir_acquire found the directory locked. */
+    bool is_acquired; /* This process has locked the directory and marked it for `partition`. */
     struct commit_file latest; /* The highest marker of a commit that was read or written. */
     /* The files that move along when the directory is rotated. */
     struct sink_file *tracked[SINK_DIR_TRACKED_MAX];
@@ -161,9 +161,9 @@ int sink_dir_check_partition(const struct sink_dir *dir, struct error *err);
 /* Checks the open directory, locks it, and marks it for the sink's partition, if there is one. An
  * output directory without a partition is not locked, because several sinks may share it. Returns
  * SINK_LOCKED, an error, or SINK_HELD, after which the caller may try again. */
-int sink_dir_claim(struct sink_dir *dir, struct error *err);
+int sink_dir_acquire(struct sink_dir *dir, struct error *err);
 
-/* Returns false if a file server has given the lock of a claimed directory to another process. */
+/* Returns false if a file server has given the lock of a acquired directory to another process. */
 bool sink_dir_keeps_lock(struct sink_dir *dir);
 
 /* Unlocks and closes the directory and the tracked files. It may then be opened again. */
@@ -173,7 +173,7 @@ void sink_dir_give_up(struct sink_dir *dir);
 bool sink_dir_is_unused(const struct sink_dir *dir);
 
 /* Removes the partition's marker and returns true, unless the directory has received commits. */
-bool sink_dir_unclaim_unused(struct sink_dir *dir);
+bool sink_dir_release_unused(struct sink_dir *dir);
 
 /* Removes the lock file of an unused directory. The directory must not be changed again. */
 void sink_dir_remove_lock(const struct sink_dir *dir);
