@@ -12,7 +12,8 @@ from collections.abc import Sequence
 
 from support import ROOT
 
-FOLDERS = ("connectors/formats", "connectors/input", "connectors/spool", "connectors/send")
+FOLDERS = ("base/text", "connectors/formats", "connectors/input", "connectors/spool",
+           "connectors/send")
 CALL = re.compile(r'error_set\(\s*err,\s*ERR_\w+,\s*((?:"(?:[^"\\]|\\.)*"\s*)+)')
 DIRECTIVE = re.compile(r"%[-.*\d]*[hlz]*[a-z]?|\\.")
 PHRASE_MIN = 16  # A shorter phrase could also be a part of a notice.
