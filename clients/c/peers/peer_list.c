@@ -12,43 +12,37 @@ void peer_list_close(struct peer_list *list)
     free(list->sinks);
 }
 
-static size_t find_departed(const struct peer_list *list, uint64_t node)
+static const struct shuffle_sink_id *find_departed(const struct peer_list *list, uint64_t node)
 {
-    size_t at = 0;
-
-    while (at < list->departed_count && list->departed[at].node != node) {
-        at++;
-    }
-    return at;
+    return array_find_id(list->departed, list->departed_count, sizeof(*list->departed), node);
 }
 
 bool peer_list_has_departed(const struct peer_list *list, uint64_t node)
 {
-    return find_departed(list, node) < list->departed_count;
+    return find_departed(list, node) != NULL;
 }
 
-static void forget_departure(struct peer_list *list, size_t at)
+static void forget_departure(struct peer_list *list, const struct shuffle_sink_id *id)
 {
-    if (at < list->departed_count) {
-        array_remove(list->departed, &list->departed_count, at, 1, sizeof(*list->departed));
+    if (id != NULL) {
+        array_remove(list->departed, &list->departed_count, (size_t)(id - list->departed), 1,
+                sizeof(*id));
     }
 }
 
 void peer_list_on_message(struct peer_list *list, const struct shuffle_wire_sender *sender)
 {
-    size_t at = find_departed(list, sender->node);
-    const struct shuffle_sink_id *id = list->departed + at;
+    const struct shuffle_sink_id *id = find_departed(list, sender->node);
 
-    if (at < list->departed_count &&
-            sender->incarnation != shuffle_incarnation(id->generation, id->number)) {
-        forget_departure(list, at);
+    if (id != NULL && sender->incarnation != shuffle_incarnation(id->generation, id->number)) {
+        forget_departure(list, id);
     }
 }
 
 static void note_departure(struct peer_list *list, struct shuffle_sink_id id)
 {
     if (list->departed_count == PEER_DEPARTED_MAX) {
-        forget_departure(list, 0);
+        forget_departure(list, &list->departed[0]);
     }
     list->departed[list->departed_count++] = id;
 }

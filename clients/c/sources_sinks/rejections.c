@@ -1,23 +1,16 @@
 #include "clients/c/sources_sinks/rejections.h"
 
-#include <string.h>
-
+#include "base/array.h"
 #include "base/text/format.h"
 
 static struct rejections_sender *find(struct rejections *r, uint64_t id)
 {
-    for (size_t i = 0; i < r->sender_count; i++) {
-        if (r->senders[i].id == id) {
-            return &r->senders[i];
-        }
-    }
-    return NULL;
+    return array_find_id(r->senders, r->sender_count, sizeof(*r->senders), id);
 }
 
 static void remove_sender(struct rejections *r, struct rejections_sender *sender)
 {
-    r->sender_count--;
-    memmove(sender, sender + 1, (size_t)(&r->senders[r->sender_count] - sender) * sizeof(*sender));
+    array_remove(r->senders, &r->sender_count, (size_t)(sender - r->senders), 1, sizeof(*sender));
 }
 
 static int explain(const struct rejections *r, uint64_t count, struct error *err)
