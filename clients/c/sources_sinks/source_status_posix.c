@@ -13,10 +13,8 @@ void source_status_init(struct source_status *status, const char *stage, const c
 
 void source_status_enable(struct source_status *status, const char *socket)
 {
-    if (status != NULL) {
-        (void)snprintf(status->socket, sizeof(status->socket), "%s", socket == NULL ? "" : socket);
-        status->is_enabled = true;
-    }
+    (void)snprintf(status->socket, sizeof(status->socket), "%s", socket == NULL ? "" : socket);
+    status->is_enabled = true;
 }
 
 static void report(
@@ -36,7 +34,7 @@ static void report(
 
 void source_status_running(struct source_status *status)
 {
-    if (status != NULL && status->is_enabled && status->name[0] != '\0' && status->run == 0) {
+    if (status->is_enabled && status->name[0] != '\0' && status->run == 0) {
         status->run = client_now_ms() + 1; /* A name is not granted twice in a millisecond. */
         report(status, REQUEST_SOURCE_RUNNING, "");
     }
@@ -44,14 +42,14 @@ void source_status_running(struct source_status *status)
 
 void source_status_trouble(const struct source_status *status, bool is_loss, const char *text)
 {
-    if (status != NULL && status->is_enabled) {
+    if (status->is_enabled) {
         report(status, is_loss ? REQUEST_SOURCE_LOSING : REQUEST_SOURCE_WAITING, text);
     }
 }
 
 void source_status_end(struct source_status *status, const char *error)
 {
-    if (status == NULL || !status->is_enabled) {
+    if (!status->is_enabled) {
         return;
     }
     status->is_enabled = false;

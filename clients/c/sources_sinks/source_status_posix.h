@@ -3,9 +3,7 @@
  * docs/internals/local.md.
  *
  * Each report has its own connection, because the node does not read the socket of a paused source.
- * A report never waits, and it is not an error if there is no node.
- *
- * All functions but source_status_init do nothing if `status` is NULL. */
+ * A report never waits, and it is not an error if there is no node. */
 #pragma once
 
 #include "api/socket_path_posix.h"
