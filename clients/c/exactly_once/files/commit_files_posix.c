@@ -21,8 +21,8 @@ void commit_files_bind(struct commit_directory *d, struct sink_dir *dir)
 
 void commit_files_release(struct commit_directory *d)
 {
-    sink_dir_release(&d->current);
-    sink_dir_release(&d->marked);
+    descriptor_close(&d->current.fd);
+    descriptor_close(&d->marked.fd);
 }
 
 /* --- steps --- */
@@ -52,7 +52,7 @@ static int move_file(struct commit_directory *d, struct sink_file *from, struct 
     if (sink_dir_rename(d->dir, from, name, err) != 0) {
         return ERR_IO;
     }
-    sink_dir_release(to);
+    descriptor_close(&to->fd);
     *to = *from;
     from->fd = -1;
     return 0;
@@ -101,7 +101,7 @@ static int leave_segment(struct commit_directory *d, struct error *err)
 {
     int rc = sink_dir_restore(d->dir, &d->marked, err);
 
-    sink_dir_release(&d->marked);
+    descriptor_close(&d->marked.fd);
     return rc;
 }
 

@@ -95,10 +95,10 @@ static int move_by_copying(
     struct sink_file copy = {.fd = -1};
 
     if (store_copy(dir, file, &copy, err) != 0 || remove_original(dir, from, file, err) != 0) {
-        sink_dir_release(&copy);
+        descriptor_close(&copy.fd);
         return ERR_IO;
     }
-    sink_dir_release(file);
+    descriptor_close(&file->fd);
     file->fd = copy.fd;
     return 0;
 }
@@ -144,7 +144,7 @@ static int move_unlocked(struct sink_dir *dir, const struct sink_dir *old, struc
         rc = sink_dir_lock(old, &file, list.name, err);
         if (rc == SINK_LOCKED) {
             rc = move_to_hidden(dir, work_directory(old), &file, err);
-            sink_dir_release(&file);
+            descriptor_close(&file.fd);
         }
     }
     return sink_dir_end_list(old, &list, rc < 0 ? rc : 0, err);
@@ -338,7 +338,7 @@ int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct e
     if (unlinkat(work_directory(dir), file->name, 0) != 0 && !is_missing(errno)) {
         return sink_dir_fail_file(dir, "remove", file, err);
     }
-    sink_dir_release(file);
+    descriptor_close(&file->fd);
     return 0;
 }
 
@@ -371,7 +371,7 @@ void sink_dir_store_sources(struct sink_dir *dir, struct bytes text)
         (void)sink_dir_remove(dir, &file, NULL);
         sink_dir_remove_sources(dir);
     }
-    sink_dir_release(&file);
+    descriptor_close(&file.fd);
 }
 
 void sink_dir_remove_sources(const struct sink_dir *dir)
@@ -473,7 +473,7 @@ int sink_dir_publish(
         /* The name contains stage, epoch and node, so no other process creates it. */
         if (descriptor_rename_exclusive(work_directory(dir), file->name, dir->fd, full_name)) {
             dir->needs_sync = true;
-            sink_dir_release(file);
+            descriptor_close(&file->fd);
             return 0;
         }
         if (!is_missing(errno)) {

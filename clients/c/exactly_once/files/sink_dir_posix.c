@@ -260,7 +260,7 @@ void sink_dir_close_directories(struct sink_dir *dir)
 void sink_dir_close(struct sink_dir *dir)
 {
     for (size_t i = 0; i < dir->tracked_count; i++) {
-        sink_dir_release(dir->tracked[i]);
+        descriptor_close(&dir->tracked[i]->fd);
     }
     descriptor_close(&dir->lock_fd);
     sink_dir_close_directories(dir);
@@ -311,7 +311,7 @@ int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, con
         rc = SINK_GONE;
     }
     if (rc != SINK_LOCKED) {
-        sink_dir_release(file);
+        descriptor_close(&file->fd);
     } else if (flags != 0) {
         descriptor_inherit_owner(dir->fd, file->fd);
     }
@@ -322,11 +322,6 @@ int sink_dir_lock(
         const struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err)
 {
     return sink_dir_open_locked(dir, file, name, 0, false, err);
-}
-
-void sink_dir_release(struct sink_file *file)
-{
-    descriptor_close(&file->fd);
 }
 
 /* --- a partition's marker --- */
@@ -505,7 +500,7 @@ bool sink_dir_keeps_lock(struct sink_dir *dir)
 void sink_dir_give_up(struct sink_dir *dir)
 {
     for (size_t i = 0; i < dir->tracked_count; i++) {
-        sink_dir_release(dir->tracked[i]);
+        descriptor_close(&dir->tracked[i]->fd);
     }
     directory_unlock(&dir->lock_fd);
     sink_dir_close(dir);

@@ -106,7 +106,7 @@ struct listing sink_dir_list(const struct sink_dir *dir);
 /* Closes a listing of the directory or its subdirectory. Returns its error, or else `rc`. */
 int sink_dir_end_list(const struct sink_dir *dir, struct listing *list, int rc, struct error *err);
 
-/* --- unfinished files --- */
+/* --- unfinished files, which stay locked until their descriptors are closed --- */
 
 enum sink_lock {
     SINK_LOCKED,
@@ -135,9 +135,6 @@ bool sink_dir_append(const struct sink_file *to, const struct sink_file *from, o
 
 /* Deletes and closes the file. */
 int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct error *err);
-
-/* Closes the file, if it is open, and thereby unlocks it. */
-void sink_dir_release(struct sink_file *file);
 
 /* --- the sources of a job ---
  *
