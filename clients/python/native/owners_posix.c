@@ -1,4 +1,5 @@
-#include "clients/python/native/owners_posix.h"
+/* The functions of the module that find the owners of keys. _native.pyi describes them. */
+#include "clients/python/native/binding_posix.h"
 
 #include "clients/python/native/key_column.h"
 
@@ -251,15 +252,11 @@ static PyObject *owners_of_stream(PyObject *Py_UNUSED(module), PyObject *argumen
     return finish(&s);
 }
 
-int owners_add_functions(PyObject *module)
-{
-    static PyMethodDef functions[] = {
-            {"owner", NATIVE_FAST(owner_of), NULL},
-            {"owners_of_integers", owners_of_integers, METH_VARARGS, NULL},
-            {"owners_of_array", owners_of_array, METH_VARARGS, NULL},
-            {"owners_of_stream", owners_of_stream, METH_VARARGS, NULL},
-            {NULL, NULL, 0, NULL},
-    };
-
-    return PyModule_AddFunctions(module, functions);
-}
+/* NOLINTNEXTLINE(cppcoreguidelines-avoid-non-const-global-variables): Python requires it. */
+PyMethodDef native_owner_functions[] = {
+        {"owner", NATIVE_FAST(owner_of), NULL},
+        {"owners_of_integers", owners_of_integers, METH_VARARGS, NULL},
+        {"owners_of_array", owners_of_array, METH_VARARGS, NULL},
+        {"owners_of_stream", owners_of_stream, METH_VARARGS, NULL},
+        {NULL, NULL, 0, NULL},
+};

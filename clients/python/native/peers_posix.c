@@ -213,17 +213,12 @@ static PyObject *peers_to_list(const struct peers_types *types,
 
     for (size_t at = 0; at < items.queue.end; at += sizeof(struct peers_item)) {
         const struct peers_item *item = (const void *)(items.queue.data + at);
-        PyObject *value;
 
         if (list == NULL) {
             Py_XDECREF(item->bytes);
-            continue;
+        } else {
+            native_append(&list, convert(types, *item));
         }
-        value = convert(types, *item);
-        if (value == NULL || PyList_Append(list, value) != 0) {
-            Py_CLEAR(list);
-        }
-        Py_XDECREF(value);
     }
     byte_queue_close(&items.queue);
     return list;

@@ -1,4 +1,5 @@
-#include "clients/python/native/record_key_posix.h"
+/* The functions of the module that read the keys of records. _native.pyi describes them. */
+#include "clients/python/native/binding_posix.h"
 
 #include <stdlib.h>
 
@@ -102,15 +103,6 @@ static PyObject *read_csv_key(PyObject *Py_UNUSED(module), PyObject *arguments)
     return key;
 }
 
-/* Appends `item`, which it consumes. After an error, it frees the list and sets it to NULL. */
-static void append(PyObject **list, PyObject *item)
-{
-    if (item == NULL || PyList_Append(*list, item) != 0) {
-        Py_CLEAR(*list);
-    }
-    Py_XDECREF(item);
-}
-
 static PyObject *find_key_columns(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     struct record_key_finder k;
@@ -126,7 +118,7 @@ static PyObject *find_key_columns(PyObject *Py_UNUSED(module), PyObject *argumen
         positions = PyList_New(0);
     }
     for (size_t i = 0; positions != NULL && i < k.fields_count; i++) {
-        append(&positions, PyLong_FromUnsignedLongLong(k.fields[i] - 1));
+        native_append(&positions, PyLong_FromUnsignedLongLong(k.fields[i] - 1));
     }
     record_key_close(&k);
     return positions;
@@ -147,22 +139,18 @@ static PyObject *split_csv(PyObject *Py_UNUSED(module), PyObject *arguments)
     list = scratch == NULL ? PyErr_NoMemory() : PyList_New(0);
     fields = csv_fields_of(record, format);
     while (list != NULL && csv_next_field(&fields, &field)) {
-        append(&list, Py_BuildValue("NN", new_bytes(field),
-                              new_bytes(csv_value(field, format, scratch))));
+        native_append(&list, Py_BuildValue("NN", new_bytes(field),
+                                     new_bytes(csv_value(field, format, scratch))));
     }
     free(scratch);
     return list;
 }
 
-int native_add_key_functions(PyObject *module)
-{
-    static PyMethodDef functions[] = {
-            {"read_json_key", read_json_key, METH_VARARGS, NULL},
-            {"read_csv_key", read_csv_key, METH_VARARGS, NULL},
-            {"find_key_columns", find_key_columns, METH_VARARGS, NULL},
-            {"split_csv", split_csv, METH_VARARGS, NULL},
-            {NULL, NULL, 0, NULL},
-    };
-
-    return PyModule_AddFunctions(module, functions);
-}
+/* NOLINTNEXTLINE(cppcoreguidelines-avoid-non-const-global-variables): Python requires it. */
+PyMethodDef native_key_functions[] = {
+        {"read_json_key", read_json_key, METH_VARARGS, NULL},
+        {"read_csv_key", read_csv_key, METH_VARARGS, NULL},
+        {"find_key_columns", find_key_columns, METH_VARARGS, NULL},
+        {"split_csv", split_csv, METH_VARARGS, NULL},
+        {NULL, NULL, 0, NULL},
+};
