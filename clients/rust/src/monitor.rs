@@ -190,14 +190,9 @@ impl<T> Watch<T> {
 unsafe impl<T> Sync for Watch<T> {}
 
 fn next_member(request: &mut Request) -> io::Result<Option<Member>> {
-    let mut found = MaybeUninit::uninit();
-    // SAFETY: The node is open, and `found` is writable.
-    let result = unsafe { sys::weft_node_next_member(request.as_ptr(), found.as_mut_ptr()) };
-    if result != sys::WEFT_OK {
-        return request.check(result).map(|()| None);
-    }
-    // SAFETY: A successful call has written the member.
-    let found = unsafe { found.assume_init() };
+    // SAFETY: A successful call writes the member.
+    let found = unsafe { request.fetch(|node, to| sys::weft_node_next_member(node, to)) }?;
+    let Some(found) = found else { return Ok(None) };
     let [name, state, address] = [found.name, found.state, found.address].map(|text| {
         // SAFETY: The member's texts are C strings until the next call.
         unsafe { copy_text(text) }.unwrap_or_default()
@@ -220,15 +215,10 @@ fn next_member(request: &mut Request) -> io::Result<Option<Member>> {
     }))
 }
 
-fn next_key(request: &mut Request) -> io::Result<Option<Change>> {
-    let mut found = MaybeUninit::uninit();
-    // SAFETY: The node is open, and `found` is writable.
-    let result = unsafe { sys::weft_node_next_key(request.as_ptr(), found.as_mut_ptr()) };
-    if result != sys::WEFT_OK {
-        return request.check(result).map(|()| None);
-    }
-    // SAFETY: A successful call has written the entry.
-    let found = unsafe { found.assume_init() };
+pub(crate) fn next_key(request: &mut Request) -> io::Result<Option<Change>> {
+    // SAFETY: A successful call writes the entry.
+    let found = unsafe { request.fetch(|node, to| sys::weft_node_next_key(node, to)) }?;
+    let Some(found) = found else { return Ok(None) };
     // SAFETY: The key and the value are each null, or a C string until the next call.
     let (key, value) = unsafe { (copy_text(found.key), copy_text(found.value)) };
     Ok(Some(Change { node: found.node, key: key.unwrap_or_default(), value }))

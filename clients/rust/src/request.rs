@@ -10,6 +10,7 @@ use std::ptr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use crate::monitor::{Change, next_key};
 use crate::{ANSWER_TIMEOUT_MS, Entry, milliseconds, sys};
 
 /// The most connections that a node and its clones keep between requests.
@@ -69,38 +70,28 @@ impl Node {
     /// Other nodes' changes take a moment to arrive.
     pub fn get(&self, owner: u64, key: &str) -> io::Result<Option<String>> {
         let key = CString::new(key)?;
-        let (mut entry, mut found) = (None, MaybeUninit::uninit());
-        self.request(|node| {
-            // SAFETY: The node is open, `key` is a C string, and `found` is writable.
-            let result =
-                unsafe { sys::weft_node_get(node, key.as_ptr(), owner, found.as_mut_ptr()) };
-            if result == sys::WEFT_OK {
-                // SAFETY: The call has written the entry, which is valid until the next call.
-                entry = unsafe { copy_entry(found.assume_init_read()) };
-            }
-            result
-        })?;
-        Ok(entry.map(|entry| entry.value))
+        self.with_request(|request| {
+            // SAFETY: `key` is a C string, and a successful call writes the entry.
+            let found = unsafe {
+                request.fetch(|node, to| sys::weft_node_get(node, key.as_ptr(), owner, to))
+            }?;
+            // SAFETY: The value is null, or a C string until the next call.
+            Ok(found.and_then(|found| unsafe { copy_text(found.value) }))
+        })
     }
 
     /// Returns the KV entries of all live nodes whose keys begin with `prefix`.
     pub fn list(&self, prefix: &str) -> io::Result<Vec<Entry>> {
         let prefix = CString::new(prefix)?;
-        let (mut entries, mut found) = (Vec::new(), MaybeUninit::uninit());
-        self.request(|node| {
+        self.with_request(|request| {
             // SAFETY: The node is open, and `prefix` is a C string.
-            let mut result = unsafe { sys::weft_node_list(node, prefix.as_ptr()) };
-            while result == sys::WEFT_OK {
-                // SAFETY: The node is open, and `found` is writable.
-                result = unsafe { sys::weft_node_next_key(node, found.as_mut_ptr()) };
-                if result == sys::WEFT_OK {
-                    // SAFETY: The call has written the entry, which is valid until the next call.
-                    entries.extend(unsafe { copy_entry(found.assume_init_read()) });
-                }
+            request.check(unsafe { sys::weft_node_list(request.0, prefix.as_ptr()) })?;
+            let mut entries = Vec::new();
+            while let Some(Change { node, key, value }) = next_key(request)? {
+                entries.extend(value.map(|value| Entry { node, key, value }));
             }
-            result
-        })?;
-        Ok(entries)
+            Ok(entries)
+        })
     }
 
     /// Sets a KV entry of the local node, which that node returns at once, and the others a moment
@@ -203,6 +194,22 @@ impl Request {
         Err(io::Error::new(kind, self.error_text()))
     }
 
+    /// Passes the open node to `call`, and returns what that writes, or `None` for `WEFT_END`.
+    ///
+    /// # Safety
+    ///
+    /// `call` must write its second argument if it returns `WEFT_OK`.
+    pub(crate) unsafe fn fetch<T>(
+        &mut self,
+        call: impl FnOnce(*mut sys::weft_node, *mut T) -> c_int,
+    ) -> io::Result<Option<T>> {
+        let mut found = MaybeUninit::uninit();
+        let result = call(self.0, found.as_mut_ptr());
+        self.check(result)?;
+        // SAFETY: The caller guarantees that a successful call has written the value.
+        Ok((result == sys::WEFT_OK).then(|| unsafe { found.assume_init() }))
+    }
+
     pub(crate) fn error_text(&self) -> String {
         // SAFETY: The node is open, and its error is a C string until the next call.
         unsafe { copy_text(sys::weft_node_error(self.0)) }.unwrap_or_default()
@@ -214,15 +221,6 @@ impl Drop for Request {
         // SAFETY: The node is open, and nothing borrows from it.
         unsafe { sys::weft_node_close(self.0) }
     }
-}
-
-/// # Safety
-///
-/// The key and the value must each be null or a C string.
-unsafe fn copy_entry(entry: sys::weft_key) -> Option<Entry> {
-    // SAFETY: The caller guarantees what `copy_text` needs.
-    let (key, value) = unsafe { (copy_text(entry.key)?, copy_text(entry.value)?) };
-    Some(Entry { node: entry.node, key, value })
 }
 
 /// # Safety
