@@ -706,12 +706,9 @@ static void check_stream(const struct shuffle_streams *st, const struct shuffle_
 {
     const struct shuffle_alignment *b = st->alignment;
     uint64_t cut_id = in->mark.cut_id;
-    bool is_known = cut_id == 0 || cut_id == b->cut.cut_id;
 
-    for (size_t i = 0; i < b->early_count; i++) {
-        is_known |= cut_id == b->early[i].cut_id;
-    }
-    assert(is_known);
+    assert(cut_id == 0 || cut_id == b->cut.cut_id ||
+            array_find_id(b->early, b->early_count, sizeof(*b->early), cut_id) != NULL);
     assert(cut_id != 0 || in->park_at == UINT64_MAX);
 }
 

@@ -52,12 +52,10 @@ void checkpoint_attempt_close(struct control_announcement *announcement)
 
 size_t checkpoint_attempt_find(const struct control_announcement *announcement, uint64_t id)
 {
-    size_t at = sort_position(
-            &id, announcement->members, announcement->members_count, sizeof(id), sort_compare_id);
+    const uint64_t *found =
+            sort_find_id(announcement->members, announcement->members_count, sizeof(id), id);
 
-    return at < announcement->members_count && announcement->members[at] == id
-                   ? at
-                   : announcement->members_count;
+    return found != NULL ? (size_t)(found - announcement->members) : announcement->members_count;
 }
 
 bool checkpoint_attempt_has(const struct control_announcement *announcement, uint64_t id)
