@@ -2,6 +2,7 @@
 
 #include <assert.h>
 
+#include "base/list.h"
 #include "shuffle/data_path/context.h"
 
 bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink)
@@ -111,13 +112,7 @@ void shuffle_sink_add(struct shuffle_sink *sink, struct shuffle_instream *in)
     if (in->is_from_handle) {
         count_predecessors(sink, in);
     }
-
-    in->next = sink->streams;
-    in->lists.at = &sink->streams;
-    sink->streams = in;
-    if (in->next != NULL) {
-        in->next->lists.at = &in->next;
-    }
+    LIST_INSERT_AT(&sink->streams, in);
 }
 
 void shuffle_sink_wake_stream(struct shuffle_instream *in)
@@ -156,10 +151,7 @@ void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
     if (in->is_from_handle) {
         release_successors(sink, in);
     }
-    *in->lists.at = in->next;
-    if (in->next != NULL) {
-        in->next->lists.at = in->lists.at;
-    }
+    LIST_REMOVE_AT(in);
     for (size_t i = 0; i < sink->deliveries.count; i++) {
         if (delivery_at(sink, i)->in == in) {
             delivery_at(sink, i)->in = NULL;
