@@ -24,7 +24,7 @@ void shuffle_sink_table_close(struct shuffle_sink_table *table)
     *table = (struct shuffle_sink_table){.sinks = NULL};
 }
 
-static int compare_sinks(const void *a, const void *b)
+int shuffle_sink_table_compare(const void *a, const void *b)
 {
     const struct shuffle_member_sink *left = a;
     const struct shuffle_member_sink *right = b;
@@ -38,13 +38,13 @@ static int compare_sinks(const void *a, const void *b)
 static size_t position_of(
         const struct shuffle_sink_table *table, const struct shuffle_member_sink *key)
 {
-    return sort_position(key, table->sinks, table->count, sizeof(*key), compare_sinks);
+    return sort_position(key, table->sinks, table->count, sizeof(*key), shuffle_sink_table_compare);
 }
 
 static bool matches(
         const struct shuffle_sink_table *table, size_t index, const struct shuffle_member_sink *key)
 {
-    return index < table->count && compare_sinks(key, &table->sinks[index]) == 0;
+    return index < table->count && shuffle_sink_table_compare(key, &table->sinks[index]) == 0;
 }
 
 size_t shuffle_sink_table_find(
@@ -137,7 +137,7 @@ void shuffle_sink_table_remove(struct shuffle_sink_table *table, size_t index)
 static bool has_stage(const struct shuffle_sink_list *list, const struct shuffle_member_sink *sink)
 {
     for (size_t i = 0; i < list->count; i++) {
-        if (compare_sinks(&list->sinks[i], sink) == 0) {
+        if (shuffle_sink_table_compare(&list->sinks[i], sink) == 0) {
             return true;
         }
     }

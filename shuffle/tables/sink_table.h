@@ -71,6 +71,9 @@ struct shuffle_sink_table {
 
 void shuffle_sink_table_close(struct shuffle_sink_table *table);
 
+/* Orders two `struct shuffle_member_sink`: exactly-once sinks come first, and then by stage. */
+int shuffle_sink_table_compare(const void *a, const void *b);
+
 /* Returns the index of the stage's sink, or `count`. Of two such sinks, it finds the newer one. */
 size_t shuffle_sink_table_find(
         const struct shuffle_sink_table *table, struct bytes stage, bool commits);
