@@ -93,8 +93,7 @@ static void insert(struct shuffle_sink_table *table, size_t index, size_t list,
     size_t count = table->count;
     struct writer name = writer_of(xmalloc(sink.stage.size + 1), sink.stage.size);
 
-    writer_put(&name, sink.stage);
-    sink.stage = writer_bytes(&name);
+    sink.stage = writer_copy(&name, sink.stage);
     *ARRAY_PUSH_AT(table->list_of, count, index) = (uint16_t)list;
     *ARRAY_PUSH_AT(table->sinks, table->count, index) = sink;
     state_of(table, list)->count++;

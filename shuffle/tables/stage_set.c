@@ -75,7 +75,5 @@ void stage_set_clear(struct stage_set *set)
     }
     free(set->names);
     free(set->slots);
-    set->names = NULL;
-    set->slots = NULL;
-    set->count = set->slots_count = 0;
+    *set = (struct stage_set){.names = NULL};
 }
