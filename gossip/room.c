@@ -25,10 +25,8 @@ static void remove_member(struct gossip *g, struct gossip_member *m)
         gossip_failure_detector_declare_dead(&g->members, m);
     }
     gossip_suspects_remove(g, m);
-    gossip_removed_put(&g->removed, &m->id, m->heartbeat);
-    if (gossip_versions_has_been_seed(&g->versions, &m->id.addr)) {
-        gossip_removed_forget_address(&g->removed, &m->id);
-    }
+    gossip_removed_put(&g->removed, &m->id, m->heartbeat,
+            !gossip_versions_has_been_seed(&g->versions, &m->id.addr));
     if (addr_is_target(&m->id.addr)) {
         gossip_versions_member_removed(&g->versions, m);
     }

@@ -36,7 +36,8 @@ void gossip_removed_drop(struct gossip_removed *r, struct gossip_removed_entry *
     }
 }
 
-void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id, uint64_t heartbeat)
+void gossip_removed_put(
+        struct gossip_removed *r, const struct gossip_id *id, uint64_t heartbeat, bool keeps_addr)
 {
     struct gossip_removed_entry *entry = &r->entries[r->next];
 
@@ -44,19 +45,11 @@ void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id, ui
     gossip_removed_drop(r, entry);
     *entry = (struct gossip_removed_entry){.id_hash = gossip_id_hash(id),
             .heartbeat = heartbeat,
-            .addr = id->addr,
+            .addr = keeps_addr ? id->addr : (struct addr){.family = ADDR_NONE},
             .is_used = true};
     entry->node.key = bytes_of(&entry->id_hash, sizeof(entry->id_hash));
     kv_tree_insert(&r->by_hash, &entry->node);
     r->next = (r->next + 1) % r->capacity;
-}
-
-void gossip_removed_forget_address(struct gossip_removed *r, const struct gossip_id *id)
-{
-    struct gossip_removed_entry *entry = gossip_removed_find(r, id);
-
-    assert(entry != NULL);
-    entry->addr = (struct addr){.family = ADDR_NONE};
 }
 
 const struct gossip_removed_entry *gossip_removed_latest(const struct gossip_removed *r, size_t age)

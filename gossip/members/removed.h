@@ -35,11 +35,10 @@ struct gossip_removed {
 void gossip_removed_init(struct gossip_removed *r, size_t capacity);
 void gossip_removed_close(struct gossip_removed *r);
 
-/* Records that a member was removed when it had this heartbeat. */
-void gossip_removed_put(struct gossip_removed *r, const struct gossip_id *id, uint64_t heartbeat);
-
-/* Clears the address in the entry for this identity, which must exist. */
-void gossip_removed_forget_address(struct gossip_removed *r, const struct gossip_id *id);
+/* Records that a member was removed when it had this heartbeat. The entry has an address only if
+ * `keeps_addr` is set. */
+void gossip_removed_put(
+        struct gossip_removed *r, const struct gossip_id *id, uint64_t heartbeat, bool keeps_addr);
 
 /* Returns the entry for this identity, or NULL. The member may be added again only with a heartbeat
  * higher than the entry's. */

@@ -41,7 +41,7 @@ static void put(struct gossip_removed *r, uint64_t generation, uint64_t beat)
 {
     struct gossip_id id = id_of(generation);
 
-    gossip_removed_put(r, &id, beat);
+    gossip_removed_put(r, &id, beat, true);
 }
 
 static bool refuses_id(const struct gossip_removed *r, const struct gossip_id *id, uint64_t beat)
@@ -128,7 +128,7 @@ FIXTURE_TEST(addresses_are_known_from_the_latest_on)
         struct gossip_id id = id_of(1);
 
         id.addr.port = port;
-        gossip_removed_put(r, &id, 5);
+        gossip_removed_put(r, &id, 5, true);
     }
     for (size_t age = 0; age < 3; age++) {
         assert_int_equal(gossip_removed_latest(r, age)->addr.port, 4 - age);
