@@ -27,9 +27,6 @@ enum {
     POLL_MS = 50,
     REPORT_MS = 1000, /* How long the command waits for a node to accept a report. */
     OUTPUT_MS = 2000, /* How long an interrupted command waits for the reader of its output. */
-    /* These two exit codes are the same as in a shell. */
-    EXIT_CANNOT_EXECUTE = 126,
-    EXIT_NOT_FOUND = 127,
 };
 
 /* The witness queues this signal, with the number of the signal that it has seen as the value. */
@@ -86,7 +83,8 @@ int programs_open(struct programs *p, const struct cli *cli)
     int rc = has_program ? executable_check(cli->arguments[0], &err) : 0;
 
     if (rc != 0) {
-        return cmd_fail(rc == ERR_NOT_FOUND ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE, "%s", err.text);
+        return cmd_fail(
+                rc == ERR_NOT_FOUND ? CMD_EXIT_NOT_FOUND : CMD_EXIT_CANNOT_EXECUTE, "%s", err.text);
     }
     *p = (struct programs){.cli = cli, .stderr_fd = -1, .terminal_fd = -1};
     p->policy.ignores_interrupt = is_ignored(SIGINT);
@@ -180,7 +178,8 @@ static _Noreturn void exec_program(const struct programs *p, size_t copy, const 
     (void)execvp(command[0], command);
     reason = errno;
     (void)executable_explain(command[0], reason, ERR_IO, &err);
-    _exit(cmd_fail(reason == ENOENT ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE, "%s", err.text));
+    _exit(cmd_fail(
+            reason == ENOENT ? CMD_EXIT_NOT_FOUND : CMD_EXIT_CANNOT_EXECUTE, "%s", err.text));
 }
 
 /* Programs keep a terminal, to which they write line by line anyway. */
@@ -256,7 +255,7 @@ static void fail_to_start(struct programs *p)
 {
     cmd_notice("cannot start %s: %s", p->cli->arguments[0], strerror(errno));
     stop_policy_start(&p->policy);
-    stop_policy_exit(&p->policy, client_now_ms(), EXIT_CANNOT_EXECUTE, false);
+    stop_policy_exit(&p->policy, client_now_ms(), CMD_EXIT_CANNOT_EXECUTE, false);
 }
 
 void programs_start(struct programs *p, const char *const *sockets, size_t count)

@@ -18,6 +18,8 @@ enum cmd_exit {
     CMD_EXIT_NO_NODE = 3,
     CMD_EXIT_TIMED_OUT = 5,
     CMD_EXIT_CONFIG = 78,
+    CMD_EXIT_CANNOT_EXECUTE = 126, /* These two codes are the same as in a shell. */
+    CMD_EXIT_NOT_FOUND = 127,
     CMD_EXIT_SIGNAL = 128, /* plus the number of the signal */
 };
 

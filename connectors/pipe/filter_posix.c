@@ -21,8 +21,6 @@ enum {
     COPY_BYTES = 32 << 10,
     /* If the program has exited and its output stays open but idle for this long, report that. */
     LINGER_MS = 2000,
-    EXIT_NOT_EXECUTABLE = 126, /* as shells, env and timeout report it */
-    EXIT_NOT_FOUND = 127,
 };
 
 struct run {
@@ -223,7 +221,7 @@ static int explain_exit(const struct run *r, struct error *err)
     if (r->filter->options->is_ok_exit[code]) {
         return FILTER_DONE;
     }
-    if (code == EXIT_NOT_EXECUTABLE || code == EXIT_NOT_FOUND) {
+    if (code == CMD_EXIT_CANNOT_EXECUTE || code == CMD_EXIT_NOT_FOUND) {
         return error_set(err, FILTER_UNAVAILABLE,
                 "%s exited with %d, which means that a command is missing or cannot be executed",
                 name, code);
