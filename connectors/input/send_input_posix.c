@@ -139,8 +139,11 @@ static int verify_cover(struct send_input *f, struct error *err)
                          : refuse_input(f, reason.text, err);
 }
 
-static void put_position(struct send_input *f, struct bytes position)
+static void put_position(struct send_input *f, bool covers)
 {
+    uint8_t memory[RESUME_POSITION_MAX];
+    struct bytes position = resume_encode(&f->resume, &f->rows.input, covers, memory);
+
     /* This fails only if the source has failed, which its next call reports. */
     (void)weft_source_put_position(f->source, position.data, position.size);
 }
@@ -151,14 +154,13 @@ static void cover_buffer(struct send_input *f, const struct row *row)
 {
     const struct input *in = &f->rows.input;
     const uint8_t *start = row->record.body.data;
-    uint8_t memory[RESUME_POSITION_MAX];
 
     /* The record lacks any byte-order mark that begins its line. */
     while (start > in->data && start[-1] != in->terminator) {
         start--;
     }
     resume_advance(&f->resume, in, start);
-    put_position(f, resume_encode(&f->resume, in, true, memory));
+    put_position(f, true);
     f->needs_cover = false;
 }
 
@@ -168,15 +170,13 @@ static void cover_buffer(struct send_input *f, const struct row *row)
  * replace the last one of the previous file. */
 static void note_progress(struct send_input *f, const uint8_t *end, bool is_boundary)
 {
-    uint8_t memory[RESUME_POSITION_MAX];
-
     if (!f->has_positions) {
         return;
     }
     resume_advance(&f->resume, &f->rows.input, end);
     if (is_boundary && !send_input_is_skipping(f) && f->sinks != NULL &&
             (f->options->spool == NULL || records_in_file(f) > 0)) {
-        put_position(f, resume_encode(&f->resume, &f->rows.input, false, memory));
+        put_position(f, false);
     }
 }
 
@@ -509,8 +509,7 @@ void send_input_put_header(struct send_input *f, struct bytes header)
         return;
     }
     f->header_bytes = header.size;
-    f->header = xmalloc(f->header_bytes + 1);
-    memcpy(f->header, header.data, f->header_bytes);
+    f->header = xmemdup(header.data, header.size);
     f->sinks_at = f->sinks;
 }
 
