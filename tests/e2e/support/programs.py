@@ -153,12 +153,11 @@ class Stories:
         """`node` knows a sink of the stage on each of the nodes `on`."""
         stage = stage or self.stage()
 
-        def known():
-            found = [n.number for n in on
-                     if stage in json.loads(node.get(key, n.number) or "{}")]
-            return len(found) == len(on)
+        def is_listed(other):
+            code, entries = node.call("kv_ls", prefix=key, node=str(other.number))
+            return code == 0 and any(stage in json.loads(entry["value"]) for entry in entries)
 
-        wait_until(f"sinks known on {[n.number for n in on]}", known)
+        wait_until(f"sinks known on {[n.number for n in on]}", lambda: all(map(is_listed, on)))
 
     def confirmed(self, node):
         wait_until(
