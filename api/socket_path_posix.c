@@ -15,11 +15,12 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/users_posix.h"
+
 enum {
     LOCK_PATH_BYTES = SOCKET_PATH_BYTES + sizeof(".starting"),
     LOCK_GRACE_MS = 400, /* How long `weft dev` may need to take its lock. */
     POLL_MS = 20,
-    OVERFLOW_USER = 65534,
 };
 
 static const char root_directory[] = "/run/weft";
@@ -86,21 +87,6 @@ static socklen_t make_address(const char *path, struct sockaddr_un *address)
     return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size);
 }
 
-/* A process without /proc cannot know, and so assumes that some users are unmapped. */
-static bool maps_all_users(void)
-{
-    FILE *map = fopen("/proc/self/uid_map", "re");
-    char line[64];
-    bool maps_all;
-
-    if (map == NULL) {
-        return false;
-    }
-    maps_all = fgets(line, sizeof(line), map) != NULL && strstr(line, " 4294967295") != NULL;
-    (void)fclose(map);
-    return maps_all;
-}
-
 bool socket_path_peer_is(int fd, uint64_t user)
 {
     struct ucred peer;
@@ -109,7 +95,8 @@ bool socket_path_peer_is(int fd, uint64_t user)
     if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0 || peer.uid != user) {
         return false;
     }
-    return user != OVERFLOW_USER || peer.pid == getpid() || maps_all_users();
+    /* A process without /proc cannot know, and so assumes that some users are unmapped. */
+    return user != USERS_OVERFLOW || peer.pid == getpid() || users_are_all_mapped(false);
 }
 
 static bool has_named_user(int fd, const char *abstract_path)

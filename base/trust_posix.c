@@ -5,7 +5,6 @@
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -17,7 +16,6 @@
 
 enum {
     LOOPBACK_INTERFACE = 1, /* It has this index in every network namespace. */
-    OVERFLOW_USER = 65534, /* The kernel reports this id for every unmapped user. */
 };
 
 static uint64_t now_ms(void)
@@ -84,7 +82,7 @@ static bool read_address(int fd, bool is_peer, struct addr *addr)
 
 static bool is_unmapped(const struct trust *t, uid_t user)
 {
-    return t->has_unmapped_users && user == OVERFLOW_USER;
+    return t->has_unmapped_users && user == USERS_OVERFLOW;
 }
 
 static bool is_member(struct trust *t, uid_t user, gid_t group)
@@ -120,20 +118,6 @@ static int check_user(struct trust *t, uid_t user, struct error *err)
 
 /* --- life cycle --- */
 
-static bool maps_all_users(void)
-{
-    FILE *map = fopen("/proc/self/uid_map", "re");
-    char line[64];
-    bool maps_all;
-
-    if (map == NULL) {
-        return true; /* The kernel has no user namespaces. */
-    }
-    maps_all = fgets(line, sizeof(line), map) != NULL && strstr(line, " 4294967295") != NULL;
-    (void)fclose(map);
-    return maps_all;
-}
-
 /* Looks up a socket of our own, because a kernel without the module for a protocol answers as if
  * the socket did not exist. IP_FREEBIND lets this work before the loopback interface is up. */
 static bool finds_own_socket(const struct trust *t, int type, uint8_t protocol)
@@ -163,7 +147,8 @@ void trust_init(struct trust *t, const char *socket_path)
 {
     *t = (struct trust){.socket_path = socket_path,
             .fd = socket(AF_NETLINK, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, NETLINK_SOCK_DIAG),
-            .has_unmapped_users = !maps_all_users()};
+            /* A kernel without a map of users has no user namespaces. */
+            .has_unmapped_users = !users_are_all_mapped(true)};
     t->knows_tcp = finds_own_socket(t, SOCK_STREAM, IPPROTO_TCP);
     t->knows_udp = finds_own_socket(t, SOCK_DGRAM, IPPROTO_UDP);
 }

@@ -5,11 +5,30 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/types.h>
 
 enum {
     USERS_NAME_BYTES = 64,
+    USERS_OVERFLOW = 65534, /* The kernel reports this id for every unmapped user. */
 };
+
+/* Returns true if this user namespace maps all users, or `if_unknown` if /proc does not tell. It is
+ * inline so that the client library links none of the lookups. */
+static inline bool users_are_all_mapped(bool if_unknown)
+{
+    FILE *map = fopen("/proc/self/uid_map", "re");
+    char line[64];
+    bool maps_all;
+
+    if (map == NULL) {
+        return if_unknown;
+    }
+    maps_all = fgets(line, sizeof(line), map) != NULL && strstr(line, " 4294967295") != NULL;
+    (void)fclose(map);
+    return maps_all;
+}
 
 /* Returns false if there is no such group. */
 bool users_find_group(const char *name, gid_t *group);
