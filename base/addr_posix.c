@@ -82,13 +82,14 @@ static bool bind_socket(int fd, const struct addr *at, int type)
            (type != SOCK_STREAM || listen(fd, BACKLOG) == 0);
 }
 
-static bool read_bound(int fd, struct addr *bound)
+bool addr_posix_of_socket(int fd, bool is_peer, struct addr *addr)
 {
-    struct sockaddr_storage address;
-    socklen_t size = sizeof(address);
+    struct sockaddr_storage storage;
+    struct sockaddr *name = (struct sockaddr *)&storage;
+    socklen_t size = sizeof(storage);
+    int code = is_peer ? getpeername(fd, name, &size) : getsockname(fd, name, &size);
 
-    return getsockname(fd, (struct sockaddr *)&address, &size) == 0 &&
-           addr_posix_from_sockaddr((struct sockaddr *)&address, bound);
+    return code == 0 && addr_posix_from_sockaddr(name, addr);
 }
 
 static int listen_at(const struct addr *at, int type, struct addr *bound, struct error *err)
@@ -99,7 +100,7 @@ static int listen_at(const struct addr *at, int type, struct addr *bound, struct
     int reason;
     int code;
 
-    if (fd >= 0 && bind_socket(fd, &usable, type) && read_bound(fd, bound)) {
+    if (fd >= 0 && bind_socket(fd, &usable, type) && addr_posix_of_socket(fd, false, bound)) {
         return fd;
     }
     reason = errno;

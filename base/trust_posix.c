@@ -66,12 +66,7 @@ static bool find_socket(const struct trust *t, uint8_t protocol, const struct ad
 
 static bool read_address(int fd, bool is_peer, struct addr *addr)
 {
-    struct sockaddr_storage storage;
-    struct sockaddr *name = (struct sockaddr *)&storage;
-    socklen_t size = sizeof(storage);
-    int code = is_peer ? getpeername(fd, name, &size) : getsockname(fd, name, &size);
-
-    if (code != 0 || !addr_posix_from_sockaddr(name, addr)) {
+    if (!addr_posix_of_socket(fd, is_peer, addr)) {
         return false;
     }
     *addr = addr_unmap(addr);

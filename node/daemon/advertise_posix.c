@@ -23,17 +23,15 @@ static bool local_address_towards(const struct addr *target, struct addr *host)
 {
     struct sockaddr_storage sa;
     socklen_t size = addr_posix_to_sockaddr(target, &sa);
-    socklen_t name_size = sizeof(sa);
     int fd = socket(sa.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     bool ok;
 
     if (fd < 0) {
         return false;
     }
-    ok = connect(fd, (struct sockaddr *)&sa, size) == 0 &&
-         getsockname(fd, (struct sockaddr *)&sa, &name_size) == 0 &&
-         addr_posix_from_sockaddr((struct sockaddr *)&sa, host) && !addr_is_wildcard(host) &&
-         !is_scoped(host) && (!addr_is_loopback(host) || addr_is_loopback(target));
+    ok = connect(fd, (struct sockaddr *)&sa, size) == 0 && addr_posix_of_socket(fd, false, host) &&
+         !addr_is_wildcard(host) && !is_scoped(host) &&
+         (!addr_is_loopback(host) || addr_is_loopback(target));
     (void)close(fd);
     return ok;
 }
