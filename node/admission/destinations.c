@@ -5,7 +5,6 @@
 
 #include "base/array.h"
 #include "base/macros.h"
-#include "base/xmalloc.h"
 #include "commit/policy/quorum.h"
 #include "node/admission/workers.h"
 #include "node/core/cluster/member_view.h"
@@ -68,8 +67,7 @@ static struct node_destination *destination_of(struct node *n, struct bytes stag
         return d;
     }
     if (table->count < NODE_REPORTS_MAX) {
-        table->items = xreallocarray(table->items, table->count + 1, sizeof(*d));
-        d = &table->items[table->count++];
+        d = ARRAY_PUSH(table->items, table->count);
     } else {
         d = reuse_released(n);
     }

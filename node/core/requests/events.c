@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
@@ -67,20 +68,19 @@ static bool note_member(struct node *n, const struct gossip_member *m)
 {
     const struct node_member_event event = {hash_xxh3(m->id.node_id), member_checksum(n, m)};
     struct node_events *events = &n->events;
+    struct node_member_event *known =
+            array_find_id(events->members, events->members_count, sizeof(event), event.name);
 
-    for (size_t i = 0; i < events->members_count; i++) {
-        if (events->members[i].name == event.name) {
-            bool has_changed = events->members[i].checksum != event.checksum;
+    if (known != NULL) {
+        bool has_changed = known->checksum != event.checksum;
 
-            events->members[i] = event;
-            return has_changed;
-        }
+        *known = event;
+        return has_changed;
     }
     if (events->members_count >= 2 * n->gossip.members.count) {
         events->members_count = 0; /* At least half of the rows describe removed members. */
     }
-    events->members = xreallocarray(events->members, events->members_count + 1, sizeof(event));
-    events->members[events->members_count++] = event;
+    *ARRAY_PUSH(events->members, events->members_count) = event;
     return true;
 }
 

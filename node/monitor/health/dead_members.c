@@ -13,23 +13,19 @@ enum {
     REMEMBERED_MS = 7 * 24 * 3600 * 1000,
 };
 
-/* Returns the member's index among the remembered ones, or their count if it is not among them. */
-static size_t find_gone(const struct node *n, uint64_t id)
+/* Returns the member if it is among the remembered ones, or NULL. */
+static const struct node_gone *find_gone(const struct node *n, uint64_t id)
 {
-    for (size_t i = 0; i < n->gone.count; i++) {
-        if (n->gone.members[i].id == id) {
-            return i;
-        }
-    }
-    return n->gone.count;
+    return array_find_id(n->gone.members, n->gone.count, sizeof(*n->gone.members), id);
 }
 
 static void drop(struct node *n, uint64_t id)
 {
-    size_t i = find_gone(n, id);
+    const struct node_gone *gone = find_gone(n, id);
 
-    if (i < n->gone.count) {
-        array_remove(n->gone.members, &n->gone.count, i, 1, sizeof(*n->gone.members));
+    if (gone != NULL) {
+        array_remove(n->gone.members, &n->gone.count, (size_t)(gone - n->gone.members), 1,
+                sizeof(*gone));
     }
 }
 
@@ -100,7 +96,7 @@ static bool has_new_id(const struct node *n, const struct gossip_member *m, uint
             return false;
         }
     }
-    return find_gone(n, id) == n->gone.count;
+    return find_gone(n, id) == NULL;
 }
 
 /* Returns the id of the namesake that had been silent the longest when `newcomer` appeared, or 0.
@@ -273,16 +269,16 @@ const struct node_gone *node_next_gone(const struct node *n, size_t *next)
 
 bool node_remembers_member(const struct node *n, uint64_t id)
 {
-    return find_gone(n, id) < n->gone.count || node_member(n, id) != NULL;
+    return find_gone(n, id) != NULL || node_member(n, id) != NULL;
 }
 
 bool node_is_known_diskless(const struct node *n, uint64_t id)
 {
     const struct gossip_member *m = node_member(n, id);
-    size_t i = find_gone(n, id);
+    const struct node_gone *gone = find_gone(n, id);
 
     if (m != NULL && node_member_value(m, NODE_STATE_KEY).size > 0) {
         return node_member_value(m, NODE_EPOCHS_KEY).size == 0;
     }
-    return i < n->gone.count && n->gone.members[i].cluster_size != SIZE_MAX;
+    return gone != NULL && gone->cluster_size != SIZE_MAX;
 }
