@@ -128,6 +128,12 @@ bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, u
     return true;
 }
 
+void node_send_update(struct node *n, uint32_t client, char *report)
+{
+    node_answer(n, client, n->local.clients[client].wait_call, 0, false, bytes_text(report));
+    free(report);
+}
+
 void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report)
 {
     struct local_client *c = &n->local.clients[client];

@@ -18,6 +18,9 @@ void node_answer(struct node *n, uint32_t client, uint32_t call, int exit_code, 
 bool node_admit_long_lived(
         struct node *n, uint32_t client, enum local_wait wait, struct error *why);
 
+/* Sends the report to a client that keeps waiting for more, and frees the report. */
+void node_send_update(struct node *n, uint32_t client, char *report);
+
 /* Sends the report to a waiting client as its last answer, and frees the report. */
 void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *report);
 

@@ -84,14 +84,6 @@ static bool note_member(struct node *n, const struct gossip_member *m)
     return true;
 }
 
-static void send_member(struct node *n, uint32_t client, const struct gossip_member *m)
-{
-    char *report = report_member(n, m);
-
-    node_answer(n, client, n->local.clients[client].wait_call, 0, false, bytes_text(report));
-    free(report);
-}
-
 void node_members_watch(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     const struct gossip_member *m;
@@ -102,7 +94,7 @@ void node_members_watch(struct node *n, uint32_t client, uint32_t call, const st
         return;
     }
     while ((m = node_next_member(n, &next)) != NULL) {
-        send_member(n, client, m);
+        node_send_update(n, client, report_member(n, m));
     }
 }
 
@@ -118,7 +110,7 @@ void node_event_member(struct node *n, const struct gossip_member *m)
     send_event(n, "member", report_member(n, m));
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         if (node_is_waiting(n, i, LOCAL_WAIT_MEMBER_CHANGES)) {
-            send_member(n, i, m);
+            node_send_update(n, i, report_member(n, m));
         }
     }
 }
