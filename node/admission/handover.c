@@ -8,7 +8,6 @@
 
 #include "commit/policy/quorum.h"
 #include "base/array.h"
-#include "base/macros.h"
 #include "node/admission/workers.h"
 #include "node/core/cluster/member_view.h"
 

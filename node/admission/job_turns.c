@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "node/core/cluster/member_view.h"
-#include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/job.h"
 #include "shuffle/sources_sinks/sink.h"
 

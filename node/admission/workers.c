@@ -4,7 +4,6 @@
 
 #include "base/array.h"
 #include "base/hash.h"
-#include "base/macros.h"
 #include "node/core/cluster/member_view.h"
 
 enum {

@@ -6,7 +6,6 @@
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
 #include "commit/state/leadership.h"
-#include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/stages/diagnose.h"
 #include "node/monitor/stages/gather.h"
