@@ -93,16 +93,14 @@ struct monitor_stage *monitor_view_stage(struct monitor_view *view, struct bytes
     return stage;
 }
 
-const struct monitor_group *monitor_view_find_group(
-        const struct monitor_view *view, struct bytes name)
+struct monitor_group *monitor_view_find_group(const struct monitor_view *view, struct bytes name)
 {
     return array_find_text(view->groups, view->groups_count, sizeof(*view->groups), name);
 }
 
 struct monitor_group *monitor_view_group(struct monitor_view *view, struct bytes name)
 {
-    struct monitor_group *group =
-            array_find_text(view->groups, view->groups_count, sizeof(*group), name);
+    struct monitor_group *group = monitor_view_find_group(view, name);
 
     if (group != NULL) {
         return group;

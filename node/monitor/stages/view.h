@@ -230,8 +230,7 @@ struct monitor_stage *monitor_view_find(const struct monitor_view *view, struct 
 struct monitor_stage *monitor_view_stage(struct monitor_view *view, struct bytes name);
 
 /* These do the same for groups. */
-const struct monitor_group *monitor_view_find_group(
-        const struct monitor_view *view, struct bytes name);
+struct monitor_group *monitor_view_find_group(const struct monitor_view *view, struct bytes name);
 struct monitor_group *monitor_view_group(struct monitor_view *view, struct bytes name);
 
 /* Returns the row of a sink that has reported nothing. */
