@@ -311,7 +311,6 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
 {
     struct local_client *c = &n->local.clients[client];
     struct writer w = writer_of(c->wait_text, sizeof(c->wait_text));
-    struct bytes text = r->value;
     struct error err;
 
     if (!shuffle_wire_is_stage(r->key)) {
@@ -336,10 +335,7 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
     }
     writer_put(&w, r->key);
     writer_put(&w, bytes_text(" "));
-    if (text.size > sizeof(c->wait_text) - w.size) {
-        text = bytes_shorten_utf8(text, sizeof(c->wait_text) - w.size);
-    }
-    writer_put(&w, text);
+    writer_put(&w, bytes_shorten_utf8(r->value, sizeof(c->wait_text) - w.size));
     c->wait_text_bytes = w.size;
     c->wait_number = n->now_ms;
     node_answer_report(n, client, call, 0, report_ended_sources(n, r->key));
