@@ -240,13 +240,22 @@ FIXTURE_TEST(addresses_are_dropped_only_if_the_name_does_not_exist)
 
 static uv_sem_t asked;
 static uv_sem_t released;
+static uv_sem_t resumed;
 
 static int resolve_when_released(const char *host, const char *service,
         const struct addrinfo *hints, struct addrinfo **found)
 {
     uv_sem_post(&asked);
     uv_sem_wait(&released);
+    uv_sem_post(&resumed);
     return getaddrinfo(host, service, hints, found);
+}
+
+/* Waits for the lookup's thread, so that the next test's lookup cannot take its release. */
+static void release_lookup(void)
+{
+    uv_sem_post(&released);
+    uv_sem_wait(&resumed);
 }
 
 static void begin_silent_lookup(struct fixture *f)
@@ -268,7 +277,7 @@ FIXTURE_TEST(closing_does_not_wait_for_a_lookup)
     uv_timer_stop(&f->patience);
     assert_int_equal(uv_run(&f->loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(f->resolved + f->failed, 0);
-    uv_sem_post(&released);
+    release_lookup();
 }
 
 FIXTURE_TEST(an_unanswered_lookup_does_not_block)
@@ -279,7 +288,7 @@ FIXTURE_TEST(an_unanswered_lookup_does_not_block)
     while (!seeds_uv_all_attempted(&f->seeds) && !f->is_late) {
         (void)uv_run(&f->loop, UV_RUN_ONCE);
     }
-    uv_sem_post(&released);
+    release_lookup();
     assert_false(f->is_late);
     assert_int_equal(f->resolved, 0);
     assert_contains(f->sentence, "\"localhost:7741\"");
@@ -295,5 +304,6 @@ int main(void)
 {
     (void)uv_sem_init(&asked, 0);
     (void)uv_sem_init(&released, 0);
+    (void)uv_sem_init(&resumed, 0);
     return tests_run(NULL, NULL);
 }
