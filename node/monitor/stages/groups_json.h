@@ -1,5 +1,5 @@
-/* Groups in the cluster's view: each node describes its own members in its summary, and the view adds
- * up those with the same name. */
+/* Groups in the cluster's view: each node describes its own members in its summary, and the view
+ * adds up those with the same name. */
 #pragma once
 
 #include "node/core/state/state.h"
