@@ -75,5 +75,5 @@ void stage_set_clear(struct stage_set *set)
     }
     free(set->names);
     free(set->slots);
-    *set = (struct stage_set){.names = NULL};
+    memset(set, 0, sizeof(*set));
 }
