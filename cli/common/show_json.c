@@ -15,7 +15,6 @@
 #include "base/text/read_json.h"
 #include "base/writer.h"
 #include "base/xmalloc.h"
-#include "connectors/common/cmd.h"
 
 enum {
     HEARD_RECENTLY_MS = 2000,
@@ -279,9 +278,13 @@ static void put_critical_zones(struct json_object *members, FILE *out)
 {
     for (size_t i = 0; i < json_count(members); i++) {
         struct json_object *member = json_item(members, i);
+        bool is_first = json_flag(member, "zone_critical");
 
-        if (json_flag(member, "zone_critical") &&
-                cmd_find_item(members, "zone", json_text(member, "zone")) == member) {
+        for (size_t k = 0; is_first && k < i; k++) {
+            is_first = !bytes_equal(
+                    json_text(json_item(members, k), "zone"), json_text(member, "zone"));
+        }
+        if (is_first) {
             show_template(out, member,
                     has_value(member, "zone") ? "\nLosing zone {zone}"
                                               : "\nLosing the nodes without a zone");
@@ -415,6 +418,16 @@ bool show_missing_voters(struct json_object *info, uint64_t wanted, FILE *out)
     return present < wanted;
 }
 
+static bool lists_id(struct json_object *ids, struct json_object *id)
+{
+    for (size_t i = 0; i < json_count(ids); i++) {
+        if (bytes_equal(json_string(json_item(ids, i)), json_string(id))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The field `not_voters` includes the nodes that are unknown. */
 static void put_forgotten(FILE *out, struct json_object *answer)
 {
@@ -422,8 +435,7 @@ static void put_forgotten(FILE *out, struct json_object *answer)
     struct json_object *known = json_add_array(answer, "known");
 
     for (size_t i = 0; i < json_count(ids); i++) {
-        if (cmd_find_item(json_field(answer, "unknown"), "", json_string(json_item(ids, i))) ==
-                NULL) {
+        if (!lists_id(json_field(answer, "unknown"), json_item(ids, i))) {
             (void)json_object_array_add(known, json_object_get(json_item(ids, i)));
         }
     }

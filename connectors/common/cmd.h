@@ -62,10 +62,6 @@ uint64_t cmd_deadline_ms(uint64_t timeout_ms);
 struct json_object *cmd_query(
         const char *socket, const struct request *request, uint64_t timeout_ms);
 
-/* Returns the first item of an array whose `field` has this text, or NULL. With an empty `field`,
- * the item itself is compared. */
-struct json_object *cmd_find_item(struct json_object *array, const char *field, struct bytes text);
-
 /* Returns the terminal's width in characters, or $COLUMNS or 80 if it does not report one. */
 size_t cmd_terminal_width(FILE *out);
 

@@ -160,16 +160,6 @@ struct json_object *cmd_query(
     return json;
 }
 
-struct json_object *cmd_find_item(struct json_object *array, const char *field, struct bytes text)
-{
-    size_t i = 0;
-
-    while (i < json_count(array) && !bytes_equal(json_text(json_item(array, i), field), text)) {
-        i++;
-    }
-    return json_item(array, i);
-}
-
 size_t cmd_terminal_width(FILE *out)
 {
     const char *columns = getenv("COLUMNS");
