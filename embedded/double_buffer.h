@@ -1,6 +1,6 @@
 /* A FIFO queue of bytes that never moves its content. It fills one buffer while the other is read,
- * and swaps them when that one is empty. A single buffer would be compacted again and again under a
- * steady backlog. A zeroed queue is empty, and the caller must bound its size. */
+ * and swaps them when the reader's buffer is empty. A single buffer would be compacted repeatedly
+ * under a steady backlog. A zeroed queue is empty, and the caller must bound its size. */
 #pragma once
 
 #include "base/byte_queue.h"

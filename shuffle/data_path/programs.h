@@ -2,9 +2,9 @@
  *
  * Each iteration of the event loop visits only the sources and sinks that are *due*, meaning that
  * they have pending work. When a frame arrives, only the program that it concerns becomes due. Any
- * other event makes the programs of its stage due (agenda.h), or those of all stages. After a
- * visit, a program stays due only if it is waiting for something other than a frame, such as memory
- * or an epoch. */
+ * other event makes the programs of its stage due (agenda.h). An event that concerns the whole
+ * node makes all programs due. After a visit, a program stays due only if it is waiting for
+ * something other than a frame, such as memory or an epoch. */
 #pragma once
 
 #include "base/bytes.h"

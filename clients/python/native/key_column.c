@@ -146,7 +146,8 @@ int key_column_read_type(
 
 /* --- values ---
  *
- * A *row* counts from the beginning of an array, and a *position* from that of its buffers. */
+ * A *row* is an index into an array. A *position* is an index into the array's buffers, which
+ * begin earlier if the array is a slice. */
 
 static bool has_buffers(struct key_format format, const struct arrow_array *array)
 {

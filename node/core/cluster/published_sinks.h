@@ -3,8 +3,8 @@
  *
  * The sinks are divided among several entries (shuffle/tables/sink_table.h). A new sink is added to
  * the first entry that has room, and stays there, so a change rewrites one short entry, and the
- * other nodes read only that one. An entry for each stage would leave a tombstone for each query,
- * and ten queries a second would exhaust `kv.max_node_state`. */
+ * other nodes read only that entry. An entry for each stage would leave a tombstone for each
+ * query, and ten queries a second would exhaust `kv.max_node_state`. */
 #pragma once
 
 #include "node/core/state/state.h"

@@ -11,8 +11,9 @@
  *
  * The KV entries whose names begin with `load:` are projections of these lists.
  *
- * A row is in two chains, which have the same order: that of its list, and that of its stage in
- * that list. An event in one stage therefore visits only the rows of that stage. */
+ * Each row is linked to the other rows of its list, and separately to the rows of its stage in
+ * that list. Both chains have the same order. An event in one stage therefore visits only the rows
+ * of that stage. */
 #pragma once
 
 #include "node/core/state/state.h"
