@@ -122,6 +122,18 @@ struct bytes bytes_cut(struct bytes *text, uint8_t end)
     return before;
 }
 
+struct bytes bytes_take_field(struct bytes *text, uint8_t separator)
+{
+    struct bytes all = *text;
+    struct bytes field = bytes_cut(text, separator);
+
+    if (text->size < all.size) {
+        return field;
+    }
+    text->size = 0;
+    return all;
+}
+
 bool bytes_to_u64(struct bytes digits, uint64_t *value)
 {
     uint64_t sum = 0;

@@ -81,6 +81,9 @@ struct bytes bytes_shorten_utf8(struct bytes text, size_t size_max);
  * such byte, returns an empty result and leaves `*text` unchanged. */
 struct bytes bytes_cut(struct bytes *text, uint8_t end);
 
+/* Like bytes_cut, but without such a byte, it returns the whole text and leaves `*text` empty. */
+struct bytes bytes_take_field(struct bytes *text, uint8_t separator);
+
 /* Parses a decimal number from 0 to 2^64-1. Returns false if it has a sign, a leading zero or
  * spaces. */
 bool bytes_to_u64(struct bytes digits, uint64_t *value);

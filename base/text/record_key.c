@@ -15,19 +15,6 @@ static void add_field(struct record_key_finder *k, uint64_t number)
     k->last = MAX(number, k->last);
 }
 
-/* Removes the first item from a comma-separated list and returns it. */
-static struct bytes take_part(struct bytes *list)
-{
-    struct bytes all = *list;
-    struct bytes part = bytes_cut(list, ',');
-
-    if (list->size < all.size) {
-        return part;
-    }
-    *list = bytes_of(NULL, 0);
-    return all;
-}
-
 void record_key_init(struct record_key_finder *k, const struct record_key_options *options)
 {
     struct bytes numbers = bytes_text(options->numbers == NULL ? "" : options->numbers);
@@ -37,7 +24,7 @@ void record_key_init(struct record_key_finder *k, const struct record_key_option
     if (options->field != 0) {
         add_field(k, options->field);
     }
-    while (numbers.size > 0 && bytes_to_u64(take_part(&numbers), &number)) {
+    while (numbers.size > 0 && bytes_to_u64(bytes_take_field(&numbers, ','), &number)) {
         add_field(k, number);
     }
 }
@@ -80,7 +67,7 @@ static int find_columns(struct record_key_finder *k, struct error *err)
         return 0;
     }
     do {
-        if (csv_header_find(&k->header, take_part(&list), &number, err) != 0) {
+        if (csv_header_find(&k->header, bytes_take_field(&list, ','), &number, err) != 0) {
             return ERR_INVALID;
         }
         add_field(k, number);
@@ -360,7 +347,7 @@ static enum record_key_status find_json(
     }
     k->joined.size = 0;
     do {
-        status = find_json_member(record, take_part(&list), k->scratch, key);
+        status = find_json_member(record, bytes_take_field(&list, ','), k->scratch, key);
         append_key_part(k, *key);
     } while (status == RECORD_KEY_FOUND && list.size > 0);
     *key = status == RECORD_KEY_FOUND ? joined(k) : bytes_of(NULL, 0);

@@ -67,24 +67,11 @@ void shuffle_peer_ends_write(const struct shuffle_peer_ends *ends, struct writer
     }
 }
 
-/* Removes the next field from `text`. The last field has no separator. */
-static struct bytes next_field(struct bytes *text, uint8_t separator)
-{
-    struct bytes all = *text;
-    struct bytes field = bytes_cut(text, separator);
-
-    if (text->size < all.size) {
-        return field;
-    }
-    text->size = 0;
-    return all;
-}
-
 uint64_t shuffle_peer_ends_read_run(struct bytes text)
 {
     uint64_t run;
 
-    if (text.size == 0 || !bytes_to_u64(next_field(&text, ' '), &run)) {
+    if (text.size == 0 || !bytes_to_u64(bytes_take_field(&text, ' '), &run)) {
         return 0;
     }
     return run;
@@ -92,7 +79,7 @@ uint64_t shuffle_peer_ends_read_run(struct bytes text)
 
 static bool read_row(struct bytes word, struct shuffle_peer_end *row)
 {
-    struct bytes cause = next_field(&word, ':');
+    struct bytes cause = bytes_take_field(&word, ':');
 
     if (cause.size != 1) {
         return false;
@@ -108,7 +95,7 @@ static bool read_row(struct bytes word, struct shuffle_peer_end *row)
         return false;
     }
     *row = (struct shuffle_peer_end){.cause = (enum shuffle_peer_end_cause)cause.data[0]};
-    return bytes_to_u64(next_field(&word, ':'), &row->serial) &&
+    return bytes_to_u64(bytes_take_field(&word, ':'), &row->serial) &&
            (word.size == 0 || bytes_to_u64(word, &row->sender));
 }
 
@@ -118,7 +105,7 @@ enum shuffle_peer_end_cause shuffle_peer_ends_read_cause(
     while (text.size > 0) {
         struct shuffle_peer_end row;
 
-        if (read_row(next_field(&text, ' '), &row) && concerns(&row, serial, sender)) {
+        if (read_row(bytes_take_field(&text, ' '), &row) && concerns(&row, serial, sender)) {
             return row.cause;
         }
     }

@@ -1,7 +1,6 @@
 #include "shuffle/wire/close_reason.h"
 
 #include <assert.h>
-#include <string.h>
 
 static const struct {
     const char *word;
@@ -29,17 +28,9 @@ const char *shuffle_close_reason_word(enum shuffle_close_reason reason)
     return reasons[reason].word;
 }
 
-/* Returns the text before the first colon, or the whole text if it has no colon. */
-static struct bytes first_word(struct bytes text)
-{
-    const uint8_t *colon = text.size == 0 ? NULL : memchr(text.data, ':', text.size);
-
-    return colon == NULL ? text : bytes_of(text.data, (size_t)(colon - text.data));
-}
-
 enum shuffle_close_reason shuffle_close_reason_parse(struct bytes text)
 {
-    struct bytes word = first_word(text);
+    struct bytes word = bytes_take_field(&text, ':');
 
     for (int i = SHUFFLE_CLOSE_CLUSTER; i < SHUFFLE_CLOSE_OTHER; i++) {
         if (bytes_equal_text(word, reasons[i].word)) {

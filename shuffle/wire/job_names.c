@@ -5,8 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/macros.h"
-
 static const char *const SIGNS[] = {[SHUFFLE_NAME_MISSING] = "",
         [SHUFFLE_NAME_FINISHED] = "+",
         [SHUFFLE_NAME_INCOMPLETE] = "!"};
@@ -63,13 +61,9 @@ int shuffle_job_names_parse(
         return error_set(err, ERR_INVALID, "the list of sources is empty");
     }
     while (text.size > 0) {
-        const uint8_t *comma = memchr(text.data, ',', text.size);
-        size_t size = comma == NULL ? text.size : (size_t)(comma - text.data);
-
-        if (add_name(names, bytes_of(text.data, size), has_states, err) != 0) {
+        if (add_name(names, bytes_take_field(&text, ','), has_states, err) != 0) {
             return ERR_INVALID;
         }
-        text = bytes_skip(text, MIN(size + 1, text.size));
     }
     qsort(names->items, names->count, sizeof(names->items[0]), compare_names);
     for (size_t i = 1; i < names->count; i++) {

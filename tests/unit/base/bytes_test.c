@@ -146,3 +146,14 @@ TEST(a_text_is_cut_at_a_character)
     assert_int_equal(text.size, 0);
     assert_int_equal(bytes_cut(&text, '\n').size, 0);
 }
+
+TEST(the_last_field_needs_no_separator)
+{
+    struct bytes text = bytes_text("7,,41");
+
+    assert_true(bytes_equal_text(bytes_take_field(&text, ','), "7"));
+    assert_int_equal(bytes_take_field(&text, ',').size, 0);
+    assert_true(bytes_equal_text(bytes_take_field(&text, ','), "41"));
+    assert_int_equal(text.size, 0);
+    assert_int_equal(bytes_take_field(&text, ',').size, 0);
+}
