@@ -192,7 +192,8 @@ static bool queue_need(struct shuffle_pool *pool, struct shuffle_link *link, str
     }
     block_append(block, payload);
     block_frame(block, SHUFFLE_TAG_NEED);
-    return shuffle_pool_block(pool, pool->now_ms, link->number, block) == 0;
+    shuffle_pool_block(pool, pool->now_ms, link->number, block);
+    return true;
 }
 
 int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, uint8_t tag,
@@ -221,20 +222,20 @@ int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t numb
     return 0;
 }
 
-int shuffle_pool_block(
+void shuffle_pool_block(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, struct block *block)
 {
     struct shuffle_link *link = weft_link(pool, number);
 
     pool->now_ms = now_ms;
     if (link == NULL) {
-        return ERR_NOT_FOUND;
+        block_free(block);
+        return;
     }
     shuffle_fair_queue_push(
             &link->streams, flow_of(bytes_skip(block_outline(block), FRAME_HEADER_BYTES)), block);
     shuffle_link_note_queued(pool, link);
     shuffle_congestion_measure(pool, link, SHUFFLE_MEASURE_RECORDS_MS);
-    return 0;
 }
 
 void shuffle_pool_stream_open(

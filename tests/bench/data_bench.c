@@ -141,13 +141,6 @@ static void take_for_client(struct node *node, uint8_t tag, struct bytes payload
     }
 }
 
-static void send_block(struct node *node, uint32_t link, struct block *block)
-{
-    if (shuffle_pool_block(&node->pool, uv_now(&loop), link, block) != 0) {
-        block_free(block);
-    }
-}
-
 static void act_streams(struct node *node, const struct shuffle_streams_action *action)
 {
     uint64_t now_ms = uv_now(&loop);
@@ -161,7 +154,7 @@ static void act_streams(struct node *node, const struct shuffle_streams_action *
                 &node->pool, now_ms, action->link, action->tag, action->payload, bytes_of(NULL, 0));
         break;
     case SHUFFLE_STREAMS_BLOCK:
-        send_block(node, action->link, action->block);
+        shuffle_pool_block(&node->pool, uv_now(&loop), action->link, action->block);
         break;
     case SHUFFLE_STREAMS_LINK_USED:
         shuffle_pool_stream_open(&node->pool, now_ms, action->link, action->is_used);

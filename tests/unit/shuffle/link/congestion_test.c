@@ -12,7 +12,7 @@ static void queue_data(struct net *net, uint32_t link, uint8_t stream, size_t by
     *block_end(block) = stream;
     block_grow(block, bytes);
     block_frame(block, SHUFFLE_TAG_DATA);
-    assert_int_equal(shuffle_pool_block(pool_of(net, 0), net->now_ms, link, block), 0);
+    shuffle_pool_block(pool_of(net, 0), net->now_ms, link, block);
 }
 
 static void queue_frame(struct net *net, uint32_t link, uint8_t stream, uint8_t tag)

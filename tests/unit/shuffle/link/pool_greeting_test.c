@@ -278,14 +278,13 @@ POOL_TEST(a_weft_peer_with_vnode_data_can_be_paused)
     net_expect_log(net, 0, "05:2:316");
 }
 
-POOL_TEST(a_block_for_an_ended_link_stays_with_the_caller)
+POOL_TEST(a_block_for_an_ended_link_is_freed)
 {
     struct net *net = begin(1, true);
     struct block *block = block_new(&net->nodes[0].blocks, 10);
 
-    assert_int_equal(
-            shuffle_pool_block(pool_of(net, 0), net->now_ms, 0x10000, block), ERR_NOT_FOUND);
-    block_free(block);
+    shuffle_pool_block(pool_of(net, 0), net->now_ms, 0x10000, block);
+    assert_int_equal(net->nodes[0].blocks.out_count, 0);
 }
 
 POOL_TEST(control_that_finds_no_room_ends_its_link)
