@@ -47,10 +47,9 @@ static bool matches(
     return index < table->count && shuffle_sink_table_compare(key, &table->sinks[index]) == 0;
 }
 
-size_t shuffle_sink_table_find(
-        const struct shuffle_sink_table *table, struct bytes stage, bool commits)
+size_t shuffle_sink_table_find(const struct shuffle_sink_table *table, struct bytes stage)
 {
-    const struct shuffle_member_sink key = {.stage = stage, .commits = commits};
+    const struct shuffle_member_sink key = {.stage = stage, .commits = false};
     size_t found = table->count;
 
     for (size_t i = position_of(table, &key); matches(table, i, &key); i++) {
@@ -62,10 +61,9 @@ size_t shuffle_sink_table_find(
     return found;
 }
 
-uint64_t shuffle_sink_table_number(
-        const struct shuffle_sink_table *table, struct bytes stage, bool commits)
+uint64_t shuffle_sink_table_number(const struct shuffle_sink_table *table, struct bytes stage)
 {
-    size_t index = shuffle_sink_table_find(table, stage, commits);
+    size_t index = shuffle_sink_table_find(table, stage);
 
     return index < table->count ? table->sinks[index].number : 0;
 }
@@ -152,13 +150,11 @@ void shuffle_sink_table_replace(struct shuffle_sink_table *table,
         if (table->list_of[i - 1] != list->number || has_stage(list, &table->sinks[i - 1])) {
             continue;
         }
-        if (on_change != NULL) {
-            on_change(context, table->sinks[i - 1].stage);
-        }
+        on_change(context, table->sinks[i - 1].stage);
         shuffle_sink_table_remove(table, i - 1);
     }
     for (size_t i = 0; i < list->count; i++) {
-        if (shuffle_sink_table_put(table, list->number, &list->sinks[i]) && on_change != NULL) {
+        if (shuffle_sink_table_put(table, list->number, &list->sinks[i])) {
             on_change(context, list->sinks[i].stage);
         }
     }

@@ -74,13 +74,11 @@ void shuffle_sink_table_close(struct shuffle_sink_table *table);
 /* Orders two `struct shuffle_member_sink`: exactly-once sinks come first, and then by stage. */
 int shuffle_sink_table_compare(const void *a, const void *b);
 
-/* Returns the index of the stage's sink, or `count`. Of two such sinks, it finds the newer one. */
-size_t shuffle_sink_table_find(
-        const struct shuffle_sink_table *table, struct bytes stage, bool commits);
+/* Returns the index of the stage's newest at-most-once sink, or `count`. */
+size_t shuffle_sink_table_find(const struct shuffle_sink_table *table, struct bytes stage);
 
-/* Returns the number of the stage's sink, or 0. */
-uint64_t shuffle_sink_table_number(
-        const struct shuffle_sink_table *table, struct bytes stage, bool commits);
+/* Returns the number of the stage's newest at-most-once sink, or 0. */
+uint64_t shuffle_sink_table_number(const struct shuffle_sink_table *table, struct bytes stage);
 
 /* Returns the state of any list, which is all zeros if the table has never had that list. */
 struct shuffle_list_state shuffle_sink_table_list(
@@ -96,8 +94,8 @@ void shuffle_sink_table_move(struct shuffle_sink_table *table, size_t index, siz
 
 void shuffle_sink_table_remove(struct shuffle_sink_table *table, size_t index);
 
-/* Replaces a list, whose new sinks must not point into the table. Calls `on_change`, unless it is
- * NULL, for each stage whose sink appears, changes or disappears. */
+/* Replaces a list, whose new sinks must not point into the table. Calls `on_change` for each stage
+ * whose sink appears, changes or disappears. */
 void shuffle_sink_table_replace(struct shuffle_sink_table *table,
         const struct shuffle_sink_list *list, void (*on_change)(void *context, struct bytes stage),
         void *context);

@@ -107,7 +107,7 @@ static void reveal_sinks(struct node *n, bool is_changed[static NO_LIST])
 static void remove_if_gone(struct node *n, struct bytes stage, bool is_changed[static NO_LIST])
 {
     struct shuffle_sink_table *table = &n->published_sinks.table;
-    size_t index = shuffle_sink_table_find(table, stage, false);
+    size_t index = shuffle_sink_table_find(table, stage);
 
     if (index < table->count && shuffle_streams_published_number(&n->streams, stage) == 0) {
         is_changed[table->list_of[index]] = true;
@@ -120,7 +120,7 @@ static void put_if_present(struct node *n, struct bytes stage, bool is_changed[s
     struct shuffle_sink_table *table = &n->published_sinks.table;
     const struct shuffle_member_sink sink = {
             .stage = stage, .number = shuffle_streams_published_number(&n->streams, stage)};
-    size_t index = shuffle_sink_table_find(table, stage, false);
+    size_t index = shuffle_sink_table_find(table, stage);
 
     if (sink.number != 0) {
         size_t list = index < table->count ? table->list_of[index] : choose_list(n);
@@ -232,7 +232,7 @@ void node_check_published_sinks(const struct node *n)
         struct bytes stage = bytes_text(s->stage->name);
         uint64_t number = shuffle_streams_published_number(&n->streams, stage);
 
-        assert(shuffle_sink_table_number(table, stage, false) == number);
+        assert(shuffle_sink_table_number(table, stage) == number);
         count += number != 0;
     }
     assert(count == table->count);

@@ -93,7 +93,7 @@ TEST(sinks_move_without_a_gap_when_an_old_member_appears)
         world_run(w, 1);
         for (size_t i = 0; i < SINKS; i++) {
             assert_int_not_equal(
-                    shuffle_sink_table_number(known(w), bytes_text(long_name(i).text), false), 0);
+                    shuffle_sink_table_number(known(w), bytes_text(long_name(i).text)), 0);
         }
     }
     assert_int_equal(count_in_long_lists(w), SINKS);

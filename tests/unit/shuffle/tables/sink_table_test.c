@@ -30,7 +30,7 @@ static struct shuffle_member_sink sink(const char *stage, uint64_t number)
 
 static uint64_t number_of(const struct shuffle_sink_table *table, const char *stage)
 {
-    return shuffle_sink_table_number(table, bytes_text(stage), false);
+    return shuffle_sink_table_number(table, bytes_text(stage));
 }
 
 TEST(replacing_a_list_reports_only_its_differences)
@@ -76,6 +76,6 @@ TEST(exactly_once_sinks_come_first_and_are_found_apart)
     replace(&table, 0, &committing, 1, "z");
     assert_true(table.sinks[0].commits);
     assert_int_equal(number_of(&table, "z"), 0);
-    assert_int_equal(shuffle_sink_table_number(&table, bytes_text("z"), true), 2);
+    assert_int_equal(table.sinks[0].number, 2);
     shuffle_sink_table_close(&table);
 }
