@@ -197,10 +197,8 @@ void shuffle_group_fail_member(struct shuffle_groups *all, struct shuffle_group 
         shuffle_group_report_end(all, g, true);
         warn(all, text);
     }
-    if (g->client != 0) {
-        shuffle_notify_fail(all->streams, g->client, 0, code, text);
-        shuffle_notify_close(all->streams, g->client);
-    }
+    shuffle_notify_fail(all->streams, g->client, 0, code, text);
+    shuffle_notify_close(all->streams, g->client);
     shuffle_group_free(all, g);
 }
 
