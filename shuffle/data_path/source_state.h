@@ -156,6 +156,7 @@ struct shuffle_source {
     /* The deadline for the sinks to confirm that they have published the source's records. It is 0
      * until all records are committed. */
     uint64_t linger_until_ms;
+    uint32_t receiver_flags; /* The flags of SHUFFLE_GRANT_RECEIVER_ENDS that have arrived. */
 
     /* Written by programs.c. */
     enum shuffle_source_state state;
@@ -186,7 +187,6 @@ struct shuffle_source {
 
     /* Written by ends.c. */
     bool is_abandoned; /* The source's own handle has been abandoned. */
-    uint32_t receiver_flags; /* The flags of SHUFFLE_GRANT_RECEIVER_ENDS that have arrived. */
 
     /* Written by leave.c. */
     struct shuffle_source_leave leave;

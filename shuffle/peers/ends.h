@@ -48,9 +48,6 @@ bool shuffle_ends_write(const struct shuffle_streams *st, char *text, size_t cap
 /* Records that the source's own handle has been abandoned. */
 void shuffle_ends_abandon_source(struct shuffle_source *source);
 
-/* Handles the flags in a GRANT from the receiver's node. */
-void shuffle_ends_on_source_grant(struct shuffle_source *source, uint32_t flags);
-
 /* True if either end of the source's stream has been abandoned. */
 bool shuffle_ends_is_abandoned(const struct shuffle_source *source);
 
