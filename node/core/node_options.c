@@ -45,15 +45,15 @@ static struct shuffle_pool_options pool_of(const struct conf *conf)
 
 static struct shuffle_streams_options streams_of(const struct conf *conf)
 {
-    struct shuffle_streams_options o = shuffle_streams_defaults();
-
-    o.vnodes = (uint32_t)conf->shuffle.vnodes;
-    o.window_bytes = conf->shuffle.window_bytes;
-    o.max_frame_bytes = conf->shuffle.max_frame_bytes;
-    o.connect_timeout_ms = conf->shuffle.connect_timeout_ms;
-    o.peer_timeout_ms = conf->shuffle.peer_timeout_ms;
-    o.align_timeout_ms = conf->checkpoint.align_timeout_ms;
-    return o;
+    return (struct shuffle_streams_options){
+            .vnodes = (uint32_t)conf->shuffle.vnodes,
+            .window_bytes = conf->shuffle.window_bytes,
+            .max_frame_bytes = conf->shuffle.max_frame_bytes,
+            .connect_timeout_ms = conf->shuffle.connect_timeout_ms,
+            .peer_timeout_ms = conf->shuffle.peer_timeout_ms,
+            .align_timeout_ms = conf->checkpoint.align_timeout_ms,
+            .streams_max = SHUFFLE_STREAMS_MAX,
+    };
 }
 
 static struct checkpoint_options checkpoint_of(const struct conf *conf)

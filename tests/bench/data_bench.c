@@ -17,6 +17,7 @@
 #include "shuffle/wire/record.h"
 #include "tests/data_payload.h"
 #include "tests/unit/shuffle/self_placed.h"
+#include "tests/unit/shuffle/streams_defaults.h"
 
 enum {
     CLIENT = 1, /* the source's program, or the sink's */
@@ -222,7 +223,7 @@ static struct addr sink_addr(size_t index, uint16_t port)
 static void open_node(struct node *node, uint64_t id, const struct addr *at)
 {
     struct shuffle_pool_options pool = shuffle_pool_defaults();
-    struct shuffle_streams_options streams = shuffle_streams_defaults();
+    struct shuffle_streams_options streams = streams_defaults();
     const char *vnodes = getenv("WEFT_SHUFFLE_VNODES");
 
     if (vnodes != NULL) {

@@ -20,6 +20,7 @@
 #include "shuffle/wire/record.h"
 #include "tests/data_payload.h"
 #include "tests/unit/shuffle/self_placed.h"
+#include "tests/unit/shuffle/streams_defaults.h"
 
 enum {
     SINKS = 3,
@@ -54,7 +55,7 @@ static double now_s(void)
 
 static void start(struct bench_node *node, uint64_t id)
 {
-    struct shuffle_streams_options options = shuffle_streams_defaults();
+    struct shuffle_streams_options options = streams_defaults();
 
     *node = (struct bench_node){.budget = {.max_bytes = 256 << 20}};
     block_pool_init(&node->blocks, &node->budget, 64 << 20);

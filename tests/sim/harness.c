@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/macros.h"
+#include "tests/unit/shuffle/streams_defaults.h"
 
 /* A key whose arrival at all nodes is measured. */
 struct probe {
@@ -76,7 +77,7 @@ const struct node_options *harness_settings(
 
     settings = (struct node_options){.gossip = gossip_options_default(interval_ms),
             .pool = shuffle_pool_defaults(),
-            .streams = shuffle_streams_defaults(),
+            .streams = streams_defaults(),
             .checkpoint = {.align_timeout_ms = 8000, .patience = 2},
             .is_cluster_new = true,
             .stop_timeout_ms = 30000,

@@ -11,6 +11,7 @@
 #include "base/macros.h"
 #include "bench/bench_gossip.h"
 #include "node/core/node.h"
+#include "tests/unit/shuffle/streams_defaults.h"
 
 enum {
     STATE_BYTES = 64 << 20, /* the highest kv.max_node_state */
@@ -163,7 +164,7 @@ static struct node *new_node(void)
             .gossip_addr = addr_ipv4(10, 0, 0, 1, 7741),
             .gossip = gossip_options_default(500),
             .pool = shuffle_pool_defaults(),
-            .streams = shuffle_streams_defaults(),
+            .streams = streams_defaults(),
             .checkpoint = {.align_timeout_ms = 8000, .patience = 2},
             .memory_budget_bytes = 128 << 20};
     int code;

@@ -9,6 +9,7 @@
 #include "base/frames/frame.h"
 #include "node/core/node.h"
 #include "shuffle/wire/record.h"
+#include "tests/unit/shuffle/streams_defaults.h"
 
 enum {
     INTERVAL_MS = 500,
@@ -101,7 +102,7 @@ static void start_node(struct programs *p)
             .seed = 1,
             .gossip = gossip_options_default(INTERVAL_MS),
             .pool = shuffle_pool_defaults(),
-            .streams = shuffle_streams_defaults(),
+            .streams = streams_defaults(),
             .checkpoint = {.align_timeout_ms = 8000, .patience = 2},
             .memory_budget_bytes = (size_t)128 << 20};
     int code;

@@ -4,6 +4,7 @@
 #include "tests/repeat.h"
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/expect.h"
+#include "tests/unit/shuffle/streams_defaults.h"
 
 TEST_SET(extended);
 
@@ -49,7 +50,7 @@ static size_t start_source(struct service *s, uint64_t node, const char *stage, 
 static void begin_without_sink(struct service *s, uint64_t seed, uint64_t bare)
 {
     s->settings = commits_settings(NODES, 8000);
-    s->settings.streams.window_bytes = shuffle_streams_defaults().window_bytes;
+    s->settings.streams.window_bytes = streams_defaults().window_bytes;
     s->settings.streams.peer_timeout_ms = s->settings.pool.peer_timeout_ms = LIMIT_MS;
     s->w = agreed(&(struct world_options){.nodes = NODES,
             .seed = seed,

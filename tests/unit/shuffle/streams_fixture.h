@@ -4,12 +4,13 @@
 #include "base/xmalloc.h"
 #include "shuffle/streams.h"
 #include "tests/unit/shuffle/encoded.h"
+#include "tests/unit/shuffle/streams_defaults.h"
 
 /* Returns the default options with a new budget and block pool, which streams_close frees. */
 static inline struct shuffle_streams_options streams_options(
         uint64_t id, uint64_t generation, size_t budget_bytes)
 {
-    struct shuffle_streams_options options = shuffle_streams_defaults();
+    struct shuffle_streams_options options = streams_defaults();
 
     options.id = id;
     options.generation = generation;
