@@ -83,11 +83,9 @@ static bool may_request(const struct commit *c)
 static void tell_worker(
         struct commit *c, struct shuffle_partition claim, const struct shuffle_reason *why)
 {
-    enum commit_action_type type =
-            shuffle_reason_is_refusal(why->code) ? COMMIT_CLAIM_REFUSED : COMMIT_CLAIM_WAITING;
-
     commit_action_queue_push(
-            c, (struct commit_action){.type = type, .partitions = {&claim, 1}, .reason = why});
+            c, (struct commit_action){
+                       .type = COMMIT_EXPLAIN_CLAIM, .partitions = {&claim, 1}, .reason = why});
 }
 
 /* Explains a claim that nothing is known to prevent, once it has waited for a while. */

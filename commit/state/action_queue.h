@@ -34,10 +34,8 @@ enum commit_action_type {
     /* End the local sink that is the holder in the single entry of `partitions`, if it is still
      * attached. It has been released, or may have been. */
     COMMIT_SINK_RELEASED,
-    /* The single claim in `partitions` is waiting, for `reason`. */
-    COMMIT_CLAIM_WAITING,
-    /* The single claim in `partitions` cannot be granted, for `reason`. */
-    COMMIT_CLAIM_REFUSED,
+    /* The single claim in `partitions` is not granted. `reason` is a wait or a refusal. */
+    COMMIT_EXPLAIN_CLAIM,
     /* The state could not be stored. Warn the operator with `text`. */
     COMMIT_STORE_FAILED,
 };

@@ -81,9 +81,10 @@ static void perform(struct node *n, const struct commit_action *action)
                shuffle_wire_is_same_sink(&action->partitions.items->holder, &n->claims[0].holder)) {
         n->released++;
         n->claims_count = 0;
-    } else if (action->type == COMMIT_CLAIM_WAITING) {
+    } else if (action->type == COMMIT_EXPLAIN_CLAIM &&
+               !shuffle_reason_is_refusal(action->reason->code)) {
         (void)snprintf(n->waiting, sizeof(n->waiting), "%s", action->reason->text);
-    } else if (action->type == COMMIT_CLAIM_REFUSED) {
+    } else if (action->type == COMMIT_EXPLAIN_CLAIM) {
         (void)snprintf(n->refusal, sizeof(n->refusal), "%s", action->reason->text);
     }
 }

@@ -283,8 +283,7 @@ static void settle(struct cluster *c, size_t at)
         case COMMIT_NAME_REMOVED:
         case COMMIT_MISSED:
         case COMMIT_SINK_RELEASED:
-        case COMMIT_CLAIM_WAITING:
-        case COMMIT_CLAIM_REFUSED:
+        case COMMIT_EXPLAIN_CLAIM:
         case COMMIT_STORE_FAILED:
             break;
         }
