@@ -87,7 +87,7 @@ void commit_local_cut_begin(
     c->local_cut.has_sinks = has_sinks(c, value);
     c->local_cut.keepalive_ms = now_ms + COMMIT_KEEPALIVE_MS;
     commit_action_queue_push(c, (struct commit_action){.type = COMMIT_CUT,
-                                        .value = value,
+                                        .value = *value,
                                         .members = members,
                                         .members_count = members_count,
                                         .sink_timeout_ms = prepare->sink_timeout_ms});

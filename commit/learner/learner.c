@@ -37,7 +37,7 @@ void commit_learner_confirm_placements(struct commit *c)
     (void)commit_decided_export(&c->decided, &lists);
     install_partitions(c);
     commit_action_queue_push(
-            c, (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS, .value = &current});
+            c, (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS, .value = current});
     c->startup.may_be_stale = false;
 }
 
@@ -141,7 +141,7 @@ void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct epoch_
     }
     note_forgotten(c, value);
     report_holders(c, &changes);
-    action.value = value;
+    action.value = *value;
     commit_action_queue_push(c, action);
     react(c, now_ms, &changes);
     commit_disk_begin_write(c, now_ms);
@@ -181,7 +181,7 @@ static void end_streams_that_missed_a_cut(struct commit *c, const struct epoch_v
         }
     }
     commit_action_queue_push(c, (struct commit_action){.type = COMMIT_MISSED,
-                                        .value = current,
+                                        .value = *current,
                                         .spared = spared,
                                         .spared_count = count});
 }
@@ -209,7 +209,7 @@ static void catch_up_streams(
         end_streams_that_missed_a_cut(c, &all, previous_head, own_cut_epoch);
         action = (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS};
     }
-    action.value = &all;
+    action.value = all;
     commit_action_queue_push(c, action);
     c->startup.may_be_stale = false;
 }

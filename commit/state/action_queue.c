@@ -30,11 +30,7 @@ static struct epoch_value copy_value(struct commit *c, struct epoch_value value)
 
 void commit_action_queue_push(struct commit *c, struct commit_action action)
 {
-    if (action.value != NULL) {
-        struct epoch_value value = copy_value(c, *action.value);
-
-        action.value = actions_copy(&c->actions, &value, sizeof(value));
-    }
+    action.value = copy_value(c, action.value);
     action.members = actions_copy(
             &c->actions, action.members, action.members_count * sizeof(*action.members));
     action.spared = control_copy_stages(&c->actions, action.spared, action.spared_count);

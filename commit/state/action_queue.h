@@ -11,10 +11,10 @@ enum commit_action_type {
     /* Begin the cut of `value` among `members`, and give the sinks `sink_timeout_ms`. Report the
      * result with commit_on_cut_written or commit_on_cut_failed. */
     COMMIT_CUT,
-    /* This node's part in the cut `cut_id` for `epoch` has ended with `outcome`. If `value` is not
-     * NULL, its placements are now in force. */
+    /* This node's part in the cut `cut_id` for `epoch` has ended with `outcome`. Any placements
+     * in `value` are now in force. */
     COMMIT_OUTCOME,
-    /* No cut of this node has ended. If `value` is not NULL, its placements are now in force. */
+    /* No cut of this node has ended. Any placements in `value` are now in force. */
     COMMIT_INSTALL_PLACEMENTS,
     /* This node has missed a cut. End its sources and sinks of all exactly-once stages except for
      * the stages in `spared`. */
@@ -59,7 +59,7 @@ struct commit_action {
     struct shuffle_partitions partitions;
     /* The proposed or decided value, without its names, partitions, voters and leaving nodes. If
      * the placements come from a whole state, no other field is set. */
-    const struct epoch_value *value;
+    struct epoch_value value;
     const uint64_t *members;
     size_t members_count;
     uint64_t sink_timeout_ms;

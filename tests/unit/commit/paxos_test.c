@@ -143,7 +143,7 @@ static struct cut *cut_of(struct cluster *c, uint64_t number)
 
 static void begin_cut(struct cluster *c, struct node *n, const struct commit_action *action)
 {
-    const struct epoch_value *r = action->value;
+    const struct epoch_value *r = &action->value;
     struct cut *cut = cut_of(c, commit_cut_id(r->proposer, r->generation, r->attempt));
 
     cut->members = 0;
@@ -273,9 +273,7 @@ static void settle(struct cluster *c, size_t at)
             if (action.cut_id != 0) {
                 check_outcome(c, action.cut_id, action.outcome);
             }
-            if (action.value != NULL) {
-                check_decided(c, action.value);
-            }
+            check_decided(c, &action.value);
             break;
         case COMMIT_DISCARDED:
         case COMMIT_MEMBERS:
