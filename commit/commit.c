@@ -255,7 +255,7 @@ static void explain_full_table(const struct commit *c, struct shuffle_reason *wh
                 "waiting for room for a new source name; to forget the finished sources of a "
                 "stage, which could then send again, run: weft forget source STAGE --all");
     } else if (c->decided.archive.entries_count == COMMIT_ARCHIVE_ENTRIES_MAX &&
-               !commit_participants_have_level(c, COMMIT_EXTENDED_ARCHIVE_LEVEL)) {
+               !commit_participants_can_extend_archive(c)) {
         (void)shuffle_reason_set(why, SHUFFLE_WAIT_SOURCE_NAME, 0,
                 "waiting for room for a new source name, because some nodes still run Weft 0.16, "
                 "whose archive of names is full; upgrade them");

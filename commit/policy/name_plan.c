@@ -11,11 +11,6 @@ static bool is_listed(const struct shuffle_names *names, const struct shuffle_na
     return shuffle_names_find(names, name->stage, name->name) != NULL;
 }
 
-static bool may_extend_archive(const struct commit *c)
-{
-    return commit_participants_have_level(c, COMMIT_EXTENDED_ARCHIVE_LEVEL);
-}
-
 /* The sizes of the table and the archive after the changes that have been planned so far. */
 struct occupancy {
     size_t names;
@@ -83,8 +78,8 @@ static bool may_archive(
         const struct commit *c, const struct occupancy *o, const struct shuffle_name *newcomer)
 {
     return c->decided.roster.history != 0 &&
-           (o->archive_entries < COMMIT_ARCHIVE_ENTRIES_MAX || may_extend_archive(c) ||
-                   is_archived(c, newcomer));
+           (o->archive_entries < COMMIT_ARCHIVE_ENTRIES_MAX ||
+                   commit_participants_can_extend_archive(c) || is_archived(c, newcomer));
 }
 
 static const struct shuffle_name *find_victim(const struct commit *c,
@@ -155,7 +150,9 @@ static void plan_removal(const struct commit *c, struct shuffle_names *changes,
 
     if (cause == COMMIT_EVICTED) {
         removal.ended = COMMIT_EVICTED_EPOCH;
-        removal.beginning = is_user_name(known) && may_extend_archive(c) ? known->beginning : 0;
+        if (is_user_name(known) && commit_participants_can_extend_archive(c)) {
+            removal.beginning = known->beginning;
+        }
     } else {
         removal.is_reopened = known->name.size > 0;
     }

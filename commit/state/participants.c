@@ -16,12 +16,13 @@ bool commit_participants_is_too_old(const struct commit *c, const struct shuffle
                    c->acceptor.accepted.decoded.extends_archive);
 }
 
-bool commit_participants_have_level(const struct commit *c, uint64_t level)
+bool commit_participants_can_extend_archive(const struct commit *c)
 {
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (entry->facts.level < level && commit_participants_can_commit(c, entry)) {
+        if (entry->facts.level < COMMIT_EXTENDED_ARCHIVE_LEVEL &&
+                commit_participants_can_commit(c, entry)) {
             return false;
         }
     }

@@ -14,8 +14,8 @@ enum commit_audience {
  * source whose name has been condensed to a fingerprint. */
 bool commit_participants_is_too_old(const struct commit *c, const struct shuffle_member *facts);
 
-/* Returns whether all nodes that can commit have at least that protocol level. */
-bool commit_participants_have_level(const struct commit *c, uint64_t level);
+/* Returns whether all nodes that can commit are able to keep an extended archive of names. */
+bool commit_participants_can_extend_archive(const struct commit *c);
 
 /* Returns whether the node is live, has a disk, and can belong to this node's history. Once there
  * is a history, that excludes nodes whose record has not arrived yet. */
