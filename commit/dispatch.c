@@ -13,6 +13,7 @@
 #include "commit/learner/learner.h"
 #include "commit/policy/blocked.h"
 #include "commit/policy/partition_plan.h"
+#include "commit/policy/schedule.h"
 #include "commit/state/action_queue.h"
 #include "commit/state/history.h"
 #include "commit/state/leadership.h"
@@ -119,7 +120,7 @@ static void dispatch(
         on_blocked(c, now_ms, from, &msg->blocked);
         break;
     case EPOCH_WANT_CUT:
-        commit_leader_on_want_cut(c, now_ms, from, &msg->want_cut);
+        commit_schedule_on_request(c, now_ms, from, &msg->want_cut);
         break;
     case EPOCH_WANT_OUTCOME:
         commit_leader_on_want_outcome(c, now_ms, from, &msg->want_outcome);

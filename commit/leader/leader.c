@@ -153,20 +153,10 @@ void commit_leader_on_want_names(
     }
 }
 
-void commit_leader_on_want_cut(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_cut *want)
-{
-    const struct commit_participant *sender = commit_participants_find(&c->lead, from);
-    bool is_sender_cutting =
-            c->lead.phase == COMMIT_PHASE_CUTTING && sender != NULL && !sender->has_answered;
-
-    commit_schedule_on_request(c, now_ms, want, is_sender_cutting);
-}
-
 void commit_leader_on_want_outcome(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_outcome *want)
 {
-    commit_leader_on_want_cut(c, now_ms, from, &(struct epoch_want_cut){.is_deferred = false});
+    commit_schedule_on_request(c, now_ms, from, &(struct epoch_want_cut){.is_deferred = false});
     c->agenda.wanted_epoch = MAX(c->agenda.wanted_epoch, want->epoch);
     if (want->epoch <= commit_head(c)) {
         /* The requested epoch is decided already, and the sender has missed it. */

@@ -30,10 +30,6 @@ uint64_t commit_leader_deadline_ms(const struct commit *c);
 /* The requests that members send to the leader. They only add to its agenda; policy/proposal.h
  * decides what becomes of them. */
 
-/* Schedules the cut that a member wants, unless the running cut serves the request. */
-void commit_leader_on_want_cut(
-        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_cut *want);
-
 /* Schedules the epoch, with a cut, or sends the state if that epoch is decided already. */
 void commit_leader_on_want_outcome(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_outcome *want);

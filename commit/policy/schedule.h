@@ -38,10 +38,9 @@ void commit_schedule_on_placed(struct commit *c, struct bytes stage);
 /* Makes the next cut include the stage, even if its commit interval has not passed. */
 void commit_schedule_mark_due(struct commit *c, struct bytes stage);
 
-/* Notes a member's request. `is_sender_cutting` says that the member has not yet written its part
- * of a running cut, which may therefore serve the request. */
-void commit_schedule_on_request(struct commit *c, uint64_t now_ms,
-        const struct epoch_want_cut *want, bool is_sender_cutting);
+/* Schedules the cut that a member wants, unless the running cut serves the request. */
+void commit_schedule_on_request(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_cut *want);
 
 /* Puts a cut on the agenda when the rest of a due stage has ended. */
 void commit_schedule_tick(struct commit *c, uint64_t now_ms);

@@ -35,7 +35,7 @@ static bool try_cut(struct commit *c, uint64_t now_ms, const char *stage)
 {
     const struct epoch_want_cut want = {.stage = bytes_text(stage), .interval_ms = 10};
 
-    commit_schedule_on_request(c, now_ms, &want, false);
+    commit_schedule_on_request(c, now_ms, c->options.id, &want);
     commit_schedule_update_rests(c, now_ms);
     commit_schedule_choose_resting_stages(c, &(struct commit_plan){.count = 0});
     commit_schedule_on_cut_begun(c);
