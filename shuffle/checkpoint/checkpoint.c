@@ -427,18 +427,15 @@ bool checkpoint_next(struct checkpoint *c, struct checkpoint_action *action)
 
 /* --- state --- */
 
-struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t id)
+const struct checkpoint_peer *checkpoint_health(const struct checkpoint *c, uint64_t id)
 {
+    static const struct checkpoint_peer unknown;
     const struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
 
     if (peer == NULL) {
-        return (struct checkpoint_health){.is_suspended = false};
+        return &unknown;
     }
-    return (struct checkpoint_health){
-            .is_suspended = peer->is_suspended,
-            .epochs = peer->failed,
-            .epochs_count = peer->failed_count,
-    };
+    return peer;
 }
 
 static void check_leader(const struct checkpoint *c)

@@ -162,14 +162,9 @@ void checkpoint_tick(struct checkpoint *c, uint64_t now_us);
 uint64_t checkpoint_deadline_us(const struct checkpoint *c);
 bool checkpoint_next(struct checkpoint *c, struct checkpoint_action *action);
 
-/* A member's record of failed checkpoints, as the leader sees it. */
-struct checkpoint_health {
-    bool is_suspended;
-    /* The epochs of the member's latest consecutive failures, oldest first. */
-    const uint64_t *epochs;
-    size_t epochs_count;
-};
-struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t id);
+/* Returns a member's entry, in which the leader records its failed checkpoints and its suspension.
+ * The entry is empty if the member is unknown. */
+const struct checkpoint_peer *checkpoint_health(const struct checkpoint *c, uint64_t id);
 
 /* Asserts the invariants. */
 void checkpoint_check(const struct checkpoint *c);

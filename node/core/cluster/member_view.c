@@ -182,7 +182,7 @@ bool node_member_has_left(const struct gossip_member *m)
 
 bool node_member_is_suspended(const struct node *n, const struct gossip_member *m)
 {
-    return checkpoint_health(&n->checkpoint, node_member_id(m)).is_suspended;
+    return checkpoint_health(&n->checkpoint, node_member_id(m))->is_suspended;
 }
 
 uint64_t node_member_silence_ms(const struct node *n, const struct gossip_member *m)

@@ -90,7 +90,7 @@ TAP_TEST(a_member_that_cannot_take_part_refuses_at_once)
 
 static bool is_suspended(struct world *w, uint64_t member)
 {
-    return checkpoint_health(core(w, 1), member).is_suspended;
+    return checkpoint_health(core(w, 1), member)->is_suspended;
 }
 
 static void expect_late_abort(struct world *w)
@@ -222,7 +222,7 @@ TAP_TEST(a_member_that_others_cannot_reach_is_suspended)
 TAP_TEST(a_suspended_member_is_probed_and_readmitted)
 {
     struct world *w = cluster(3);
-    struct checkpoint_health health;
+    const struct checkpoint_peer *health;
 
     block(3, UNREAD, 0);
     for (int i = 0; i < 2; i++) {
@@ -230,10 +230,10 @@ TAP_TEST(a_suspended_member_is_probed_and_readmitted)
         expect_late_abort(w);
     }
     health = checkpoint_health(core(w, 1), 3);
-    assert_true(health.is_suspended);
-    assert_int_equal(health.epochs_count, 2);
-    assert_int_equal(health.epochs[0], 1);
-    assert_int_equal(health.epochs[1], 2);
+    assert_true(health->is_suspended);
+    assert_int_equal(health->failed_count, 2);
+    assert_int_equal(health->failed[0], 1);
+    assert_int_equal(health->failed[1], 2);
     (void)expect_commit(w, 1, 100);
     assert_int_equal(latest(w, 1)->members_count, 2);
     world_run(w, 3 * TAP_HOP_MS); /* the answer to the probe */
@@ -249,7 +249,7 @@ TAP_TEST(a_suspended_member_is_probed_and_readmitted)
     assert_false(is_suspended(w, 3));
     (void)expect_commit(w, 1, 100);
     assert_int_equal(latest(w, 1)->members_count, 3);
-    assert_int_equal(checkpoint_health(core(w, 1), 3).epochs_count, 0);
+    assert_int_equal(checkpoint_health(core(w, 1), 3)->failed_count, 0);
 }
 
 TAP_TEST(a_suspended_member_gets_the_outcome_it_requested)

@@ -341,10 +341,10 @@ TEST(an_unreachable_live_member_is_suspended_and_readmitted)
     }
     assert_true(committed);
     assert_true(gossip_member_is_live(node_member(world_node(f.w, 1), 3)));
-    assert_true(checkpoint_health(core(&f, 1), 3).is_suspended);
+    assert_true(checkpoint_health(core(&f, 1), 3)->is_suspended);
     world_heal(f.w);
     world_run(f.w, CHECKPOINT_PROBE_MS + 10000);
-    assert_false(checkpoint_health(core(&f, 1), 3).is_suspended);
+    assert_false(checkpoint_health(core(&f, 1), 3)->is_suspended);
     (void)call(&f, "\"outcome\":\"committed\"");
     world_check_end(f.w);
     world_free(f.w);

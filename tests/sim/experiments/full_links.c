@@ -79,7 +79,7 @@ static const char *find_suspicion(const struct node *n, uint64_t other)
     if (commit_participants_is_silent(&n->commit, other)) {
         return "silent";
     }
-    if (checkpoint_health(&n->checkpoint, other).is_suspended) {
+    if (checkpoint_health(&n->checkpoint, other)->is_suspended) {
         return "suspended";
     }
     return NULL;

@@ -134,7 +134,7 @@ static void check_node(struct group_faults *f, uint64_t node)
         check_report(f, m, m->peers[i].member);
     }
     for (uint64_t i = 1; i <= f->all->w->options.nodes; i++) {
-        if (checkpoint_health(&n->checkpoint, i).is_suspended) {
+        if (checkpoint_health(&n->checkpoint, i)->is_suspended) {
             f->counts[GROUP_SUSPENSION] = 1;
         }
     }

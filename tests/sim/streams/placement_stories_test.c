@@ -177,7 +177,7 @@ TEST(stopped_sink_causes_few_checkpoints)
     attempts = attempts_of(w, 1);
     assert_in_range(attempts, 4, 10);
     assert_true(world_is_running(w, source));
-    assert_false(checkpoint_health(&world_node(w, 1)->checkpoint, 2).is_suspended);
+    assert_false(checkpoint_health(&world_node(w, 1)->checkpoint, 2)->is_suspended);
     world_hang_program(w, sink, false);
     assert_true(world_within(w, has_two_sinks, 3, 5 * MINUTE_MS));
     assert_int_equal(attempts_of(w, 1), attempts + 1);

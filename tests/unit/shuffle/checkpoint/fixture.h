@@ -203,7 +203,7 @@ static inline void f_member_changed(struct fixture *f, struct checkpoint_member 
 
 static inline bool f_is_suspended(const struct fixture *f, uint64_t id)
 {
-    return checkpoint_health(&f->cp, id).is_suspended;
+    return checkpoint_health(&f->cp, id)->is_suspended;
 }
 
 /* --- records --- */

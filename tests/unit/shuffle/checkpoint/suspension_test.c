@@ -196,5 +196,5 @@ F_TEST(with_patience_0_no_member_is_suspended)
         attempt(f);
     }
     assert_false(f_is_suspended(f, 2));
-    assert_int_equal(checkpoint_health(&f->cp, 2).epochs_count, CHECKPOINT_FAILED_MAX);
+    assert_int_equal(checkpoint_health(&f->cp, 2)->failed_count, CHECKPOINT_FAILED_MAX);
 }
