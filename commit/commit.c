@@ -318,7 +318,7 @@ void commit_on_sink_written(struct commit *c, uint64_t cut_id, struct bytes stag
     size_t at = stages->count;
 
     if (cut_id == c->local_cut.cut_id && at < COMMIT_STAGES_MAX && stage_set_add(stages, stage)) {
-        c->local_cut.sink_times[at] = (struct shuffle_sink_time){stages->names[at], took_ms};
+        c->local_cut.sink_times[at] = (struct control_stage_number){stages->names[at], took_ms};
     }
 }
 

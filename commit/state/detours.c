@@ -62,7 +62,7 @@ static void update_hold(const struct commit *c, uint64_t now_ms, struct commit_l
 
 /* Stages stay listed without sources, so that short-lived sources do not keep moving keys. */
 static size_t merge_sources(const struct control_detours *local, const struct control_detours *last,
-        struct control_stage_count merged[static COMMIT_STAGES_MAX])
+        struct control_stage_number merged[static COMMIT_STAGES_MAX])
 {
     size_t count = 0;
 
@@ -71,7 +71,7 @@ static size_t merge_sources(const struct control_detours *local, const struct co
     }
     for (size_t i = 0; i < last->sources_count && count < COMMIT_STAGES_MAX; i++) {
         if (array_find_bytes(merged, count, sizeof(*merged), last->sources[i].stage) == NULL) {
-            merged[count++] = (struct control_stage_count){last->sources[i].stage, 0};
+            merged[count++] = (struct control_stage_number){last->sources[i].stage, 0};
         }
     }
     return count;
@@ -82,7 +82,7 @@ bool commit_detours_publish(struct commit *c, uint64_t now_ms, const struct cont
     struct control_epochs own = *commit_self(c)->epochs;
     uint64_t unanswering[COMMIT_REPORTS_MAX];
     uint64_t avoided[COMMIT_REPORTS_MAX];
-    struct control_stage_count sources[COMMIT_STAGES_MAX];
+    struct control_stage_number sources[COMMIT_STAGES_MAX];
     struct control_detours next = {.unanswering = unanswering,
             .avoided = avoided,
             .sources = sources,
@@ -120,14 +120,14 @@ static uint64_t weight_at(const struct commit *c, size_t i, struct bytes stage, 
 {
     const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
     const struct control_detours *d = &control_epochs_of(&entry->facts)->detours;
-    const struct control_stage_count *sources =
+    const struct control_stage_number *sources =
             array_find_bytes(d->sources, d->sources_count, sizeof(*sources), stage);
 
     if (sources == NULL || !array_has_u64(d->avoided, d->avoided_count, id) ||
             !commit_participants_include(c, entry)) {
         return 0;
     }
-    return 1 + SOURCE_WEIGHT * sources->count;
+    return 1 + SOURCE_WEIGHT * sources->number;
 }
 
 uint64_t commit_detours_find_avoider(const struct commit *c, struct bytes stage, uint64_t id)

@@ -421,7 +421,7 @@ struct commit_local_cut {
     struct shuffle_partitions written_partitions;
     /* How long the local sinks have needed. Valid if is_written is set. */
     struct stage_set timed_stages;
-    struct shuffle_sink_time sink_times[COMMIT_STAGES_MAX];
+    struct control_stage_number sink_times[COMMIT_STAGES_MAX];
     /* When the leader is next told that this node is still writing, or DEADLINE_NEVER. */
     uint64_t keepalive_ms;
     /* The stages that cannot be cut on this node. The list is also kept between cuts. */

@@ -61,7 +61,7 @@ static void load_placements(struct commit_decided *d, const struct epoch_state *
         struct commit_placement *found = commit_decided_find_placement(d, state->lagging[i].stage);
 
         if (found != NULL) {
-            found->cut_epoch = state->lagging[i].epoch;
+            found->cut_epoch = state->lagging[i].number;
         }
     }
 }
@@ -445,7 +445,7 @@ struct epoch_state commit_decided_export(
         lists->placements[i] = (struct shuffle_cut_placement){stage, placement->sinks};
         if (placement->cut_epoch < d->cut_epoch) {
             lists->lagging[state.lagging_count++] =
-                    (struct control_stage_epoch){stage, placement->cut_epoch};
+                    (struct control_stage_number){stage, placement->cut_epoch};
         }
     }
     commit_roster_write(&d->roster, &state.roster);

@@ -151,7 +151,7 @@ bool commit_decided_load(
 /* Room for the lists of a state that the decided state keeps in another form. */
 struct commit_state_lists {
     struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
-    struct control_stage_epoch lagging[COMMIT_STAGES_MAX];
+    struct control_stage_number lagging[COMMIT_STAGES_MAX];
 };
 
 /* Returns the state that commit_decided_load reads, except for its log and its archive. The result

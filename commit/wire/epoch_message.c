@@ -86,7 +86,7 @@ static const struct field STATE_FIELDS[] = {
         {"keeper_epoch", NUMBER, S(keeper_epoch), 0, OPTIONAL},
         {"place", PLACES, S(placements), S(placements_count), 0},
         {"cut_epoch", DIGITS, S(cut_epoch), 0, 0},
-        {"behind", EPOCHS, S(lagging), S(lagging_count), OPTIONAL},
+        {"behind", STAGE_NUMBERS, S(lagging), S(lagging_count), OPTIONAL},
         {"names", NAMES, S(names), S(names_count), OPTIONAL},
         {"unfinished", NAMES, S(unfinished), S(unfinished_count), OPTIONAL},
         {"all_finished_epoch", DIGITS, S(all_finished_epoch), 0, OPTIONAL},
@@ -120,7 +120,7 @@ static const struct field WRITTEN_FIELDS[] = {
         {"difference", DIGITS, AT(written.stream_checksum), 0, 0},
         {"names", NAMES, AT(written.names), AT(written.names_count), OPTIONAL},
         {"partitions", PARTITIONS, AT(written.partitions), AT(written.partitions_count), OPTIONAL},
-        {"sink_ms", TIMES, AT(written.sink_times), AT(written.sink_times_count), OPTIONAL},
+        {"sink_ms", STAGE_NUMBERS, AT(written.sink_times), AT(written.sink_times_count), OPTIONAL},
 };
 
 static const struct field ACCEPTED_FIELDS[] = {

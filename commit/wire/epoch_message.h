@@ -91,7 +91,7 @@ struct epoch_state {
     /* The latest epoch that had a cut. */
     uint64_t cut_epoch;
     /* The stages that the cut of `cut_epoch` skipped, each with the epoch of its own latest cut. */
-    const struct control_stage_epoch *lagging;
+    const struct control_stage_number *lagging;
     size_t lagging_count;
     /* The source names, and the latest epoch that removed one, or 0. */
     const struct shuffle_name *names;
@@ -163,7 +163,8 @@ struct epoch_written {
     size_t names_count;
     const struct shuffle_partition *partitions;
     size_t partitions_count;
-    const struct shuffle_sink_time *sink_times;
+    /* The milliseconds that the sink of each stage has needed to answer the mark of the cut. */
+    const struct control_stage_number *sink_times;
     size_t sink_times_count;
 };
 

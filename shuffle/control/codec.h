@@ -48,9 +48,7 @@ enum kind {
     PLACES, /* {"words":{"epoch":"5","sinks":[…]}} */
     REASONS, /* {"words":"waits for node 3"} */
     CODES, /* [["48","3"]]: the code and the node of each entry of the preceding REASONS */
-    EPOCHS, /* {"words":"5"} */
-    COUNTS, /* {"words":"3"} */
-    TIMES, /* {"words":"12"} */
+    STAGE_NUMBERS, /* {"words":"5"} */
     VOTERS, /* {"1":"5843"} */
     LEAVING, /* {"1":"1767225600000"} */
     NAMES,

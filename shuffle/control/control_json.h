@@ -79,10 +79,10 @@ struct control_asked {
     uint64_t token;
 };
 
-/* The latest epoch whose cut included the stage. */
-struct control_stage_epoch {
+/* An entry of a list that has a number for each stage. The list says what the number means. */
+struct control_stage_number {
     struct bytes stage;
-    uint64_t epoch;
+    uint64_t number;
 };
 
 /* A node in a roster (commit/tables/roster.h). */

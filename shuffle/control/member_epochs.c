@@ -26,8 +26,8 @@ static const struct field EPOCHS_FIELDS[] = {
         {"unanswering", ASCENDING_IDS, M(detours.unanswering), M(detours.unanswering_count),
                 OPTIONAL},
         {"avoided", ASCENDING_IDS, M(detours.avoided), M(detours.avoided_count), OPTIONAL},
-        {"sources", COUNTS, M(detours.sources), M(detours.sources_count), OPTIONAL},
-        {"jobs", COUNTS, M(detours.jobs), M(detours.jobs_count), OPTIONAL},
+        {"sources", STAGE_NUMBERS, M(detours.sources), M(detours.sources_count), OPTIONAL},
+        {"jobs", STAGE_NUMBERS, M(detours.jobs), M(detours.jobs_count), OPTIONAL},
 };
 
 bool control_read_epochs(struct control_memory *m, struct bytes json, struct control_epochs *epochs)
@@ -52,10 +52,10 @@ uint64_t control_zone_id(struct bytes name)
     return name.size > 0 ? hash_xxh3(name) : 0;
 }
 
-static const struct control_stage_count *copy_counts(struct writer *arrays, struct writer *texts,
-        const struct control_stage_count *counts, size_t count)
+static const struct control_stage_number *copy_counts(struct writer *arrays, struct writer *texts,
+        const struct control_stage_number *counts, size_t count)
 {
-    struct control_stage_count *copy = writer_copy_array(arrays, counts, count * sizeof(*counts));
+    struct control_stage_number *copy = writer_copy_array(arrays, counts, count * sizeof(*counts));
 
     for (size_t i = 0; i < count; i++) {
         copy[i].stage = writer_copy(texts, counts[i].stage);

@@ -7,12 +7,6 @@
 
 #include "shuffle/control/control_json.h"
 
-/* A number of sources of a stage. */
-struct control_stage_count {
-    struct bytes stage;
-    uint64_t count;
-};
-
 /* What a member publishes to lead services around broken links
  * (commit/state/detours.h). */
 struct control_detours {
@@ -22,11 +16,12 @@ struct control_detours {
     /* The nodes whose sinks the member's sources should not need, in ascending order. */
     const uint64_t *avoided;
     size_t avoided_count;
-    /* The stages that have had a source there since it began to avoid a node. */
-    const struct control_stage_count *sources;
+    /* The stages that have had a source there since it began to avoid a node, each with its present
+     * number of sources. */
+    const struct control_stage_number *sources;
     size_t sources_count;
     /* The stages whose exactly-once sink there ends after that many sources. */
-    const struct control_stage_count *jobs;
+    const struct control_stage_number *jobs;
     size_t jobs_count;
 };
 

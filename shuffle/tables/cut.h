@@ -72,12 +72,6 @@ struct shuffle_cut_placement {
     struct shuffle_wire_sinks sinks;
 };
 
-/* How long the sink of a stage has needed to answer the mark of a cut. */
-struct shuffle_sink_time {
-    struct bytes stage;
-    uint64_t ms;
-};
-
 struct shuffle_cut_outcome {
     uint64_t cut_id;
     uint64_t epoch;

@@ -45,7 +45,7 @@ static bool try_cut(struct commit *c, uint64_t now_ms, const char *stage)
 /* Commits the slow stage in a cut that begins at `now_ms` and takes `cut_ms`. */
 static void commit_slow_stage(struct commit *c, uint64_t now_ms, uint64_t cut_ms)
 {
-    const struct shuffle_sink_time time = {bytes_text("slow"), cut_ms};
+    const struct control_stage_number time = {bytes_text("slow"), cut_ms};
     const struct epoch_written written = {.sink_times = &time, .sink_times_count = 1};
 
     assert_true(try_cut(c, now_ms, "slow"));

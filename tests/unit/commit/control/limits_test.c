@@ -35,7 +35,7 @@ struct parts {
     struct shuffle_member_sink sinks[LIST_MAX];
     struct shuffle_cut_placement placements[LIST_MAX];
     struct stage_reason waits[LIST_MAX];
-    struct control_stage_epoch lagging[LIST_MAX];
+    struct control_stage_number lagging[LIST_MAX];
     struct shuffle_name names[LIST_MAX];
     struct shuffle_partition partitions[LIST_MAX];
     struct control_memory memory;
@@ -83,7 +83,7 @@ static void fill_stages(struct parts *p, bool is_long)
                 {.epoch = n, .packed = bytes_of(p->packed, sinks_count * SHUFFLE_SINK_BYTES)}};
         p->waits[i] = (struct stage_reason){
                 .stage = stage, .text = bytes_of(p->filler, is_long ? STAGE_REASON_BYTES - 1 : 0)};
-        p->lagging[i] = (struct control_stage_epoch){stage, n};
+        p->lagging[i] = (struct control_stage_number){stage, n};
         p->names[i] = (struct shuffle_name){stage, stage, n, n, n, n, n,
                 bytes_of(p->filler, is_long ? SHUFFLE_POSITION_MAX : 0), n, n, n, is_long, is_long,
                 false};

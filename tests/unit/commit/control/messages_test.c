@@ -1108,7 +1108,7 @@ FIXTURE_TEST(detours_are_published_with_their_sources_and_jobs)
     assert_true(control_read_epochs(*state, bytes_text(golden), &epochs));
     assert_int_equal(epochs.detours.unanswering_count, 1);
     assert_int_equal(epochs.detours.avoided[1], 7);
-    assert_int_equal(epochs.detours.sources[0].count, 2);
+    assert_int_equal(epochs.detours.sources[0].number, 2);
     assert_true(bytes_equal_text(epochs.detours.jobs[0].stage, "import"));
     assert_int_equal(control_write_epochs(&epochs, text, sizeof(text)), 0);
     assert_string_equal(text, golden);
