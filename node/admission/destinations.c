@@ -388,7 +388,7 @@ static void update_all(struct node *n)
         node_publish_last_commit(n, d);
         if (d->assignment.is_held) {
             update(n, d);
-        } else if (d->expects_workers && node_stage_has_sink(n, d->stage)) {
+        } else if (d->expects_workers && node_stage_has_sink(n, bytes_text(d->stage))) {
             d->expects_workers = false;
             node_publish_expectation(n, d);
         }

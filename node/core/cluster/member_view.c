@@ -244,8 +244,13 @@ size_t node_dead_count(const struct node *n)
     return dead;
 }
 
-bool node_has_remote_sink(const struct node *n, struct bytes name)
+bool node_stage_has_sink(const struct node *n, struct bytes name)
 {
+    const struct shuffle_stage *local = shuffle_stage_find(&n->streams, name);
+
+    if (local != NULL && local->sink != NULL) {
+        return true;
+    }
     for (size_t i = 0; i < n->streams.members.count; i++) {
         const struct shuffle_member *m = &n->streams.members.items[i].facts;
 
@@ -256,18 +261,6 @@ bool node_has_remote_sink(const struct node *n, struct bytes name)
         }
     }
     return false;
-}
-
-bool node_stage_has_sink(const struct node *n, const char *stage)
-{
-    struct shuffle_stage_info own = {.stage = NULL};
-
-    while (shuffle_streams_next_stage(&n->streams, &own)) {
-        if (own.sinks > 0 && bytes_equal_text(own.name, stage)) {
-            return true;
-        }
-    }
-    return node_has_remote_sink(n, bytes_text(stage));
 }
 
 /* --- sessions --- */

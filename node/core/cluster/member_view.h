@@ -98,12 +98,9 @@ size_t node_live_count(const struct node *n);
  * counted. */
 size_t node_dead_count(const struct node *n);
 
-/* Returns true if another live node has a sink of the stage. The sink need not be part of a
- * placement yet. */
-bool node_has_remote_sink(const struct node *n, struct bytes name);
-
-/* Returns true if any live node has a sink of the stage, including this node. */
-bool node_stage_has_sink(const struct node *n, const char *stage);
+/* Returns true if any live node has a sink of the stage, including this node. The sink need not be
+ * part of a placement yet. */
+bool node_stage_has_sink(const struct node *n, struct bytes name);
 
 /* Sessions, which identify a node across changes of its address (see node/core/node.h).
  *

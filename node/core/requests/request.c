@@ -389,7 +389,6 @@ static bool find_owner(const struct node *n, struct bytes stage, uint64_t hash, 
 {
     const struct shuffle_partition *partitions = commit_find_partitions(&n->commit, stage);
     const struct shuffle_wire_sinks *placed = commit_find_unpartitioned_sinks(&n->commit, stage);
-    const struct shuffle_stage *local = shuffle_stage_find(&n->streams, stage);
     struct shuffle_wire_sinks sinks;
 
     *owner = (struct owner){.node = 0};
@@ -408,8 +407,7 @@ static bool find_owner(const struct node *n, struct bytes stage, uint64_t hash, 
     if (sinks.packed.size > 0) {
         owner->node = sink_of_hash(n, &sinks, hash).node;
     }
-    return placed != NULL || (local != NULL && local->sink != NULL) ||
-           node_has_remote_sink(n, stage);
+    return placed != NULL || node_stage_has_sink(n, stage);
 }
 
 /* Finds the partition and the node that hold a key. The answer follows from what this node knows,

@@ -382,7 +382,8 @@ static bool is_current(struct node *n, struct node_program *sink)
     }
     return age_ms(n, sink->changed_ms) < NODE_REPORT_EXPIRY_MS ||
            row_known_or_zero(report->progress.records) > 0 || node_report_holds_records(report) ||
-           request_report_has_disk_error(report) || !node_stage_has_sink(n, sink->stage);
+           request_report_has_disk_error(report) ||
+           !node_stage_has_sink(n, bytes_text(sink->stage));
 }
 
 void node_drop_outdated_reports(struct node *n)
