@@ -87,15 +87,9 @@ struct node_key_order;
 /* Lists the nodes that have yet to carry out an order to change the cluster keys. */
 char *report_key_order(const struct node *n, const struct node_key_order *order);
 
-/* Selects the KV entries that report_kv_entries lists. */
-struct report_kv_filter {
-    struct bytes prefix;
-    bool is_exact; /* The prefix must be the whole name. */
-    const struct gossip_member *owner; /* NULL selects all members. */
-    bool dead; /* Include the entries of members that are not live. */
-};
-
-char *report_kv_entries(const struct node *n, const struct report_kv_filter *filter);
+/* Lists the KV entries that the request selects, of all members if `owner` is NULL. */
+char *report_kv_entries(
+        const struct node *n, const struct gossip_member *owner, const struct request *r);
 
 /* Lists how many records a source has sent to each node, and how many were acknowledged. */
 char *report_source_summary(const struct shuffle_summary_row *rows, size_t count);
