@@ -59,7 +59,7 @@ bool admin_answer_next(struct admin_answer *answer)
     uint8_t head[RESULT_BYTES];
     struct shuffle_wire_result result;
 
-    if (answer->has_result && answer->is_last) {
+    if (answer->is_last) {
         return false;
     }
     if (take_output(answer, head, sizeof(head)) < sizeof(head) ||
@@ -67,7 +67,6 @@ bool admin_answer_next(struct admin_answer *answer)
                     bytes_skip(bytes_of(head, sizeof(head)), FRAME_HEADER_BYTES), &result)) {
         return false;
     }
-    answer->has_result = true;
     answer->is_last = result.last;
     answer->exit_code = result.exit;
     answer->left_bytes = frame_length(head) - 1 - SHUFFLE_RESULT_HEAD_BYTES;
@@ -109,8 +108,7 @@ static size_t read_body(struct admin_answer *answer, char *out, size_t size)
 
 static bool is_body_read(const struct admin_answer *answer)
 {
-    return answer->has_result && answer->is_last && answer->left_bytes == 0 &&
-           answer->separator == NULL;
+    return answer->is_last && answer->left_bytes == 0 && answer->separator == NULL;
 }
 
 /* A weight of zero, as in "gzip;q=0.000", rejects the coding. */

@@ -24,7 +24,6 @@ struct admin_answer {
     bool is_stream; /* Each RESULT is sent as a server-sent event. */
     bool is_cut_off; /* The node disconnected the client before the answer was complete. */
 
-    bool has_result; /* The header of at least one RESULT has been read. */
     bool is_last; /* The latest RESULT is the final one. */
     unsigned exit_code;
     size_t left_bytes; /* The unread bytes of the latest RESULT's text. */
