@@ -346,9 +346,6 @@ int store_write_decision(
                 decision->epoch, decision->leader, decision->is_committed ? "aborted" : "committed",
                 decision->is_committed ? "committed" : "aborted");
     }
-    if (s->dir_fd < 0) {
-        return 0;
-    }
     if (index == STORE_DECISIONS_MAX) {
         index = 0; /* Evict the oldest decision. */
     }
@@ -377,9 +374,6 @@ int store_write_reservation(struct store *s, uint64_t epoch, struct error *err)
     int code;
 
     assert(epoch > s->reserved_epoch);
-    if (s->dir_fd < 0) {
-        return 0;
-    }
     (void)snprintf(text, sizeof(text), "%" PRIu64 "\n", epoch);
     code = replace(s, "promise", text, "the reserved epochs in node.data_dir", err);
     s->reserved_epoch = code == 0 ? epoch : s->reserved_epoch;

@@ -76,7 +76,7 @@ int store_write_identity(struct store *s, uint64_t id, uint64_t generation, stru
  * without announcing the decision.
  *
  * This function and store_write_reservation may run on another thread, one call at a time. They
- * share no state with the other functions except the directory. */
+ * share no state with the other functions except the directory, which the store must have. */
 int store_write_decision(
         struct store *s, const struct checkpoint_decision *decision, struct error *err);
 

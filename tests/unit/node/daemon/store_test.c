@@ -543,15 +543,6 @@ FIXTURE_TEST(a_failed_reservation_leaves_the_old_one)
     assert_int_equal(f->s.reserved_epoch, 1024);
 }
 
-FIXTURE_TEST(decisions_without_a_directory_are_forgotten)
-{
-    struct fixture *f = *state;
-
-    assert_int_equal(store_open(&f->s, "", false, &f->err), 0);
-    keep_decision(f, 1, true);
-    assert_int_equal(f->s.decisions_count, 0);
-}
-
 static int begin_commits(struct fixture *f, const char *text, size_t file_bytes)
 {
     return store_write_commits(&f->s,
