@@ -43,7 +43,8 @@ bool node_may_announce(const struct node *n);
 /* Returns true if the node may confirm other nodes without having listened. */
 bool node_may_confirm_at_once(const struct node *n);
 
-/* Returns true if the node has met the cluster, as defined above. */
+/* Returns true if the node has met the cluster, as defined above. A node that rejoins has a view of
+ * the members from before its fault, so it always waits. */
 bool node_has_met_cluster(const struct node *n);
 
 /* Returns the time from which an active node may lead commits, and start its exactly-once sources.
