@@ -34,9 +34,10 @@ void node_diskless_publish_partitioned(struct node *n, const struct shuffle_part
 static bool claims_partition(const struct node *n, uint64_t id, struct bytes stage)
 {
     struct bytes list = node_value_of(n, id, NODE_PARTITIONED_KEY);
+    struct bytes item;
 
-    while (list.size > 0) {
-        if (bytes_equal(bytes_cut(&list, ','), stage)) {
+    while ((item = bytes_cut(&list, ',')).size > 0) {
+        if (bytes_equal(item, stage)) {
             return true;
         }
     }

@@ -53,6 +53,20 @@ TEST(source_of_an_exactly_once_stage_waits_and_names_the_setting)
     }
 }
 
+TEST(list_of_partitioned_stages_without_a_final_comma_does_not_hang_the_node)
+{
+    struct world *w = begin_cluster();
+    size_t source;
+
+    node_leave_fast_path(world_node(w, 2));
+    node_publish(world_node(w, 2), NODE_PARTITIONED_KEY, "other");
+    world_run_intervals(w, 10);
+    source = attach_source(w, DISKLESS, "s");
+    start_exactly_once_sink(w, 0);
+    expect_missing_setting(w, source);
+    story_end(w);
+}
+
 TEST(persistent_entry_is_refused)
 {
     struct world *w = begin_cluster();
