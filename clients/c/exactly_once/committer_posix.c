@@ -183,9 +183,7 @@ static int lock_file(struct committer *c, struct error *err)
     if (rc < 0) {
         return rc;
     }
-    settle_locked(&c->lifecycle.settle, rc == SINK_LOCKED ? SETTLE_LOCK_TAKEN
-                                        : rc == SINK_HELD ? SETTLE_LOCK_BUSY
-                                                          : SETTLE_LOCK_GONE);
+    settle_locked(&c->lifecycle.settle, (enum sink_lock)rc);
     return 0;
 }
 

@@ -398,7 +398,7 @@ static bool run_pass(struct world *w, struct world_recv *r)
             settle_listed(s);
             break;
         case SETTLE_LOCK:
-            settle_locked(s, SETTLE_LOCK_TAKEN);
+            settle_locked(s, SINK_LOCKED);
             break;
         case SETTLE_ASK:
             request(w, r, &s->file);

@@ -89,6 +89,13 @@ struct commit_file {
     uint64_t cut_id; /* For a current file, this is the random number of the run. */
 };
 
+/* The result of an attempt to lock an unfinished file. */
+enum sink_lock {
+    SINK_LOCKED,
+    SINK_HELD, /* Another process holds the lock. */
+    SINK_GONE, /* The file was renamed or removed in the meantime. */
+};
+
 struct commit_step {
     enum commit_step_kind kind;
     char name[COMMIT_NAME_BYTES];

@@ -108,12 +108,6 @@ int sink_dir_end_list(const struct sink_dir *dir, struct listing *list, int rc, 
 
 /* --- unfinished files, which stay locked until their descriptors are closed --- */
 
-enum sink_lock {
-    SINK_LOCKED,
-    SINK_HELD, /* by another process */
-    SINK_GONE, /* It was renamed or removed in the meantime. */
-};
-
 /* Opens and locks an existing file. Returns enum sink_lock, or ERR_IO. */
 int sink_dir_lock(
         const struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err);

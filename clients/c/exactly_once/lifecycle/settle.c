@@ -160,15 +160,15 @@ static bool is_of_this_sink(const struct settle *s)
            s->file.worker == s->own_files->marked.worker;
 }
 
-void settle_locked(struct settle *s, enum settle_lock lock)
+void settle_locked(struct settle *s, enum sink_lock lock)
 {
     bool is_marked = s->file.epoch != 0;
 
     assert(s->step == SETTLE_LOCK);
     s->lock = lock;
-    if (lock == SETTLE_LOCK_TAKEN) {
+    if (lock == SINK_LOCKED) {
         s->step = is_marked ? SETTLE_ASK : SETTLE_REMOVE;
-    } else if (lock == SETTLE_LOCK_GONE || !is_marked) {
+    } else if (lock == SINK_GONE || !is_marked) {
         begin_listing(s);
     } else if (s->is_single_reader || is_of_this_sink(s)) {
         leave_unsettled(s, SETTLE_LEFT_BUSY);
@@ -217,7 +217,7 @@ static void on_busy_file_answered(struct settle *s, enum outcome outcome)
 int settle_answered(struct settle *s, enum outcome outcome, struct error *err)
 {
     assert(s->step == SETTLE_ASK);
-    if (s->lock == SETTLE_LOCK_BUSY) {
+    if (s->lock == SINK_HELD) {
         on_busy_file_answered(s, outcome);
         return 0;
     }

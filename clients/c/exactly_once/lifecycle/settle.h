@@ -82,12 +82,6 @@ enum settle_step {
     SETTLE_LEAVE,
 };
 
-enum settle_lock {
-    SETTLE_LOCK_TAKEN,
-    SETTLE_LOCK_BUSY, /* Another process holds the lock. */
-    SETTLE_LOCK_GONE, /* The file was renamed or removed in the meantime. */
-};
-
 /* The reason why a file stays unfinished. */
 enum settle_left {
     SETTLE_LEFT_NONE,
@@ -110,7 +104,7 @@ struct settle {
 
     enum settle_step step;
     struct commit_file file; /* The file that the pass is visiting. */
-    enum settle_lock lock; /* The result of SETTLE_LOCK for `file`. */
+    enum sink_lock lock; /* The result of SETTLE_LOCK for `file`. */
     /* The time of the next pass, or UINT64_MAX if a pass would find nothing to do. */
     uint64_t due_ms;
     /* Why the latest pass left its last unsettled file, or SETTLE_LEFT_NONE. */
@@ -153,7 +147,7 @@ void settle_start(struct settle *s, uint64_t now_ms);
 
 void settle_offer(struct settle *s, const char *name);
 void settle_listed(struct settle *s);
-void settle_locked(struct settle *s, enum settle_lock lock);
+void settle_locked(struct settle *s, enum sink_lock lock);
 
 /* Reports the outcome of the file's epoch. Fails only with `is_single_reader`, if the program would
  * skip the file's records or read them twice. */
