@@ -287,11 +287,6 @@ bool commit_files_precedes(const struct commit_file *a, const struct commit_file
                                     : a->cut_id < b->cut_id;
 }
 
-bool commit_files_is_earlier(const struct commit_file *a, const struct commit_file *b)
-{
-    return a->epoch != b->epoch ? a->epoch < b->epoch : commit_files_precedes(a, b);
-}
-
 bool commit_files_equal(const struct commit_file *a, const struct commit_file *b)
 {
     return !commit_files_precedes(a, b) && !commit_files_precedes(b, a);

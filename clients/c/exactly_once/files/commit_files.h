@@ -177,10 +177,6 @@ bool commit_files_equal(const struct commit_file *a, const struct commit_file *b
 /* True if a pass visits `a` before `b`. */
 bool commit_files_precedes(const struct commit_file *a, const struct commit_file *b);
 
-/* True if `a` comes before `b` in a directory of batches (batch_files_posix.h), where files are
- * ordered by epoch regardless of their node. */
-bool commit_files_is_earlier(const struct commit_file *a, const struct commit_file *b);
-
 /* True if the file is this run's current file, or its segment that awaits an outcome. A pass skips
  * both. */
 bool commit_files_owns(const struct commit_files *f, const struct commit_file *file);

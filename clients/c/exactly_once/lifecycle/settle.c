@@ -95,7 +95,11 @@ void settle_stop(struct settle *s)
 static bool precedes(
         const struct settle *s, const struct commit_file *a, const struct commit_file *b)
 {
-    return s->is_single_reader ? commit_files_is_earlier(a, b) : commit_files_precedes(a, b);
+    /* A single reader receives the files in the order of their epochs, regardless of their node. */
+    if (s->is_single_reader && a->epoch != b->epoch) {
+        return a->epoch < b->epoch;
+    }
+    return commit_files_precedes(a, b);
 }
 
 void settle_offer(struct settle *s, const char *name)
