@@ -96,7 +96,7 @@ static void report_exit(struct pipe *p, const char *refusal)
         status_reporter_start(reporter);
     }
     status_reporter_stop(reporter, refusal == NULL);
-    status_reporter_close(&own, false);
+    status_reporter_close(&own);
 }
 
 /* --- outdated copies of a partition's directory ---
@@ -516,7 +516,7 @@ static int open_directory(struct pipe *p)
     status_reporter_init(&standby, &subject);
     code = pipe_directory_open(&p->dir, p->options, &standby);
     status_reporter_stop(&standby, false);
-    status_reporter_close(&standby, false);
+    status_reporter_close(&standby);
     p->dead_letters = (struct dead_letters){.fd = p->dir.fd,
             .stage = p->options->stage,
             .terminator = rows_terminator(&p->options->send.files.rows)};

@@ -54,7 +54,7 @@ void weft_storage_close(struct weft_storage *s)
         storage_sink_leave_to_parent(&s->sink);
     } else if (s != NULL) {
         status_reporter_stop(&s->reporter, false);
-        status_reporter_close(&s->reporter, false);
+        status_reporter_close(&s->reporter);
         free(s);
     }
 }

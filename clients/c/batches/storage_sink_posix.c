@@ -288,5 +288,5 @@ void storage_sink_leave_to_parent(struct storage_sink *s)
     descriptor_close(&s->status.fd);
     descriptor_close(&s->committer->connection.fd);
     descriptor_close(&s->committer->request.fd);
-    status_reporter_close(s->committer->reporter, true);
+    descriptor_close(&s->committer->reporter->node.fd);
 }
