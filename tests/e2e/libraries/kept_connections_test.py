@@ -91,8 +91,8 @@ for then in ("request", "fork"):
 
 
 def serve(link, number, closes):
-    """Answers with the number of the connection, after an entry that only shares the prefix. For
-    the name "close", it closes the connection instead, as long as the list `closes` has items."""
+    """Answers with the number of the connection. For the name "close", it closes the connection
+    instead, as long as the list `closes` has items."""
     with link, link.makefile("rb") as received, contextlib.suppress(OSError):
         while head := received.read(9):
             request = json.loads(received.read(struct.unpack(">I", head[:4])[0] - 5))
@@ -101,8 +101,7 @@ def serve(link, number, closes):
                 closes.pop()
                 return
             if key != "late" and request["exact"]:
-                text = json.dumps([{"key": key + "s", "value": "other"},
-                                   {"key": key, "value": str(number)}]).encode()
+                text = json.dumps([{"key": key, "value": str(number)}]).encode()
                 link.sendall(struct.pack(">IB", 7 + len(text), RESULT) + head[5:] + b"\0\1" + text)
 
 
