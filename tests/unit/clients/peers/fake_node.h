@@ -153,7 +153,7 @@ static inline void fake_node_open(struct fake_node *node, struct peer_handle *h,
     for (size_t i = 0; i < FAKE_THREADS; i++) {
         node->threads[i] = peer_handle_new_caller();
     }
-    peer_handle_init(h, &io, "mesh", options);
+    peer_handle_init(h, &io, NULL, "mesh", options);
     peer_sink_open(&h->sink);
 }
 
