@@ -1,7 +1,6 @@
 #include "clients/c/batches/batch_access_posix.h"
 
 #include <assert.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <string.h>

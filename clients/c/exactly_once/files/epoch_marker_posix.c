@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
 #include "base/files/listing_posix.h"
