@@ -68,7 +68,14 @@ const char *conf_report_text(const struct conf_report *report)
     return report->text != NULL ? report->text : "";
 }
 
-/* Formats an origin as `default`, `FILE:LINE`, `env WEFT_…` or `flag`, and returns `text`. */
+/* Returns the name of the origin CONF_FLAG. */
+static const char *flag_origin(const struct conf *conf)
+{
+    return conf->is_embedded ? "settings" : "flag";
+}
+
+/* Formats an origin as `default`, `FILE:LINE`, `env WEFT_…`, `flag` or `settings`, and returns
+ * `text`. */
 static const char *origin_text(const struct conf *conf, const struct conf_setting *setting,
         struct conf_origin origin, char text[static ORIGIN_BYTES])
 {
@@ -80,7 +87,8 @@ static const char *origin_text(const struct conf *conf, const struct conf_settin
         (void)snprintf(text, ORIGIN_BYTES, "env %s%s", conf_variable(setting, name),
                 origin.source == CONF_ENV ? "" : "_FILE");
     } else {
-        (void)snprintf(text, ORIGIN_BYTES, origin.source == CONF_FLAG ? "flag" : "default");
+        (void)snprintf(text, ORIGIN_BYTES, "%s",
+                origin.source == CONF_FLAG ? flag_origin(conf) : "default");
     }
     return text;
 }
@@ -218,15 +226,15 @@ void conf_set(struct conf *conf, const char *assignment, struct conf_report *rep
     (void)snprintf(section, sizeof(section), "%.*s", (int)size, assignment);
     key = strchr(section, '.');
     if (key == NULL || size >= sizeof(section) || assignment[size] == '\0') {
-        conf_report_add(report,
-                "flag: \"%s\" must be section.key=value, as in gossip.interval=250ms", assignment);
+        conf_report_add(report, "%s: \"%s\" must be section.key=value, as in gossip.interval=250ms",
+                flag_origin(conf), assignment);
         return;
     }
     *key++ = '\0';
     setting = conf_find(section, key);
     if (setting == NULL) {
-        conf_report_add(report, "flag: %s.%s: there is no such setting%s", section, key,
-                conf_hint_setting(section, key, hint));
+        conf_report_add(report, "%s: %s.%s: there is no such setting%s", flag_origin(conf), section,
+                key, conf_hint_setting(section, key, hint));
         return;
     }
     conf_assign(conf, setting, bytes_text(assignment + size + 1),

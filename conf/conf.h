@@ -188,6 +188,7 @@ struct conf {
 
     struct conf_origin origins[CONF_SETTINGS]; /* Indexed like conf_table. */
     char file[CONF_FILE_BYTES]; /* The path of the file that was read, or empty. */
+    bool is_embedded; /* conf_set gets the settings of a program, so errors must name no flag. */
     struct conf_override overrides[CONF_OVERRIDES_MAX];
     size_t overrides_count;
 };

@@ -134,6 +134,7 @@ void embedded_settings_read(
     char path[PATH_MAX];
 
     conf_init(conf);
+    conf->is_embedded = true;
     if (file == NULL) {
         file = conf_env_file(variables, path, sizeof(path));
     }

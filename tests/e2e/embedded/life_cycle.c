@@ -81,8 +81,10 @@ TEST(mistakes_in_the_settings_are_all_reported)
 {
     struct weft_embedded *node = try_start(NULL, "gossip.intervall=1s", "gossip.fanout=0");
 
-    assert_contains(weft_embedded_error(node), "gossip.intervall: there is no such setting");
-    expect_failure(node, EINVAL, "\nflag: gossip.fanout: ");
+    assert_contains(
+            weft_embedded_error(node), "settings: gossip.intervall: there is no such setting");
+    expect_failure(node, EINVAL, "\nsettings: gossip.fanout: ");
+    expect_failure(try_start(NULL, "fanout", NULL), EINVAL, "settings: \"fanout\" must be ");
     expect_failure(weft_embedded_start("missing.ini", NULL), EINVAL, "missing.ini");
     expect_failure(try_start(NULL, "security.key_file=no.key", NULL), EINVAL, "\"no.key\" ");
     expect_failure(try_start(NULL, "gossip.bind=0.0.0.0:0", "security.insecure=no"), EINVAL,
