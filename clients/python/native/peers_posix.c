@@ -124,18 +124,16 @@ static void peers_add_failure(void *items, uint64_t node, int result, const char
     add_item(items, (struct peers_item){result, node, PyBytes_FromString(reason), {0, 0, 0}});
 }
 
-/* Returns a named tuple with the fields of `plain`, which it consumes. */
+/* Returns a named tuple with the fields of `plain`, which it consumes. This must not run on Python
+ * 3.9, whose PyType_GetSlot refuses built-in types. */
 static PyObject *name_tuple(PyObject *type, PyObject *plain)
 {
-    const union {
-        void *slot;
-        newfunc function;
-    } construct = {PyType_GetSlot(&PyTuple_Type, Py_tp_new)};
+    newfunc construct = (newfunc)PyType_GetSlot(&PyTuple_Type, Py_tp_new);
     PyObject *arguments = PyTuple_Pack(1, plain);
     PyObject *named = NULL;
 
-    if (arguments != NULL && construct.function != NULL) {
-        named = construct.function((PyTypeObject *)type, arguments, NULL);
+    if (arguments != NULL && construct != NULL) {
+        named = construct((PyTypeObject *)type, arguments, NULL);
     }
     Py_XDECREF(arguments);
     Py_DECREF(plain);

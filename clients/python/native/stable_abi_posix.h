@@ -52,19 +52,6 @@ static inline PyObject *native_new_reference(PyObject *object)
 /* This symbol exists since Python 3.11. */
 extern const unsigned long Py_Version __attribute__((weak));
 
-/* In Python 3.9, PyType_GetSlot refuses built-in types. Their constructors are therefore read from
- * the type object, whose layout is final in the releases before 3.11. */
-static inline void *native_get_slot(PyTypeObject *type, int slot)
-{
-    const size_t tp_new_index = 39;
-
-    if (slot == Py_tp_new && &Py_Version == NULL) {
-        return ((void **)type)[tp_new_index];
-    }
-    return PyType_GetSlot(type, slot);
-}
-#define PyType_GetSlot native_get_slot
-
 /* These objects are immortal since Python 3.12, whose macros return them without a new reference.
  * Earlier releases would lose a reference in each call, and abort when none is left. */
 #undef Py_RETURN_NONE
