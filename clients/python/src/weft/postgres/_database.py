@@ -236,17 +236,14 @@ class Database:
     def _connect_first(self) -> Connection:
         """A server that is running and rejects the first connection will not change its mind. The
         second attempt rules out that the server has only just finished starting."""
-        try:
-            return self._connect()
-        except psycopg.OperationalError as error:
-            if not _is_rejected(error):
-                raise
-        try:
-            return self._connect()
-        except psycopg.OperationalError as error:
-            if not _is_rejected(error):
-                raise
-            raise self.failure(error) from error
+        for _ in range(2):
+            try:
+                return self._connect()
+            except psycopg.OperationalError as error:
+                if not _is_rejected(error):
+                    raise
+                rejection = error
+        raise self.failure(rejection) from rejection
 
     def _check_tables(self, connection: Connection) -> None:
         if connection.info.server_version < SERVER_VERSION_MIN:
