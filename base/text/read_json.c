@@ -93,3 +93,13 @@ struct json_object *json_item(struct json_object *array, size_t i)
 {
     return i < json_count(array) ? json_object_array_get_idx(array, i) : NULL;
 }
+
+struct json_object *json_find_item(struct json_object *array, const char *name, struct bytes text)
+{
+    for (size_t i = 0; i < json_count(array); i++) {
+        if (bytes_equal(json_text(json_item(array, i), name), text)) {
+            return json_item(array, i);
+        }
+    }
+    return NULL;
+}

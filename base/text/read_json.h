@@ -29,3 +29,7 @@ uint64_t json_digits(struct json_object *object, const char *name);
 /* Return the length of an array and its item at index `i`, or 0 and NULL for any other value. */
 size_t json_count(struct json_object *array);
 struct json_object *json_item(struct json_object *array, size_t i);
+
+/* Returns the first item of an array whose field `name` has this text, or NULL. If `name` is empty,
+ * the item itself is compared. */
+struct json_object *json_find_item(struct json_object *array, const char *name, struct bytes text);

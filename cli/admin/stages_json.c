@@ -471,22 +471,13 @@ static void put_sink(struct columns *c, struct json_object *stage, struct json_o
     put_directory(c, json_text(sink, "directory"));
 }
 
-static const char *place_title(struct json_object *sinks)
-{
-    for (size_t i = 0; i < json_count(sinks); i++) {
-        if (bytes_equal_text(json_text(json_item(sinks, i), "kind"), "postgres")) {
-            return "DATABASE";
-        }
-    }
-    return "DIRECTORY";
-}
-
 static void put_sinks(FILE *out, struct json_object *stage, const struct columns_style *style)
 {
     struct json_object *sinks = json_field(stage, "sink_rows");
+    bool has_database = json_find_item(sinks, "kind", bytes_text("postgres")) != NULL;
     const struct column columns[] = {{"NODE", true, 0}, {"PARTITION", false, 0}, {"SINK", false, 1},
             {"STATE", false, 0}, {"RATE", true, 0}, {"BACKLOG", true, 0}, {"OLDEST", true, 3},
-            {place_title(sinks), false, 2}};
+            {has_database ? "DATABASE" : "DIRECTORY", false, 2}};
     struct columns c;
 
     columns_init(&c, columns, COUNT_OF(columns), style);

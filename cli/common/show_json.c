@@ -278,13 +278,9 @@ static void put_critical_zones(struct json_object *members, FILE *out)
 {
     for (size_t i = 0; i < json_count(members); i++) {
         struct json_object *member = json_item(members, i);
-        bool is_first = json_flag(member, "zone_critical");
 
-        for (size_t k = 0; is_first && k < i; k++) {
-            is_first = !bytes_equal(
-                    json_text(json_item(members, k), "zone"), json_text(member, "zone"));
-        }
-        if (is_first) {
+        if (json_flag(member, "zone_critical") &&
+                json_find_item(members, "zone", json_text(member, "zone")) == member) {
             show_template(out, member,
                     has_value(member, "zone") ? "\nLosing zone {zone}"
                                               : "\nLosing the nodes without a zone");
@@ -418,24 +414,15 @@ bool show_missing_voters(struct json_object *info, uint64_t wanted, FILE *out)
     return present < wanted;
 }
 
-static bool lists_id(struct json_object *ids, struct json_object *id)
-{
-    for (size_t i = 0; i < json_count(ids); i++) {
-        if (bytes_equal(json_string(json_item(ids, i)), json_string(id))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* The field `not_voters` includes the nodes that are unknown. */
 static void put_forgotten(FILE *out, struct json_object *answer)
 {
     struct json_object *ids = json_field(answer, "not_voters");
+    struct json_object *unknown = json_field(answer, "unknown");
     struct json_object *known = json_add_array(answer, "known");
 
     for (size_t i = 0; i < json_count(ids); i++) {
-        if (!lists_id(json_field(answer, "unknown"), json_item(ids, i))) {
+        if (json_find_item(unknown, "", json_string(json_item(ids, i))) == NULL) {
             (void)json_object_array_add(known, json_object_get(json_item(ids, i)));
         }
     }

@@ -68,23 +68,12 @@ uint64_t handover_find_passed(struct handover *h, uint64_t settled_epoch)
 
 /* --- the other pipes --- */
 
-static bool is_unanswered(struct json_object *answer, struct bytes node)
-{
-    struct json_object *ids = json_field(answer, "unanswered");
-
-    for (size_t i = 0; i < json_count(ids); i++) {
-        if (bytes_equal(json_string(json_item(ids, i)), node)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Returns the row of another running sink that is not known to have passed `epoch`, or NULL. */
 static struct json_object *find_lagging(
         struct json_object *answer, uint64_t epoch, struct bytes own_directory)
 {
     struct json_object *rows = json_field(json_item(json_field(answer, "stages"), 0), "sink_rows");
+    struct json_object *unanswered = json_field(answer, "unanswered");
 
     for (size_t i = 0; i < json_count(rows); i++) {
         struct json_object *row = json_item(rows, i);
@@ -96,7 +85,7 @@ static struct json_object *find_lagging(
         if (!json_flag(row, "live") || json_flag(row, "is_stale")) {
             continue;
         }
-        if (is_unanswered(answer, json_text(row, "node")) ||
+        if (json_find_item(unanswered, "", json_text(row, "node")) != NULL ||
                 (json_field(row, "passed_epoch") != NULL &&
                         json_number(row, "passed_epoch") < epoch)) {
             return row;

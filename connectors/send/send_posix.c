@@ -397,18 +397,6 @@ static void wait_and_act(struct send *s)
 
 /* --- progress --- */
 
-/* Returns the object in `array` whose `field` has this text, or NULL. */
-static struct json_object *find_object(
-        struct json_object *array, const char *field, struct bytes text)
-{
-    size_t i = 0;
-
-    while (i < json_count(array) && !bytes_equal(json_text(json_item(array, i), field), text)) {
-        i++;
-    }
-    return json_item(array, i);
-}
-
 /* Writes "waiting for node 2 (loom)", or "" if all records of the stage's local sources
  * are acknowledged. */
 static void request_blocker(const char *socket, const char *stage, char text[static BLOCKER_BYTES])
@@ -416,7 +404,7 @@ static void request_blocker(const char *socket, const char *stage, char text[sta
     struct json_object *info =
             cmd_query(socket, &(struct request){.command = REQUEST_INFO}, BLOCKER_MS);
     struct bytes id = json_text(
-            find_object(json_field(info, "stages"), "name", bytes_text(stage)), "waits_for");
+            json_find_item(json_field(info, "stages"), "name", bytes_text(stage)), "waits_for");
 
     text[0] = '\0';
     if (info == NULL) {
@@ -424,7 +412,7 @@ static void request_blocker(const char *socket, const char *stage, char text[sta
     } else if (id.size > 0) {
         struct json_object *members =
                 cmd_query(socket, &(struct request){.command = REQUEST_MEMBERS}, BLOCKER_MS);
-        struct bytes name = json_text(find_object(members, "id", id), "name");
+        struct bytes name = json_text(json_find_item(members, "id", id), "name");
 
         (void)snprintf(text, BLOCKER_BYTES, "waiting for node %.*s%s%.*s%s", (int)id.size,
                 (const char *)id.data, name.size == 0 ? "" : " (", (int)name.size,
