@@ -320,8 +320,7 @@ static void print_summary(const struct dev *d)
     } else {
         (void)printf("To stop it, run: kill %ld\n\n", (long)getpid());
     }
-    (void)printf("  Console            http://127.0.0.1:%u/\n",
-            dev_cluster_console_port(&d->cluster, 1));
+    (void)printf("  Console            http://127.0.0.1:%u/\n", d->cluster.console_port);
     if (d->cluster.has_token) {
         (void)printf("  Its token          cat %s/dev.token\n",
                 format_shell_word(d->cluster.dir, word, sizeof(word)));

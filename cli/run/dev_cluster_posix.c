@@ -96,11 +96,6 @@ static unsigned port_of(const struct dev_cluster *c, unsigned node, enum port po
     return c->first_port + (node - 1) * PORTS_PER_NODE + port;
 }
 
-unsigned dev_cluster_console_port(const struct dev_cluster *c, unsigned node)
-{
-    return port_of(c, node, CONSOLE_PORT);
-}
-
 /* Returns true if the port is free on loopback, and otherwise sets errno. */
 static bool can_bind(const struct dev_cluster *c, unsigned node, enum port port)
 {
@@ -150,6 +145,7 @@ static int choose_ports(struct dev_cluster *c, struct error *err)
     for (unsigned range = 0; range < PORT_RANGES; range++) {
         c->first_port = FIRST_PORT + range * PORTS_PER_CLUSTER;
         if (reserve_ports(c) && are_ports_free(c)) {
+            c->console_port = port_of(c, 1, CONSOLE_PORT);
             return 0;
         }
     }

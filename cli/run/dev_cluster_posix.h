@@ -34,6 +34,7 @@ struct dev_cluster {
     int ports_fd; /* Reserves the range of ports against other clusters. */
     unsigned nodes_count;
     unsigned first_port;
+    unsigned console_port; /* The port of the console of node 1. */
     bool has_key;
     bool has_token;
     char name[CONF_NAME_BYTES];
@@ -56,8 +57,6 @@ const char *dev_cluster_socket(
 
 /* Replaces a file atomically, so that a concurrent command never reads a part of it. */
 int dev_cluster_write(const char *path, const char *text, mode_t mode, struct error *err);
-
-unsigned dev_cluster_console_port(const struct dev_cluster *c, unsigned node);
 
 /* Returns the process that runs this node, whoever started it, or 0 if there is none. */
 pid_t dev_cluster_pid(const struct dev_cluster *c, unsigned node);
