@@ -197,15 +197,13 @@ bool follow_file_continues_object(
 
 void follow_history_add(struct follow_history *h, struct follow_fingerprint file)
 {
-    if (h->files == NULL) {
-        h->files = xcalloc(FOLLOW_HISTORY_MAX, sizeof(file));
-    } else if (h->count == FOLLOW_HISTORY_MAX) {
+    if (h->count == FOLLOW_HISTORY_MAX) {
         free(h->files[0].memory);
         array_remove(h->files, &h->count, 0, 1, sizeof(*h->files));
     }
     file.memory = memcpy(xmalloc(file.start.size + 1), file.start.data, file.start.size);
     file.start.data = file.memory;
-    h->files[h->count++] = file;
+    *ARRAY_PUSH(h->files, h->count) = file;
 }
 
 void follow_history_presume(struct follow_history *h, const struct follow_log *log,
