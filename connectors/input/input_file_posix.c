@@ -194,9 +194,7 @@ static struct input_file_preview peek_at(int fd, bool decompresses, struct write
     }
     preview.size = output.size;
     preview.is_complete = rc == INPUT_FILE_END;
-    if (f.compression != COMPRESSION_UNDECIDED) {
-        preview.compression = f.compression;
-    }
+    preview.compression = f.compression;
     input_file_close(&f);
     return preview;
 }

@@ -64,7 +64,7 @@ int input_file_refuse(
 struct input_file_preview {
     size_t size;
     bool is_complete; /* the bytes are the whole content of an intact file */
-    enum compression compression; /* never undecided */
+    enum compression compression; /* It may be undecided if no bytes were stored. */
 };
 
 /* Stores the first bytes that input_file_read would return for `path`, where "-" is standard
