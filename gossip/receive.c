@@ -274,7 +274,7 @@ static void request_rest(struct gossip *g, const struct gossip_message *m, const
         const struct gossip_pending_syn syn = {.to = *from,
                 .index = m->trailer.request_start_index,
                 .is_single = !m->trailer.request_reaches_end,
-                .is_compact = gossip_versions_was_compact(&g->versions, from)};
+                .is_compact = gossip_versions_record(&g->versions, from)->was_compact};
 
         g->receiving.progress_from = (struct addr){.family = ADDR_NONE};
         (void)gossip_send_syn(g, &syn);
@@ -327,7 +327,7 @@ static void repeat_in_full(struct gossip *g, const struct addr *peer)
 {
     uint64_t until_ms = g->members.now_ms + GOSSIP_MISMATCH_INTERVALS * g->options.interval_ms;
 
-    if (gossip_versions_was_compact(&g->versions, peer)) {
+    if (gossip_versions_record(&g->versions, peer)->was_compact) {
         gossip_versions_mismatch(&g->versions, peer, until_ms);
         (void)gossip_send_syn(g, &(struct gossip_pending_syn){.to = *peer});
     }

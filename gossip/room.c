@@ -26,7 +26,7 @@ static void remove_member(struct gossip *g, struct gossip_member *m)
     }
     gossip_suspects_remove(g, m);
     gossip_removed_put(&g->removed, &m->id, m->heartbeat,
-            !gossip_versions_has_been_seed(&g->versions, &m->id.addr));
+            !gossip_versions_record(&g->versions, &m->id.addr)->has_been_seed);
     if (addr_is_target(&m->id.addr)) {
         gossip_versions_member_removed(&g->versions, m);
     }

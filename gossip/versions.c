@@ -35,26 +35,19 @@ bool gossip_versions_has(const struct gossip_versions *v, const struct addr *add
     return find_address(v, addr) != NULL;
 }
 
-bool gossip_versions_is_seed(const struct gossip_versions *v, const struct addr *addr)
+const struct gossip_version_record *gossip_versions_record(
+        const struct gossip_versions *v, const struct addr *addr)
 {
+    static const struct gossip_version_record blank = {.form = GOSSIP_FORM_UNKNOWN};
     const struct gossip_version_record *record = find_address(v, addr);
 
-    return record != NULL && record->is_seed;
-}
-
-bool gossip_versions_has_been_seed(const struct gossip_versions *v, const struct addr *addr)
-{
-    const struct gossip_version_record *record = find_address(v, addr);
-
-    return record != NULL && record->has_been_seed;
+    return record != NULL ? record : &blank;
 }
 
 const struct gossip_member *gossip_versions_member(
         const struct gossip_versions *v, const struct addr *addr)
 {
-    const struct gossip_version_record *record = find_address(v, addr);
-
-    return record == NULL ? NULL : record->latest;
+    return gossip_versions_record(v, addr)->latest;
 }
 
 static struct gossip_version_record *take_free(struct gossip_versions *v)
@@ -303,13 +296,6 @@ bool gossip_versions_choose_compact(struct gossip_versions *v, const struct goss
     return record->was_compact;
 }
 
-bool gossip_versions_was_compact(const struct gossip_versions *v, const struct addr *to)
-{
-    const struct gossip_version_record *record = find_address(v, to);
-
-    return record != NULL && record->was_compact;
-}
-
 void gossip_versions_mismatch(struct gossip_versions *v, const struct addr *from, uint64_t until_ms)
 {
     struct gossip_version_record *record = find_address(v, from);
@@ -341,12 +327,12 @@ void gossip_versions_message_received(
 
 enum gossip_form gossip_versions_form(const struct gossip_versions *v, const struct addr *to)
 {
-    const struct gossip_version_record *record = find_address(v, to);
+    const struct gossip_version_record *record = gossip_versions_record(v, to);
 
-    if (record != NULL && record->form != GOSSIP_FORM_UNKNOWN) {
+    if (record->form != GOSSIP_FORM_UNKNOWN) {
         return record->form;
     }
-    if (record == NULL || record->latest == NULL || record->latest->state.max_version == 0) {
+    if (record->latest == NULL || record->latest->state.max_version == 0) {
         return GOSSIP_FORM_UNKNOWN;
     }
     return publishes(record, NODE_GOSSIP_KEY) ? GOSSIP_FORM_SPANS : GOSSIP_FORM_WHOLE;
@@ -381,12 +367,12 @@ static bool is_state_incomplete(
 enum gossip_reader gossip_versions_reader(
         const struct gossip_versions *v, const struct addr *from, const struct gossip_message *m)
 {
-    const struct gossip_version_record *record = find_address(v, from);
+    const struct gossip_version_record *record = gossip_versions_record(v, from);
 
-    if (m->has_trailer || (record != NULL && publishes(record, NODE_PROTOCOL_KEY))) {
+    if (m->has_trailer || publishes(record, NODE_PROTOCOL_KEY)) {
         return GOSSIP_READER_WEFT;
     }
-    if (m->digest_count == 0 || (record != NULL && is_state_incomplete(record, m))) {
+    if (m->digest_count == 0 || is_state_incomplete(record, m)) {
         return GOSSIP_READER_UNKNOWN;
     }
     return GOSSIP_READER_CHITCHAT;

@@ -152,9 +152,6 @@ enum gossip_form gossip_versions_form(const struct gossip_versions *v, const str
 bool gossip_versions_choose_compact(struct gossip_versions *v, const struct gossip_members *members,
         const struct addr *to, bool is_wanted);
 
-/* True if the latest regular Syn to this address was compact, and no mismatch has been reported. */
-bool gossip_versions_was_compact(const struct gossip_versions *v, const struct addr *to);
-
 /* Records that a compact digest exchanged with `from` could not be expanded, and disables compact
  * Syns to all peers until `until_ms`. */
 void gossip_versions_mismatch(
@@ -173,10 +170,9 @@ enum gossip_reader gossip_versions_reader(
  * one. BadCluster from any other address is ignored. */
 bool gossip_versions_foreign_seed(struct gossip_versions *v, const struct addr *from);
 
-bool gossip_versions_is_seed(const struct gossip_versions *v, const struct addr *addr);
-
-/* True if the address is a seed, or has been one while a member was known there. */
-bool gossip_versions_has_been_seed(const struct gossip_versions *v, const struct addr *addr);
+/* Returns the record of this address, or a blank record if the address is unknown. */
+const struct gossip_version_record *gossip_versions_record(
+        const struct gossip_versions *v, const struct addr *addr);
 
 /* Returns the member that currently uses this address, or NULL if none is known. */
 const struct gossip_member *gossip_versions_member(

@@ -62,7 +62,7 @@ void node_note_refusal(struct node *n, const struct addr *from, uint64_t key)
 {
     const struct gossip_versions *known = &n->gossip.versions;
 
-    if (key == 0 ? gossip_versions_is_seed(known, from)
+    if (key == 0 ? gossip_versions_record(known, from)->is_seed
                  : gossip_versions_has(known, from) ||
                             addr_equal(from, &n->health.unknown_key_sender)) {
         *refusal_row(n, from) =
