@@ -39,28 +39,18 @@ static int compare_candidates(const void *a, const void *b)
     return order != 0 ? order : sort_compare_id(&y->tie, &x->tie);
 }
 
-struct gossip_candidate *gossip_ranking_first(struct gossip_ranking *r)
+/* Returns the next candidate to send, or NULL. To remove it, decrement `count`. */
+static struct gossip_candidate *first_candidate(struct gossip_ranking *r)
 {
-    if (!r->is_sorted) {
-        qsort(r->list, r->count, sizeof(r->list[0]), compare_candidates);
-        r->is_sorted = true;
-    }
     return r->count > 0 ? &r->list[r->count - 1] : NULL;
 }
 
 /* --- ranking ----------------------------------------------------------- */
 
-void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type)
-{
-    r->prefers_fewest_entries = type == GOSSIP_ACK;
-    r->keeps_unsent = false;
-    r->reader = GOSSIP_READER_WEFT;
-    r->count = 0;
-    r->is_sorted = false;
-}
-
-void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *member,
-        uint64_t floor, uint64_t last_gc, bool is_last, struct prng *prng)
+/* Adds a member as a candidate if it has entries above version `floor`. If `is_last` is set and
+ * `floor` is 0, the candidate gets the lowest priority. */
+static void offer(struct gossip_ranking *r, const struct gossip_member *member, uint64_t floor,
+        uint64_t last_gc, bool is_last, struct prng *prng)
 {
     struct gossip_candidate candidate = {.member = member, .floor = floor, .last_gc = last_gc};
     size_t count;
@@ -79,7 +69,6 @@ void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *
     candidate.tie = prng_u64(prng);
     assert(r->count < r->capacity);
     r->list[r->count++] = candidate;
-    r->is_sorted = false;
 }
 
 /* True if the peer has missed tombstones that this node has already collected. */
@@ -112,9 +101,9 @@ static void compare_one(struct gossip_ranking *r, const struct gossip_member *me
     const struct kv_state *state = &member->state;
 
     if (entry == NULL) {
-        gossip_ranking_offer(r, member, 0, state->last_gc_version, member->is_dead, prng);
+        offer(r, member, 0, state->last_gc_version, member->is_dead, prng);
     } else if (state->max_version > entry->max_version && !may_hold_deleted(entry, state)) {
-        gossip_ranking_offer(r, member, needs_reset(entry, state) ? 0 : entry->max_version,
+        offer(r, member, needs_reset(entry, state) ? 0 : entry->max_version,
                 last_gc_for(entry, state), false, prng);
     }
 }
@@ -193,7 +182,8 @@ static void compare_all(struct gossip_ranking *r, const struct gossip_members *m
 void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
         const struct gossip_members *members, const struct gossip_message *m, struct prng *prng)
 {
-    gossip_ranking_begin(r, type);
+    r->prefers_fewest_entries = type == GOSSIP_ACK;
+    r->count = 0;
     if (m->has_trailer && m->type == GOSSIP_SYN_ACK) {
         r->first = 0;
         r->end = 0;
@@ -202,6 +192,7 @@ void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
         find_range(r, members, m);
         compare_all(r, members, m, prng);
     }
+    qsort(r->list, r->count, sizeof(r->list[0]), compare_candidates);
 }
 
 /* --- writing ----------------------------------------------------------- */
@@ -290,7 +281,7 @@ bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e)
     struct gossip_candidate *candidate;
     bool any = false;
 
-    while (outcome != OUTCOME_FULL && (candidate = gossip_ranking_first(r)) != NULL) {
+    while (outcome != OUTCOME_FULL && (candidate = first_candidate(r)) != NULL) {
         uint64_t floor = candidate->floor;
 
         outcome = write_candidate(r, e, candidate, SIZE_MAX);
@@ -305,7 +296,7 @@ bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e)
 
 void gossip_delta_write_one(struct gossip_ranking *r, struct gossip_encoder *e)
 {
-    struct gossip_candidate *candidate = gossip_ranking_first(r);
+    struct gossip_candidate *candidate = first_candidate(r);
 
     if (candidate != NULL && write_candidate(r, e, candidate, 1) != OUTCOME_FULL) {
         r->count--;

@@ -64,7 +64,6 @@ enum gossip_reader {
 struct gossip_ranking {
     /* Sorted in reverse order, so that the next candidate to send is at the end. */
     struct gossip_candidate *list;
-    bool is_sorted;
     size_t count;
     size_t capacity;
     enum gossip_reader reader; /* The caller sets this before writing the delta. */
@@ -78,19 +77,9 @@ struct gossip_ranking {
 void gossip_ranking_init(struct gossip_ranking *r, size_t capacity);
 void gossip_ranking_close(struct gossip_ranking *r);
 
-/* Clears the ranking, and selects the sort order for a message of this type. */
-void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type);
-
-/* Adds a member as a candidate if it has entries above version `floor`. If `is_last` is set and
- * `floor` is 0, the candidate gets the lowest priority. */
-void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *member,
-        uint64_t floor, uint64_t last_gc, bool is_last, struct prng *prng);
-
-/* Returns the next candidate to send, or NULL. To remove it, decrement `count`. */
-struct gossip_candidate *gossip_ranking_first(struct gossip_ranking *r);
-
 /* Compares the digest of `m` with this node's member table, and ranks the members for which the
- * peer lacks entries. Sets `is_selected` on each member that differs from the digest. */
+ * peer lacks entries, in the order for a reply of this type. Sets `is_selected` on each member that
+ * differs from the digest. */
 void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
         const struct gossip_members *members, const struct gossip_message *m, struct prng *prng);
 

@@ -624,7 +624,7 @@ void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum go
     }
     if (m->digest_form == GOSSIP_DIGEST_MISMATCHED) {
         /* An empty reply tells the peer of the mismatch. */
-        gossip_ranking_begin(&g->ranking, type);
+        g->ranking.count = 0;
         return;
     }
     gossip_ranking_compare(&g->ranking, type, &g->members, m, &g->prng);

@@ -12,6 +12,8 @@ struct table {
     enum gossip_type type; /* of the message with the delta */
     struct gossip_phi_options phi;
     struct gossip_members members;
+    struct gossip_digest_entry listed[6]; /* The peer's digest, to which `offer` adds. */
+    size_t listed_count;
     struct gossip_ranking ranking;
     struct gossip_encoder encoder;
     struct gossip_decoder decoder;
@@ -33,7 +35,6 @@ static int setup(void **context)
     t->members.dead_grace_ms = GRACE_MS;
     gossip_members_init(&t->members, 100, &t->phi);
     gossip_ranking_init(&t->ranking, 101);
-    gossip_ranking_begin(&t->ranking, GOSSIP_SYN_ACK);
     gossip_encoder_init(&t->encoder);
     gossip_decoder_init(&t->decoder);
     *context = t;
@@ -69,20 +70,31 @@ static void put(struct gossip_member *m, const char *key, const char *value)
     assert_int_equal(kv_state_set(&m->state, bytes_text(key), bytes_text(value), KV_SET, 0), 0);
 }
 
+/* Ranks only the listed members, as for a SynAck from a Weft node. */
+static void rank_listed(struct table *t)
+{
+    const struct gossip_message digest = {.type = GOSSIP_SYN_ACK,
+            .digest = t->listed,
+            .digest_count = t->listed_count,
+            .has_trailer = true};
+
+    gossip_ranking_compare(&t->ranking, t->type, &t->members, &digest, &t->prng);
+}
+
+/* The peer has the member's entries up to `floor`. Members must be offered in ascending order. */
 static void offer(struct table *t, const struct gossip_member *m, uint64_t floor)
 {
-    gossip_ranking_offer(&t->ranking, m, floor, m->state.last_gc_version, false, &t->prng);
+    assert_true(t->listed_count < COUNT_OF(t->listed));
+    t->listed[t->listed_count++] = (struct gossip_digest_entry){.id = m->id, .max_version = floor};
+    rank_listed(t);
 }
 
 static bool take(struct gossip_ranking *r, struct gossip_candidate *candidate)
 {
-    const struct gossip_candidate *first = gossip_ranking_first(r);
-
-    if (first == NULL) {
+    if (r->count == 0) {
         return false;
     }
-    *candidate = *first;
-    r->count--;
+    *candidate = r->list[--r->count];
     return true;
 }
 
@@ -198,14 +210,12 @@ FIXTURE_TEST(equal_candidates_are_in_random_order)
     for (size_t i = 0; i < 4; i++) {
         m[i] = add(t, i + 1);
         kv_state_raise_max_version(&m[i]->state, 7);
+        offer(t, m[i], 0);
     }
     for (int round = 0; round < 400; round++) {
         struct gossip_candidate candidate;
 
-        gossip_ranking_begin(&t->ranking, GOSSIP_SYN_ACK);
-        for (size_t i = 0; i < 4; i++) {
-            offer(t, m[i], 0);
-        }
+        rank_listed(t);
         assert_true(take(&t->ranking, &candidate));
         for (size_t i = 0; i < 4; i++) {
             first[i] += candidate.member == m[i] ? 1 : 0;
