@@ -126,7 +126,6 @@ static void attach_entry(struct kv_state *s, struct kv_entry *entry)
             (s->next_to_collect == NULL || entry->version < s->next_to_collect->version)) {
         s->next_to_collect = entry;
     }
-    s->entries++;
     if (kv_entry_is_visible(entry)) {
         s->visible++;
     } else {
@@ -143,7 +142,6 @@ static void detach_entry(struct kv_state *s, struct kv_entry *entry)
         s->next_to_collect = first_collectable(entry->after);
     }
     unlink_entry(s, entry);
-    s->entries--;
     if (kv_entry_is_visible(entry)) {
         s->visible--;
     } else {
@@ -474,7 +472,7 @@ bool kv_state_collect(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms)
 void kv_state_check(const struct kv_state *s)
 {
     const struct kv_entry *entry;
-    size_t entries = 0;
+    size_t remaining = count_of(RB_ROOT(&s->by_version));
     size_t visible = 0;
     uint64_t version = 0;
 
@@ -483,13 +481,13 @@ void kv_state_check(const struct kv_state *s)
         assert(find_entry(s, entry->node.key) == entry);
         assert(kv_tree_find(s->dropped, entry->node.key) == NULL);
         assert(kv_state_first_newer(s, entry->version) == entry->after);
-        assert(kv_state_count_newer(s, entry->version) == s->entries - entries - 1);
+        assert(kv_state_count_newer(s, entry->version) == remaining - 1);
         version = entry->version;
-        entries++;
+        remaining--;
         visible += kv_entry_is_visible(entry) ? 1 : 0;
     }
     assert(version <= s->max_version);
     assert(s->next_to_collect == first_collectable(s->first));
-    assert(entries == s->entries);
+    assert(remaining == 0);
     assert(visible == s->visible);
 }

@@ -65,7 +65,6 @@ struct kv_state {
     struct kv_entry *unreported; /* The entry that kv_state_next_change returns next. */
     uint64_t max_version;
     uint64_t last_gc_version;
-    size_t entries; /* The number of entries, including tombstones. */
     size_t visible; /* The number of entries, excluding tombstones. */
     size_t tombstone_bytes; /* The part of the budget that tombstones use. */
     /* A tree of the removed entries that kv_state_next_dropped has yet to report. */

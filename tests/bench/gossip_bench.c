@@ -260,7 +260,8 @@ static void bench_hostile(struct bench *bench, enum hostile kind)
         gossip_receive(g, 0, &from, datagram);
         bench->ms[round] = cpu_ms() - start_ms;
         bench_gossip_drop_actions(g);
-        assert(kind != HOSTILE_KEYS || g->members.list[round]->state.entries == items);
+        assert(kind != HOSTILE_KEYS ||
+                kv_state_count_newer(&g->members.list[round]->state, 0) == items);
     }
     assert(items > 0 && has_read_all(g));
     (void)snprintf(name, sizeof(name), "%s, %zu in %zu KiB", NAMES[kind], items, bytes / 1024);

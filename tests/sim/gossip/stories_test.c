@@ -283,7 +283,7 @@ static void assert_entries(struct world *w, size_t of_each)
         struct gossip *g = gossip_of(w, node);
 
         for (size_t i = 0; i < g->members.count; i++) {
-            assert_int_equal(g->members.list[i]->state.entries, of_each);
+            assert_int_equal(kv_state_count_newer(&g->members.list[i]->state, 0), of_each);
         }
     }
 }
@@ -292,7 +292,7 @@ static void assert_entries(struct world *w, size_t of_each)
 TEST(thousands_of_keys_are_written_and_deleted_everywhere)
 {
     struct world *w = settled(20, 500, 96, tombstones_5s);
-    size_t before = gossip_of(w, 1)->self->state.entries;
+    size_t before = kv_state_count_newer(&gossip_of(w, 1)->self->state, 0);
 
     write_keys(w);
     assert_true(world_within(w, world_converged, 0, 10000));

@@ -192,7 +192,7 @@ WORLD_TEST(large_compressible_state_arrives_in_order)
         exchange(w, b, a);
         copy = &member_of(b, 1)->state;
         assert_true(copy->max_version > before);
-        assert_int_equal(copy->entries, copy->max_version);
+        assert_int_equal(kv_state_count_newer(copy, 0), copy->max_version);
         before = copy->max_version;
         assert_true(exchanges++ < 10);
     }
@@ -435,8 +435,9 @@ WORLD_TEST(remote_keys_end_at_their_budget)
         set(a, key, "value");
     }
     exchange(w, b, a);
-    assert_in_range(member_of(b, 1)->state.entries, 9, 11);
-    assert_int_equal(member_of(b, 1)->state.entries, member_of(b, 1)->state.max_version);
+    assert_in_range(kv_state_count_newer(&member_of(b, 1)->state, 0), 9, 11);
+    assert_int_equal(
+            kv_state_count_newer(&member_of(b, 1)->state, 0), member_of(b, 1)->state.max_version);
     assert_int_equal(b->counters.refused[GOSSIP_REFUSED_REMOTE_FULL], 1);
 }
 

@@ -166,7 +166,7 @@ CUT_WORLD_TEST(reset_larger_than_a_message_completes)
     assert_int_equal(gossip_kv_delete(a, 0, bytes_text("key-00000"), NULL), 0);
     gossip_tick(a, 2000);
     assert_int_equal(a->self->state.last_gc_version, 20001);
-    while (member_of(b, 1)->state.entries != 19999) {
+    while (kv_state_count_newer(&member_of(b, 1)->state, 0) != 19999) {
         pull(b, a, 2000);
         assert_true(exchanges++ < 5);
     }
@@ -412,7 +412,7 @@ WORLD_TEST(digest_adds_unknown_members)
 
     receive_heartbeat(w, g, 2, 7);
     assert_non_null(member_of(g, 2));
-    assert_int_equal(member_of(g, 2)->state.entries, 0);
+    assert_int_equal(kv_state_count_newer(&member_of(g, 2)->state, 0), 0);
     assert_int_equal(member_of(g, 2)->heartbeat, 7);
     assert_int_equal(w->nodes[0]->log[0].kind, GOSSIP_ADDED);
 }

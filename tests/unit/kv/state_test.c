@@ -268,7 +268,7 @@ FIXTURE_TEST(empty_prefix_lists_every_visible_key)
     }
     assert_int_equal(count, 2);
     assert_int_equal(s->visible, 2);
-    assert_int_equal(s->entries, 3);
+    assert_int_equal(kv_state_count_newer(s, 0), 3);
 }
 
 FIXTURE_TEST(deleted_key_is_not_readable)
@@ -288,7 +288,7 @@ FIXTURE_TEST(deleting_an_absent_key_is_a_no_op)
     kv_state_delete(s, bytes_text("other"), 0);
     kv_test_delete_after_ttl(s, bytes_text("other"), 0);
     assert_pair(s, 0, 1);
-    assert_int_equal(s->entries, 1);
+    assert_int_equal(kv_state_count_newer(s, 0), 1);
 }
 
 FIXTURE_TEST(deleting_a_tombstone_gives_it_a_new_version)
@@ -397,7 +397,7 @@ FIXTURE_TEST(entries_are_counted_after_any_change)
         }
         kv_state_check(s);
     }
-    assert_in_range(s->entries, 20, 75);
+    assert_in_range(kv_state_count_newer(s, 0), 20, 75);
 }
 
 FIXTURE_TEST(equal_value_gets_the_new_version)
@@ -476,7 +476,7 @@ FIXTURE_TEST(reset_may_end_below_its_last_gc)
     set_copy_at(s, 50, 70, "one");
     assert_int_equal(apply(s, &delta, &next, 1), KV_RESET);
     assert_pair(s, 120, 80);
-    assert_int_equal(s->entries, 1);
+    assert_int_equal(kv_state_count_newer(s, 0), 1);
     assert_entry(s, "new", "v", 80, KV_SET);
 }
 
@@ -737,6 +737,6 @@ FIXTURE_TEST(writing_20000_ascending_keys_is_fast)
     }
     assert_int_equal(kv_state_count_newer(s, 20000), 10000);
     kv_state_collect(s, 10, 5);
-    assert_int_equal(s->entries, 10000);
+    assert_int_equal(kv_state_count_newer(s, 0), 10000);
     assert_pair(s, 30000, 30000);
 }
