@@ -204,17 +204,6 @@ static bool starts_with_non_ascii(struct bytes key)
     return key.size > 0 && key.data[0] >= 0x80;
 }
 
-/* Adds the prefix that chitchat needs on a non-ASCII key. Returns false if the entry must be
- * withheld because the peer's implementation is unknown. */
-static bool prefix_for_reader(const struct gossip_ranking *r, struct gossip_entry *entry)
-{
-    if (!starts_with_non_ascii(entry->key) || r->reader == GOSSIP_READER_WEFT) {
-        return true;
-    }
-    entry->key_prefix = bytes_text(KEY_PREFIX);
-    return r->reader == GOSSIP_READER_CHITCHAT;
-}
-
 struct bytes gossip_delta_original_key(struct bytes key)
 {
     struct bytes prefix = bytes_text(KEY_PREFIX);
@@ -225,7 +214,7 @@ struct bytes gossip_delta_original_key(struct bytes key)
 }
 
 enum outcome {
-    OUTCOME_SENT, /* All entries were written, except any that are withheld from this peer. */
+    OUTCOME_SENT, /* All entries were written. */
     OUTCOME_FULL, /* The next entry does not fit into the remaining space. */
     OUTCOME_TOO_LARGE, /* The next entry would not fit even into an empty delta. */
 };
@@ -258,8 +247,8 @@ static enum outcome write_candidate(const struct gossip_ranking *r, struct gossi
                 .version = entry->version,
                 .status = entry->status};
 
-        if (!prefix_for_reader(r, &sent)) {
-            return OUTCOME_SENT;
+        if (r->prefixes_keys && starts_with_non_ascii(sent.key)) {
+            sent.key_prefix = bytes_text(KEY_PREFIX);
         }
         if (count++ == count_max) {
             return OUTCOME_FULL;

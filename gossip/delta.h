@@ -51,22 +51,13 @@ struct gossip_candidate {
     uint64_t tie; /* A random number that breaks ties. */
 };
 
-/* The implementation that will receive a delta, which determines how non-ASCII keys are sent. */
-enum gossip_reader {
-    GOSSIP_READER_WEFT,
-    GOSSIP_READER_CHITCHAT,
-    /* The peer may be either implementation. Each member's entries are sent only up to, and
-     * excluding, the first non-ASCII key. */
-    GOSSIP_READER_UNKNOWN,
-};
-
 /* The candidates for one reply, in order of priority. */
 struct gossip_ranking {
     /* Sorted in reverse order, so that the next candidate to send is at the end. */
     struct gossip_candidate *list;
     size_t count;
     size_t capacity;
-    enum gossip_reader reader; /* The caller sets this before writing the delta. */
+    bool prefixes_keys; /* The peer is chitchat. The caller sets this before writing the delta. */
     bool keeps_unsent; /* If set, candidates that do not fit are saved for the next datagram. */
     size_t first; /* The index of the first member that was compared. */
     size_t end; /* The index after the last member that was compared. */

@@ -628,8 +628,7 @@ void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum go
         return;
     }
     gossip_ranking_compare(&g->ranking, type, &g->members, m, &g->prng);
-    g->ranking.reader =
-            g->options.is_plain ? GOSSIP_READER_WEFT : gossip_versions_reader(&g->versions, to, m);
+    g->ranking.prefixes_keys = !m->has_trailer && !g->options.is_plain;
     g->ranking.keeps_unsent = r->is_small;
     r->next = g->ranking.first;
     r->end = type == GOSSIP_SYN_ACK ? g->ranking.end : r->next;

@@ -349,35 +349,6 @@ bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to)
     return record->large_misses++ == GOSSIP_MISSES_MAX;
 }
 
-/* True if the peer's digest shows that it has entries, but this node has received none yet. */
-static bool is_state_incomplete(
-        const struct gossip_version_record *record, const struct gossip_message *m)
-{
-    const struct gossip_digest_entry *entry =
-            record->latest != NULL && record->latest->state.max_version == 0
-                    ? gossip_digest_find(m, &record->latest->id)
-                    : NULL;
-
-    return entry != NULL && entry->max_version > 0;
-}
-
-/* A message without a trailer may come from chitchat or from a Weft node. The two cannot be
- * told apart until the sender's entries have arrived. An empty digest is inconclusive too: chitchat
- * always lists itself, so the sender may be a Weft node in passive mode. */
-enum gossip_reader gossip_versions_reader(
-        const struct gossip_versions *v, const struct addr *from, const struct gossip_message *m)
-{
-    const struct gossip_version_record *record = gossip_versions_record(v, from);
-
-    if (m->has_trailer || publishes(record, NODE_PROTOCOL_KEY)) {
-        return GOSSIP_READER_WEFT;
-    }
-    if (m->digest_count == 0 || is_state_incomplete(record, m)) {
-        return GOSSIP_READER_UNKNOWN;
-    }
-    return GOSSIP_READER_CHITCHAT;
-}
-
 const char *gossip_protocol_name(enum gossip_protocol protocol)
 {
     static const char *const names[] = {"v0", "v1", "auto"};

@@ -42,7 +42,6 @@
  * The table has a fixed size and is allocated at init. Lookups take logarithmic time. */
 #pragma once
 
-#include "gossip/delta.h"
 #include "gossip/members/members.h"
 #include "gossip/wire/message.h"
 #include "kv/tree.h"
@@ -161,10 +160,6 @@ void gossip_versions_mismatch(
  * live but has not answered the previous GOSSIP_MISSES_MAX large Syns. This suggests that the
  * network drops IP fragments. It does not return true again until the member has replied. */
 bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to);
-
-/* Returns whether the sender of this message is Weft, chitchat or still unknown. */
-enum gossip_reader gossip_versions_reader(
-        const struct gossip_versions *v, const struct addr *from, const struct gossip_message *m);
 
 /* Records a BadCluster message from this address. Returns true the first time that a seed sends
  * one. BadCluster from any other address is ignored. */
