@@ -14,16 +14,16 @@ enum {
     SHUFFLE_FAIR_BUCKETS = 32,
 };
 
-struct shuffle_flow;
+struct shuffle_fair_flow;
 
 /* A zeroed struct is an empty queue. */
 struct shuffle_fair_queue {
     size_t blocks_count;
     /* The flows in the order of their turns, and the same flows in a hash table by their ids. */
-    struct shuffle_flow *first;
-    struct shuffle_flow *last;
-    struct shuffle_flow *buckets[SHUFFLE_FAIR_BUCKETS];
-    struct shuffle_flow *spare; /* Flows that have run empty are kept here for reuse. */
+    struct shuffle_fair_flow *first;
+    struct shuffle_fair_flow *last;
+    struct shuffle_fair_flow *buckets[SHUFFLE_FAIR_BUCKETS];
+    struct shuffle_fair_flow *spare; /* Flows that have run empty are kept here for reuse. */
 };
 
 /* Frees the queue's memory, including its blocks. */
