@@ -18,7 +18,7 @@ static bool is_weft(uint8_t tag)
     return (tag >= SHUFFLE_TAG_GREET && tag <= SHUFFLE_TAG_INTRODUCE) ||
            (tag >= SHUFFLE_TAG_CONTROL && tag <= SHUFFLE_TAG_PONG) ||
            (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_GROUP_FAIL) ||
-           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_PROGRESS) || tag == SHUFFLE_TAG_CLOSE;
+           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_RESET) || tag == SHUFFLE_TAG_CLOSE;
 }
 
 size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes)
