@@ -43,6 +43,14 @@ class Corpus(unittest.TestCase):
         self.assertRaisesRegex(ValueError, "no field 'k'", KeyReader("k"), b"", b'{"k": NaN}')
         self.assertRaisesRegex(ValueError, "not JSON", KeyReader("k"), b"", b"k")
 
+    def test_malformed_keys_keep_the_names_under_which_they_are_queued(self):
+        """A record would overtake the queued records of its key if the name changed."""
+        from weft.postgres._record_key import KeyReader
+        for header, record, name in ((b"", b'{"k": "caf\xe9"}', b"caf\xed\xb3\xa9"),
+                                     (b"", rb'{"k": "a\ud83d"}', b"a\xed\xa0\xbd"),
+                                     (b"k,v", b'"ab,1', b'"ab')):
+            self.assertEqual(KeyReader("k")(header, record), name)
+
     def test_name_from_release_0_7_keeps_spaces_and_irregular_quotes(self):
         from weft.postgres._record_key import KeyReader
         name = KeyReader("a,b,c").legacy_name(b"a,b,c", b' x , "y""" ,"z"z\r', b"")
