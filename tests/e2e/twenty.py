@@ -17,7 +17,7 @@ import time
 import unittest
 
 from support.checkpoints import COMMITTED
-from support.cluster import Cluster, Node, everything, wait_until
+from support.cluster import WEFT, Cluster, Node, everything, wait_until
 from support.healing import Healing, Streaming
 
 COMPOSE = shlex.split(os.environ.get("COMPOSE", ""))
@@ -44,15 +44,17 @@ class Container(Node):
 
     def __init__(self, cluster, name):
         self.cluster, self.name = cluster, name
+        self.weft = WEFT  # The image has the same release.
         self.number = None
         self.kills = 0
 
     def command(self, *args):
         return ["docker", "exec", "--interactive", self.name, "weft", *args]
 
-    def call(self, cmd, timeout=30, key=None, node=None):
+    def call(self, cmd, timeout=30, key=None, prefix=None, node=None):
         """As the socket is in the container, a command there asks."""
-        words = {"checkpoints": ["info", "--checkpoints"], "kv_get": ["kv", "get", key]}
+        words = {"checkpoints": ["info", "--checkpoints"], "kv_get": ["kv", "get", key],
+                 "kv_ls": ["kv", "ls", prefix]}
         words = words.get(cmd, [cmd]) + (["--node", node] if node else [])
         result = self.run(*words, "-o", "json", timeout=timeout)
         return result.returncode, json.loads(result.stdout or "null")
