@@ -86,7 +86,7 @@ class Project(unittest.TestCase):
         self.started = time.monotonic()
         self.tree = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.tree)
-        for name in ("compose.yaml", ".dockerignore"):
+        for name in ("compose.yaml", ".dockerignore", "CMakeLists.txt", "VERSION"):
             shutil.copy(ROOT / name, self.tree)
         for name in ("docker", "docs/examples", "api", "base", "clients", "conf", "shuffle"):
             shutil.copytree(ROOT / name, self.tree / name, ignore=shutil.ignore_patterns("secret"))
