@@ -10,6 +10,7 @@ endif()
 # The compiler as a linker, with only those of its options that choose the target.
 separate_arguments(target_options UNIX_COMMAND "${CMAKE_C_FLAGS}")
 list(FILTER target_options INCLUDE REGEX "^(--target=|--sysroot=|-fuse-ld=|-m|-B.)")
+list(FILTER target_options EXCLUDE REGEX "^-mllvm") # It would take the next option as its value.
 separate_arguments(compiler_words UNIX_COMMAND "${CMAKE_C_COMPILER_ARG1}")
 set(link_for_target ${CMAKE_C_COMPILER} ${compiler_words} ${target_options})
 if(CMAKE_C_COMPILER_TARGET AND CMAKE_C_COMPILE_OPTIONS_TARGET)
