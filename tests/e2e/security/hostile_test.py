@@ -204,10 +204,11 @@ class Hostile(ClusterTest):
         return sent
 
     def frames_of_rare_reasons(self):
-        """Chance alone leaves these out now and then."""
+        """Chance alone leaves these out now and then. A busy node also reads nothing from a
+        connection that is closed before it has checked the owner, so these stay open."""
         greeted = hello(FAKE_PEER) + greet(FAKE_PEER, 2)
         for beginning in (greeted + frame(UNASSIGNED), greeted + frame(PING),
-                          frame(HELLO, bytes(7))):
+                          frame(HELLO, bytes(7)), frame(PING)):
             with self.connect() as s:
                 s.settimeout(30)
                 s.sendall(beginning)
