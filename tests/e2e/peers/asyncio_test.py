@@ -315,7 +315,8 @@ class Cancellations(Shared, Tasks):
         async def send(name):
             number = 0
             while cancelled["send"] < self.count or cancelled["recv"] < self.count // 10:
-                if cancelled["send"] >= self.count:
+                before = cancelled["recv"]
+                while cancelled["send"] >= self.count and cancelled["recv"] == before:
                     await asyncio.sleep(0.02)  # The receiver catches up, and has to wait too.
                 if chance.randrange(8) == 0:
                     task = await attempt("barrier", one.fan_out_barrier([2], name, number))
