@@ -143,11 +143,13 @@ static void forget_quickly(struct node_options *o)
 }
 
 /* There is no seed, and both sides have removed each other. Only the stored addresses of
- * removed members connect them again. */
+ * removed members connect them again. A former seed's address is not stored, so each node
+ * starts with a single seed. */
 static void run_forgotten(struct trial *t)
 {
-    struct world *w = trial_settled(
-            t, &(struct world_options){.node_template = harness_settings(500, forget_quickly)});
+    struct world_options options = {
+            .seeds = 1, .node_template = harness_settings(500, forget_quickly)};
+    struct world *w = trial_settled(t, &options);
     uint64_t nodes = trial_row(t)->nodes;
 
     for (uint64_t node = 1; node <= nodes; node++) {
