@@ -46,7 +46,9 @@ class OldRelease(ClusterTest):
         self.version = "0.14.0"
         self.start_node(2, weft=self.old_weft())
         wait_until("the old node is refused", lambda: self.sentence(2) in previous.log())
-        self.assertEqual(self.start_node(3).members()["2"]["state"], "refused")
+        new = self.start_node(3)
+        agree([previous, new], [1, 3])
+        wait_until("the new node refuses it too", lambda: new.members()["2"]["state"] == "refused")
 
     def test_old_node_gets_no_records_and_is_told_why(self):
         nodes, old = self.start_refused()
