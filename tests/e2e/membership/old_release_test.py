@@ -2,7 +2,7 @@
 
 import pathlib
 
-from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
+from support.cluster import LIMIT_S, ClusterTest, agree, live, wait_until
 from support.machine import needs
 from support.released import V0_16, released_weft
 
@@ -34,6 +34,17 @@ class OldRelease(ClusterTest):
         self.assertEqual(new.process.wait(LIMIT_S), 1, new.log())
         self.assertEqual(new.log().count(self.sentence(1)), 1, new.log())
         self.assertNotEqual(old.members().get("2", {}).get("state"), "active")
+
+    def test_new_node_waits_for_an_old_member_that_answers_later_than_the_seed(self):
+        seed = self.start_node(1, weft=released_weft(V0_16))
+        old = self.start_node(2, weft=self.old_weft())
+        agree([seed, old], [1, 2])
+        old.freeze()
+        new = self.start_node(3, seeds=[seed.gossip_addr()], **{"gossip.interval": "2s"})
+        wait_until("the seed is live", lambda: 1 in live(new.members()))
+        old.thaw()
+        self.assertEqual(new.process.wait(LIMIT_S), 1, new.log())
+        self.assertIn(self.sentence(2), new.log())
 
     def test_upgrade_proceeds_only_if_the_previous_release_refuses_the_old_node_too(self):
         previous = self.start_node(1, weft=released_weft(V0_16))
